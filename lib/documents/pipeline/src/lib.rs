@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_folder_of_a_lake_is_judged_where_it_stands() {
         assert!(
-            only("[topic, dt=day(window_start)]", "[topic, dt=week(x)]").contains("none of: topic, FIELD")
+            only("[topic, dt=day(window_start)]", "[topic, dt=week(x)]").contains("is not one of: topic")
         );
         assert!(only("[topic, dt=day(window_start)]", "[topic, topic]").contains("twice"));
     }
