@@ -132,38 +132,3 @@ shipped() {
   BAREPLANE_BIN=${GIVEN_BIN:-$CARGO_TARGET_DIR/release}
   export BAREPLANE_BIN PATH=$BAREPLANE_BIN:$PATH
 }
-
-# A port of loopback that nobody has.
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
-# listens PORT: somebody does, on loopback.
-listens() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
-
-# shown TITLE TEXT [line|bar]: rows from standard input become a part of the demo's page, which PARTS
-# is the beginning of.
-shown() {
-  [ -n "${PARTS:-}" ] || PARTS=/dev/null
-  { jq -nc --arg title "$1" --arg text "$2" --arg draw "${3:-}" '{record: "page-part", $title, $text, draw: (if $draw == "" then null else $draw end)}' && cat; } >>"$PARTS"
-}
-
-# took SINCE WHAT: keeps how long it was, for who reports the slowest steps; SINCE as $SECONDS was.
-took() { [ -z "${STEPS:-}" ] || printf '%4d s  %s\n' $((SECONDS - $1)) "$2" >>"$STEPS"; }
-
-# failure WHAT: keeps the last words of what failed, for who reports them in the end.
-failure() { [ -z "${FAILURES:-}" ] || { echo "FAILED: $1" && sed 's/^/  /'; } >>"$FAILURES"; }
-
-# Who judges, or looks closely at, commands of every area.
-need_common() {
-  need jq=jq sqlite3=sqlite3 strace=strace faketime=faketime rpm=rpm gpg=gpg &&
-    { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
-}
-
-# What the lab is made of.
-need_lab() {
-  need haproxy=haproxy keepalived=keepalived ip=iproute2 nsenter=util-linux openssl=openssl jq=jq curl=curl socat=socat sysctl=procps
-}
-
-# Whether this process may make network namespaces.
-can_namespace() {
-  local name=bpprobe$$
-  is_root && ip netns add "$name" 2>/dev/null && ip netns del "$name"
-}

@@ -1,10 +1,7 @@
 # shellcheck shell=bash
-# An account of Amazon's on loopback for a story (scripts/lib/amazon.sh): a story that sources this is in
+# An account of Amazon's on loopback for a story (tests/servers/amazon.sh): a story that sources this is in
 # its own folder, and the account is gone with it.
-for part in oracles amazon; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles amazon
 need_moto || skip "moto is missing"
 requires jq curl
 PATH=$BAREPLANE_BIN:$PATH

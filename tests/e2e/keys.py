@@ -13,6 +13,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).parents[2]
+KIT = ["tests/labs", "tests/servers", "tests/oracles"]
 
 
 @functools.cache
@@ -26,7 +27,8 @@ def key(story, commands, common):
     for path in texts:
         text = path.read_text(encoding="utf-8")
         # The lab of the balancers has theirs.
-        named = [*re.findall(r"\bscripts/[\w./-]+\w", text), *["scripts/lib/ours.sh"] * ("lab_ready" in text)]
+        parts = " ".join(re.findall(r"(?m)^ *uses ([\w ]+)$", text)).split() + ["ours"] * ("lab_ready" in text)
+        named = [f"{folder}/{part}.sh" for part in parts for folder in KIT] + re.findall(r"\b(?:scripts|tests/demo|tests/labs)/[\w./-]+\w", text)
         texts += [path for path in map(ROOT.joinpath, named) if path.is_file() and path not in texts]
         words |= set(re.findall(r"[\w-]+", text))
     used = [path for path in commands if path.name in words]
@@ -35,7 +37,7 @@ def key(story, commands, common):
 
 def main(folder, *stories):
     packages = subprocess.run(["dpkg-query", "-W"], capture_output=True, text=True, check=False).stdout
-    shared = [ROOT / part for part in ["scripts", "tests/oracles", "tests/fixtures"]]
+    shared = [ROOT / part for part in ["scripts", "tests/kit.sh", "tests/demo", "tests/fixtures", *KIT]]
     common = packages + "".join(map(digest, [*shared, *sorted(ROOT.glob("tests/e2e/*.sh"))]))
     commands = sorted(path for path in pathlib.Path(folder).iterdir() if path.is_file())
     for name in stories:

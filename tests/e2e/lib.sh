@@ -4,10 +4,10 @@
 set -euo pipefail
 shopt -s inherit_errexit
 
-ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+# shellcheck source=tests/kit.sh
+. "$(dirname "${BASH_SOURCE[0]}")/../kit.sh"
 export LAB=${LAB:-bpe2e}
-# shellcheck source=scripts/lib/lab.sh
-. "$ROOT/scripts/lib/lab.sh"
+uses lab
 
 WORK=$(mktemp -d)
 OUT=$WORK/out
@@ -15,7 +15,7 @@ ERR=$WORK/err
 trap 'story_end $?' EXIT
 trap 'echo "cut off at: $BASH_COMMAND"; exit 143' TERM INT
 
-lab() { "$ROOT/scripts/ha-lab" "$@"; }
+lab() { "$ROOT/tests/labs/ha-lab" "$@"; }
 
 LACKS=
 

@@ -1,8 +1,7 @@
 # shellcheck shell=bash
 # Root trees of Debian to change at will: each lies over the one of the hosts' lab, which stays as it is.
 [ "$(id -u)" = 0 ] || skip "root trees need root"
-# shellcheck source=scripts/lib/packages.sh
-. "$ROOT/scripts/lib/packages.sh"
+uses packages
 DEBIAN=$(packages_debian) || skip "no tree of Debian"
 trap 'ended=$?; trees_gone; story_end $ended' EXIT
 mkdir "$WORK/trees"

@@ -1,6 +1,6 @@
 //! What kubeadm-init and kubeadm-join render, judged by kubeadm itself.
 //!
-//! `BAREPLANE_KUBEADM` names the real one (scripts/lib/kubernetes.sh brings it).
+//! `BAREPLANE_KUBEADM` names the real one (tests/servers/kubernetes.sh brings it).
 //! Every document has to be valid, and an init and a join have to run dry with it.
 
 use std::path::{Path, PathBuf};

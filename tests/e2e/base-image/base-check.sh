@@ -1,10 +1,7 @@
 #!/bin/bash
 # base-check on a real registry, with images that buildah builds: what a base holds decides, not how it was compressed.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles registry; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles registry
 requires docker-registry buildah skopeo jq curl
 trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
 PATH=$BAREPLANE_BIN:$PATH

@@ -2,10 +2,7 @@
 # pull-policy and k8s-label beside a real API server, which fills in policies and refuses labels; Helm renders what was
 # edited, and in real manifests and charts only the lines that were meant change.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles controlplane objects registry; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles controlplane objects registry
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"
 need_forge HELM kubernetes-helm || skip "helm is missing"

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 requires jq ssh
-hosts() { LAB=bpharden "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpharden "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1

@@ -4,8 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 requires jq shellcheck unshare
 PATH=$BAREPLANE_BIN:$PATH
 audit() { os-audit --root "$1" --profile kubernetes-node; }

@@ -1,8 +1,7 @@
 #!/bin/bash
 # Labels of the platform document, as real Ansible sees them.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_ansible || skip "Ansible is missing"
 sed "s/0.31}, labels: {zone: a}/0.31}, labels: {zone: '{{ item }}', place: Łódź}/" "$ROOT/tests/fixtures/examples/platform.yaml" >"$WORK/platform.yaml"
 ln -s "$BAREPLANE_BIN/inventory" "$WORK/lab"

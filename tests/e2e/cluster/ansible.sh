@@ -2,13 +2,10 @@
 # The playbook with real Ansible: an honest --check, a cluster, and a second run that changes nothing.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 need_ansible || skip "Ansible is missing"
-hosts() { LAB=bpansible "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpansible "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
@@ -33,7 +30,7 @@ CFG=$(hosts ssh-config)
 export ANSIBLE_SSH_ARGS="-F $CFG -o ControlMaster=auto -o ControlPersist=60s" ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3
 play() {
   BAREPLANE_PLATFORM=$WORK/platform.yaml hosts client "$ANSIBLE/ansible-playbook" -i "$WORK/lab" "$ROOT/scripts/ansible/cluster-up.yaml" \
-    -e "platform=$WORK/platform.yaml" -e bareplane=/opt/bareplane -e "kubeadm_extra=$ROOT/scripts/lib/kube-proxy-lab.yaml" "$@"
+    -e "platform=$WORK/platform.yaml" -e bareplane=/opt/bareplane -e "kubeadm_extra=$ROOT/tests/labs/kube-proxy-lab.yaml" "$@"
 }
 # recap HOST FIELD: a count of Ansible's last lines.
 recap() { sed -n "s/^$1 .*\\b$2=\\([0-9]*\\).*/\\1/p" "$OUT" | tail -1; }

@@ -1,8 +1,7 @@
 #!/bin/bash
 # What calico-cidr writes into manifests, as a real API server takes it; what it says of the pools a cluster has.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-. "$ROOT/scripts/lib/controlplane.sh"
+uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq || skip "etcd or jq is missing"
 API=$WORK/api PORT=26463

@@ -1,10 +1,7 @@
 #!/bin/bash
 # cert-expiry on kubeadm's own certificates and on real servers: the dates kubeadm and openssl tell, and what they do not.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses oracles kubernetes etcd
 etcd_needs || skip "etcd is missing"
 need_kubernetes || skip "Kubernetes is missing"
 E=$WORK/etcd PKI=$WORK/kubernetes/pki

@@ -2,12 +2,9 @@
 # From six bare hosts to a highly available cluster, broken off in the middle, taken up, repeated, rebooted.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
-hosts() { LAB=bpup "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpup "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
@@ -35,7 +32,7 @@ CALICO=${BAREPLANE_CORPUS:+$BAREPLANE_CORPUS/calico/v3.30.7/calico.yaml}
 # shellcheck disable=SC2120 # `expect` passes words
 up() {
   hosts client "$ROOT/scripts/cluster-up" --ssh-config "$(hosts ssh-config)" --commands /opt/bareplane \
-    --key "$EXAMPLES/kubernetes.asc" --calico "${CALICO:-$EXAMPLES/calico.yaml}" --skip-checks calico --extra "$ROOT/scripts/lib/kube-proxy-lab.yaml" --extra "$ROOT/scripts/lib/etcd-lab.yaml" "$@" "$WORK/platform.yaml"
+    --key "$EXAMPLES/kubernetes.asc" --calico "${CALICO:-$EXAMPLES/calico.yaml}" --skip-checks calico --extra "$ROOT/tests/labs/kube-proxy-lab.yaml" --extra "$ROOT/tests/labs/etcd-lab.yaml" "$@" "$WORK/platform.yaml"
 }
 names() { jq -r .name <(inventory nodes "$WORK/platform.yaml"); }
 # Inodes, times and content of what a host keeps, but for what daemons write there.

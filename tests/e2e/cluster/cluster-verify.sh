@@ -1,9 +1,7 @@
 #!/bin/bash
 # cluster-verify's verdict on real API servers: as the platform says, and broken in every way it looks for.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-. "$ROOT/scripts/lib/controlplane.sh"
-. "$ROOT/scripts/lib/objects.sh"
+uses oracles controlplane objects
 if [ -z "${IN_NAMESPACE:-}" ]; then
   can_namespace || skip "network namespaces need root"
   need_kubernetes || skip "Kubernetes is missing"

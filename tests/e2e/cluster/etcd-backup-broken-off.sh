@@ -1,7 +1,7 @@
 #!/bin/bash
 # A backup that breaks off (kill -9, TERM, a full disk, a dead member) leaves the old file and no half one.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses etcd
 etcd_needs || skip "etcd is missing"
 [ "$(id -u)" = 0 ] || skip "a small file system needs root"
 E=$WORK/etcd B=$WORK/backups

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A backup taken while the cluster is written to is whole, private, and can be restored.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses etcd
 etcd_needs || skip "etcd is missing"
 E=$WORK/etcd R=$WORK/restored
 trap 'status=$?; [ -z "${writer:-}" ] || kill "$writer" 2>/dev/null || true; etcd_down "$E"; etcd_down "$R"; story_end $status' EXIT

@@ -1,7 +1,7 @@
 #!/bin/bash
 # etcd-check's verdict is right for every number of members killed, of three and of five.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses etcd
 etcd_needs || skip "etcd is missing"
 E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; etcd_down "$WORK/five"; story_end $status' EXIT

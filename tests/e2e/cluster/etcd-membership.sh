@@ -1,7 +1,7 @@
 #!/bin/bash
 # Learners, members that never started, and members the platform does not know are named.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses etcd
 etcd_needs || skip "etcd is missing"
 can_namespace || skip "network namespaces need root"
 NS=${LAB}etcd E=$WORK/etcd

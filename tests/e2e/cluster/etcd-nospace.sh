@@ -1,7 +1,7 @@
 #!/bin/bash
 # A database at its quota is announced, the alarm reported, and a backup can still be taken.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses etcd
 etcd_needs || skip "etcd is missing"
 E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; story_end $status' EXIT

@@ -2,7 +2,7 @@
 # Names, container runtime and repositories are set up on a real host, hold after a reboot, and are put back byte for byte.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-hosts() { LAB=bpfiles "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpfiles "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1

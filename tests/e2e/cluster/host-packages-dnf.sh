@@ -2,10 +2,7 @@
 # Kubernetes' packages by dnf: it believes the repository that repo-setup gives it, and brings the document's version.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "a file system of its own needs root"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 need dnf=dnf createrepo_c=createrepo-c rpmbuild=rpm gpg=gpg || skip "dnf or rpm is missing"
 server=

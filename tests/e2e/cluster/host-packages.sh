@@ -2,13 +2,10 @@
 # Kubernetes' packages come from a signed mirror, in the document's version though a newer one is there, and stay.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 need gpg=gpg dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils || skip "apt-utils or dpkg-dev is missing"
-hosts() { LAB=bppkg "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bppkg "$ROOT/tests/labs/hosts-lab" "$@"; }
 server=
 trap 'status=$?; [ -z "$server" ] || kill "$server"; hosts down || true; story_end $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # Tokens, pins and cluster-info against a real control plane and the real kubeadm.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/controlplane.sh
-. "$ROOT/scripts/lib/controlplane.sh"
+uses oracles controlplane
 if [ -z "${IN_NAMESPACE:-}" ]; then
   can_namespace || skip "network namespaces need root"
   need_kubernetes || skip "Kubernetes is missing"

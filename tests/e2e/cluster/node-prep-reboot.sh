@@ -2,7 +2,7 @@
 # A host is prepared, prepared again without a write, rebooted, and put back byte for byte.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-hosts() { LAB=bpprep "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpprep "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1

@@ -1,10 +1,7 @@
 #!/bin/bash
 # node-replace on a real API server over three real members of etcd: dead and living nodes, guards, kills, undo.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-. "$ROOT/scripts/lib/controlplane.sh"
-. "$ROOT/scripts/lib/objects.sh"
-. "$ROOT/scripts/lib/etcd.sh"
+uses oracles controlplane objects etcd
 if [ -z "${IN_NAMESPACE:-}" ]; then
   can_namespace || skip "network namespaces need root"
   need_kubernetes || skip "Kubernetes is missing"

@@ -2,7 +2,7 @@
 # One host hangs, one refuses, one has another key, one fills its disk, one drops in the middle: the others go on.
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
-hosts() { LAB=bpfan "$ROOT/scripts/hosts-lab" "$@"; }
+hosts() { LAB=bpfan "$ROOT/tests/labs/hosts-lab" "$@"; }
 trap 'status=$?; hosts down || true; story_end $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 {

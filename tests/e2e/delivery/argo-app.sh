@@ -1,10 +1,7 @@
 #!/bin/bash
 # argo-app and argo-wait beside a real API server with Argo CD's own definitions: the test says what Argo CD's controller would.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles controlplane objects argocd; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles controlplane objects argocd
 need_kubernetes || skip "Kubernetes is missing"
 need_argocd_crds || skip "Argo CD's definitions are missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # ci-render: Groovy reads the Jenkinsfile and GitLab's schema the other one, both with the commands of the document to the letter.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 PATH=$BAREPLANE_BIN:$PATH
 requires java jq dash busybox
 need_groovy || skip "Groovy is missing"

@@ -2,9 +2,7 @@
 # helm-bump on real charts: one line changes, PyYAML reads the rest as before, and what Helm and Kustomize render differs
 # in the image alone.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses oracles kubernetes
 PATH=$BAREPLANE_BIN:$PATH
 python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 need_forge HELM kubernetes-helm || skip "helm is missing"

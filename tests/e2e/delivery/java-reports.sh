@@ -2,8 +2,7 @@
 # junit-gate and lint-gate on what Maven's own plugins write: a build with tests that fail, are flaky and are
 # skipped, and with findings of Checkstyle and SpotBugs; other readers of these forms judge what is counted and written.
 . "$(dirname "$0")/../lib.sh"
-. "$ROOT/scripts/lib/oracles.sh"
-. "$ROOT/scripts/lib/maven.sh"
+uses oracles maven
 PATH=$BAREPLANE_BIN:$PATH
 need_maven || skip "Maven is missing"
 need_wheel JUNITPARSER junitparser==5.0.3 junitparser || skip "junitparser is missing"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # jenkins-run beside a real Hudson, from which Jenkins was forked, and a server with Jenkins' moods: each byte of a log comes once, and no build twice.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/hudson.sh
-. "$ROOT/scripts/lib/hudson.sh"
+uses oracles hudson
 requires python3 jq curl
 need_hudson || skip "Hudson is missing"
 trap 'status=$?; hudson_down "$WORK"; [ -z "${JENKINS:-}" ] || kill "$JENKINS"; story_end $status' EXIT

@@ -1,10 +1,7 @@
 #!/bin/bash
 # rollout-check beside a real API server and a registry: each way in which a kubelet names an image, and the chain from push to pod.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles controlplane objects registry; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles controlplane objects registry
 # shellcheck source=tests/e2e/image.sh
 . "$ROOT/tests/e2e/image.sh"
 need_kubernetes || skip "Kubernetes is missing"

@@ -2,10 +2,7 @@
 # tag-watch on real registries: Masterminds/semver chooses the same versions; what runs is not left
 # without a reason, and one image in trouble does not stop the others.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
+uses oracles registry
 requires docker-registry htpasswd jq python3 curl
 trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
 PATH=$BAREPLANE_BIN:$PATH

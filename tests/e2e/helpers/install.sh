@@ -4,10 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"
-for part in oracles registry images; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles registry images
 need_registry || skip "no registry, buildah or skopeo"
 requires dpkg-shlibdeps lintian objdump
 trap 'ended=$?; registry_down "$WORK"; trees_gone; story_end $ended' EXIT

@@ -5,7 +5,7 @@ requires jq
 PATH=$BAREPLANE_BIN:$PATH
 cd "$ROOT"
 
-mapfile -t scripts < <(grep -d skip -lE '^#!/bin/(ba)?sh' scripts/* scripts/lib/* tests/e2e/*/*.sh)
+mapfile -t scripts < <(grep -rlE --exclude='*.y*ml' --exclude='*.groovy' '^#!/bin/(ba)?sh' scripts tests/{demo,labs} tests/e2e/*/*.sh)
 expect 0 pipe-check "${scripts[@]}"
 says 'all(.status != "fail" and .status != "unknown")'
 proved "${#scripts[@]} scripts fit"

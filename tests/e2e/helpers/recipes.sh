@@ -1,8 +1,7 @@
 #!/bin/bash
 # The recipes of bareplane-recipes(7), run as somebody copies them from the page.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_gitlab_schema || skip "GitLab's schema is missing"
 requires sqlite3 systemd-analyze python3 jq
 EXAMPLES=$ROOT/tests/fixtures/examples

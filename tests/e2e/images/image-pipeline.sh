@@ -3,12 +3,7 @@
 # with a known fault does not get there.
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
-# shellcheck source=scripts/lib/images.sh
-. "$ROOT/scripts/lib/images.sh"
+uses oracles registry images
 PATH=$BAREPLANE_BIN:$PATH
 need_registry || skip "no registry, buildah or skopeo"
 trap 'status=$?; registry_down "$WORK"; story_end $status' EXIT

@@ -2,10 +2,7 @@
 # buildah builds for us: what our record says is what skopeo reads and a registry
 # shows; the same again gives the same digest; what is cut off leaves nothing.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
+uses oracles registry
 requires buildah skopeo docker-registry jq busybox
 [ "$(id -u)" = 0 ] || skip "buildah's chroot needs root"
 trap 'status=$?; registry_down "$WORK"; docker_down "$WORK"; buildkit_down "$WORK"; story_end "$status"' EXIT

@@ -2,8 +2,7 @@
 # Labels are changed in layouts and archives of others, and others read what came of it.
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/images.sh
-. "$ROOT/scripts/lib/images.sh"
+uses images
 requires skopeo umoci buildah busybox zstd jq
 cd "$WORK"
 PATH=$BAREPLANE_BIN:$PATH

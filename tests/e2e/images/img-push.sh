@@ -3,10 +3,7 @@
 # skopeo reads what we push, and we what it pushes. A connection that is cut goes
 # on where it was, where the registry lets it; where it does not, that blob begins anew.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
+uses oracles registry
 requires docker-registry skopeo htpasswd jq
 trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
 

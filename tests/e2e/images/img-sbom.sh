@@ -1,14 +1,7 @@
 #!/bin/bash
 # What img-sbom finds is what the tools say that installed it: dpkg, rpm, pip, npm, go, in trees and in images.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/packages.sh
-. "$ROOT/scripts/lib/packages.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
+uses oracles packages registry
 { need_registry && need_packages && need_sbom_judges; } || skip "the packages are missing"
 debian=$(packages_debian) || skip "the Debian tree is missing"
 PATH=$BAREPLANE_BIN:$PATH

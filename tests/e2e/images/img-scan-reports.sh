@@ -1,10 +1,7 @@
 #!/bin/bash
 # img-scan's reports are what those who read them expect: GitHub's code scanning, GitLab, Jenkins.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles packages registry images scanners; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles packages registry images scanners
 [ "$(id -u)" = 0 ] || skip "only root can take the network from a validator"
 need_report_judges || skip "the judges of reports are missing"
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # img-scan and Trivy know the same advisories and see the same image: they find the same, or it is said why not.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles packages registry scanners; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles packages registry scanners
 { need_packages && need_trivy && python3 -c 'import yaml'; } || skip "Trivy or the packages are missing"
 cd "$WORK"
 judge_scan() { python3 "$ROOT/tests/oracles/trivy.py" "$@"; }

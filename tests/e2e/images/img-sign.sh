@@ -2,10 +2,7 @@
 # Signatures that cosign, openssl and we agree on, in a registry
 # that keeps no list of what refers to an image, and in one that does.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/registry.sh
-. "$ROOT/scripts/lib/registry.sh"
+uses oracles registry
 requires docker-registry skopeo openssl jq
 trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
 

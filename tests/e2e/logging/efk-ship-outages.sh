@@ -1,12 +1,7 @@
 #!/bin/bash
 # The server is killed and comes back, and its certificate expires: nothing is lost, and who waits says for what.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/elastic.sh
-. "$ROOT/scripts/lib/elastic.sh"
+uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
 requires jq curl openssl faketime
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,12 +1,7 @@
 #!/bin/bash
 # The chain beside a real Elasticsearch: its refusals, a way there that breaks, and kills of every stage: each line is one document.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/elastic.sh
-. "$ROOT/scripts/lib/elastic.sh"
+uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
 requires python3 jq curl setsid pgrep openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # es-setup beside a real Elasticsearch: events of all sorts go in behind its templates, and its own code reads the lifecycles.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles databases elastic; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
 requires python3 jq curl openssl javac
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # fluent-in beside loggers of three languages: each event comes once, whoever sends it, in every mode, with a key, a password and TLS.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/fluent.sh
-. "$ROOT/scripts/lib/fluent.sh"
+uses oracles fluent
 need_fluent_loggers || skip "the loggers are missing"
 requires python3 jq openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # fluent-out beside npm's server, and with fluent-in at the other end: receivers that vanish, a wrong key, and kills at both ends lose and double nothing.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/fluent.sh
-. "$ROOT/scripts/lib/fluent.sh"
+uses oracles fluent
 need_fluent_loggers || skip "the loggers are missing"
 requires python3 jq openssl setsid pgrep
 PATH=$BAREPLANE_BIN:$PATH

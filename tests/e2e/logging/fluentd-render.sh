@@ -1,10 +1,7 @@
 #!/bin/bash
 # What fluentd-render prints, given to a real API server: it takes every field, nodes get their pods, and our own shipper's commands bring each line there.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles controlplane objects; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles controlplane objects
 can_namespace || skip "a node's folders need mounts of their own"
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"

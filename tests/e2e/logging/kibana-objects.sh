@@ -1,10 +1,7 @@
 #!/bin/bash
 # kibana-objects beside stand-ins of Kibana and OpenSearch Dashboards; what its charts ask is asked of a real Elasticsearch.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles databases elastic; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # kube-enrich beside a real API server: logs of pods get node, labels and deployment; without the server none of them waits.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles controlplane objects; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles controlplane objects
 can_namespace || skip "pods' files need a mount of their own"
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/logs-up"
 complains "--url is missing"
-expect 0 "$ROOT/scripts/logs-demo"
+expect 0 "$ROOT/tests/demo/logs-demo"
 [ "$(grep -c '^kill -9' "$OUT")" = 3 ] || fail "not every command was killed"
 grep -q '^200000 documents are there: each line once' "$OUT" || fail "lines are missing"
 proved "$(tail -n 1 "$OUT")"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # es-setup, efk-ship and es-query beside a real OpenSearch with logins and TLS.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles databases elastic opensearch; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases elastic opensearch
 need_opensearch || skip "OpenSearch is missing"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -3,8 +3,7 @@
 # simulator and over both cipher suites; then from controllers with the faults real ones have. None
 # keeps a session of ours.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/ipmi.sh
-. "$ROOT/scripts/lib/ipmi.sh"
+uses ipmi
 requires ipmitool ipmi_sim jq python3
 trap 'status=$?; ipmi_down "$WORK"; story_end "$status"' EXIT
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # What commands answer, in a real Zabbix: certificates, a balancer and etcd; alarms that come and go.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles databases zabbix; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; zabbix_down "$WORK/zabbix"; story_end $status' EXIT

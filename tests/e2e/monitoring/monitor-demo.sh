@@ -5,7 +5,7 @@
 expect 2 "$ROOT/scripts/monitor-bmc"
 complains "--server is missing"
 cd "$WORK"
-"$ROOT/scripts/monitor-demo" --stay >"$OUT" 2>"$ERR" &
+"$ROOT/tests/demo/monitor-demo" --stay >"$OUT" 2>"$ERR" &
 demo=$!
 trap 'status=$?; { kill $demo && wait $demo; } 2>/dev/null || true; story_end $status' EXIT
 stays() { grep -q '^Zabbix is at' "$OUT" || ! kill -0 $demo 2>/dev/null; }

@@ -1,8 +1,7 @@
 #!/bin/bash
 # The dashboard for Grafana: a real Prometheus has an answer to each of its questions, from what three commands write.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_net_snmp || skip "net-snmp is missing"
 need prometheus=prometheus curl=curl || skip "Prometheus is missing"
 PATH=$BAREPLANE_BIN:$PATH

@@ -2,8 +2,7 @@
 # snmp-metrics beside net-snmp's agent and machines that others recorded: every value of a walk as snmpbulkwalk
 # has it, what profiles make of them, users by every algorithm, and why somebody is not let in.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_net_snmp || skip "net-snmp is missing"
 need_snmpsim || skip "snmpsim is missing"
 PATH=$BAREPLANE_BIN:$PATH

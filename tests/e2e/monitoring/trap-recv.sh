@@ -2,8 +2,7 @@
 # trap-recv beside net-snmp's senders: traps and informs of every version, users who are believed and others, the
 # file of Zabbix's trapper, a storm, and a change of users while it runs.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_net_snmp || skip "net-snmp is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # zbx-sync, zbx-lld and zbx-send beside real servers of Zabbix 6.0 and 7.0: what their API and history say is what counts.
 . "$(dirname "$0")/../lib.sh"
-for part in oracles databases zabbix; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; zabbix_down "$WORK/6.0"; zabbix_down "$WORK/7.0"; story_end $status' EXIT

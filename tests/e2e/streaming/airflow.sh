@@ -1,10 +1,7 @@
 #!/bin/bash
 # dag-render's DAG in a real Airflow: what is tried again, and what becomes of a stream when the watcher, the API, the scheduler and its workers are killed.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/airflow.sh
-. "$ROOT/scripts/lib/airflow.sh"
+uses oracles airflow
 need_airflow || skip "Airflow is missing"
 trap 'status=$?; airflow_down "$WORK/airflow"; story_end $status' EXIT
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # No row is lost or doubled in silence: equal rows and rows of one time come out once each, and a log that leaves out changes is refused or told.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

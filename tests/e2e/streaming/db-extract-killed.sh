@@ -1,10 +1,7 @@
 #!/bin/bash
 # db-extract is killed at random moments while the tables change: what its reader has, each row once, is the table.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10

@@ -1,10 +1,7 @@
 #!/bin/bash
 # MySQL itself: a snapshot, what is new by a cursor, and its log with its own transaction ids.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses oracles databases
 { need_databases && need_mysql; } || skip "MySQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # Every type of PostgreSQL and MariaDB comes out as the database itself writes it, by snapshot and by log alike.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

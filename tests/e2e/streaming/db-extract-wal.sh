@@ -1,10 +1,7 @@
 #!/bin/bash
 # The databases' logs: an idle table does not hold them, and one that was lost, or whose table changed, ends the run at once with what to do.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

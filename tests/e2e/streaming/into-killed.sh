@@ -1,12 +1,7 @@
 #!/bin/bash
 # A source that hands its rows over is killed, and so is any program it runs, while the table grows: lake, warehouse, Redis and a topic have each row once.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-for part in databases kafka stores; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases kafka stores
 { need_databases && need_redis && need_duckdb && need_kafka; } || skip "a partner is missing"
 requires jq setsid pgrep
 PATH=$BAREPLANE_BIN:$PATH

@@ -2,10 +2,7 @@
 # What has changed while nobody looked is told: partitions without rows, offsets Kafka has forgotten, a topic that was
 # created again; and a group of Kafka 4's own protocol is there.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # One of three brokers, the one that coordinates the group, is killed and comes back while two relays copy a topic and while stream-agg reads it: each message once.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; end_relays; kafka_down "$WORK"; story_end $status' EXIT

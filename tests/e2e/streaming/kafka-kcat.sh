@@ -1,10 +1,7 @@
 #!/bin/bash
 # What kafka-relay writes kcat reads byte for byte, and the other way round; what is poison ends aside, and the counts add up.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 { need_kafka && need python3=python3; } || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; kafka_down "$WORK"; story_end $status' EXIT

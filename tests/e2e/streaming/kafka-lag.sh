@@ -2,10 +2,7 @@
 # kafka-lag against real brokers: a group that stands still, markers and aborted messages at the end, partitions
 # without an offset, messages deleted unread, a coordinator that is gone; beside Kafka's own command.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

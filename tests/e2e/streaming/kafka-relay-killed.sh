@@ -1,10 +1,7 @@
 #!/bin/bash
 # kafka-relay is killed at random moments: with --eos a reader of what is committed finds each message once; without it none is missing.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10

@@ -1,10 +1,7 @@
 #!/bin/bash
 # A relay that was stopped comes back after another one with its transactional id has gone on: it ends as fenced, and has written nothing.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 MESSAGES=20000

@@ -2,10 +2,7 @@
 # Every command over TLS with a password: certificates and names are looked at unless somebody says no, and who is
 # turned away is told why.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 { need_kafka && need openssl=openssl jq=jq; } || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; kafka_down "$WORK/kafka"; story_end $status' EXIT

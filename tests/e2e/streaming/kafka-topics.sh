@@ -2,10 +2,7 @@
 # kafka-topics against real brokers: made, made no second time, changed, refused, pruned, taken back;
 # killed in the middle; Kafka's own command sees the same.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

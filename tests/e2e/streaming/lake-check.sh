@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-sink --check finds what is damaged, in a folder and in S3; what lake-query ddl prints is what Hive's dialect can read, and names every folder there is.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses oracles s3
 need_moto || skip "moto is missing"
 need_sqlglot || skip "sqlglot is missing"
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-query --athena speaks Athena's protocol: results of moto, and a stand-in that throttles, cuts, loses answers, fails and hangs. What QuickSight is told fits its own model.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses oracles s3
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

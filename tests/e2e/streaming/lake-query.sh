@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-query answers as DuckDB does over the same lake, in a folder and in S3; sees what is committed and nothing else; keeps to its bounds.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses oracles s3
 need_duckdb || skip "DuckDB is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-sink is killed at random moments, and at every step of a commit: the lake holds each row once, in a folder and in S3.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses oracles s3
 need_duckdb || skip "DuckDB is missing"
 need_moto || skip "moto is missing"
 requires strace

@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-sink in front of an S3 that stalls, cuts and loses answers, one that refuses, and a folder whose disk is full.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses oracles s3
 need_duckdb || skip "DuckDB is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,10 +1,7 @@
 #!/bin/bash
 # lake-sink reads topics of a real broker and is killed at random moments: the lake holds each message once, and no group is asked.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_duckdb || skip "DuckDB is missing"
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH

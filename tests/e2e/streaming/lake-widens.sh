@@ -1,10 +1,7 @@
 #!/bin/bash
 # A lake's columns widen as rows come, also within a batch and beside another source; lake-query, DuckDB and warehouse-load read old files and new ones.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses databases oracles
 { need_duckdb && need_databases; } || skip "a partner is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

@@ -1,14 +1,7 @@
 #!/bin/bash
 # The rendered flow in a real NiFi, from PostgreSQL to Kafka: the rows of db-extract | record-clean | kafka-relay, by NiFi's own processors and with record-clean in it; nothing is lost without a broker; changes are seen, made once, taken back.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/nifi.sh
-. "$ROOT/scripts/lib/nifi.sh"
+uses oracles kafka databases nifi
 need_databases || skip "a database is missing"
 need_kafka || skip "Kafka is missing"
 need_nifi || skip "NiFi is missing"

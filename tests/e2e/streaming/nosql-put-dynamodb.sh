@@ -1,12 +1,7 @@
 #!/bin/bash
 # nosql-put on a stand-in for DynamoDB: conditional puts, throttled and cut off, too large items, and killed at random moments the table is the source.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
-# shellcheck source=scripts/lib/stores.sh
-. "$ROOT/scripts/lib/stores.sh"
+uses oracles s3 stores
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

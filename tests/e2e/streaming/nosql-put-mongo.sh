@@ -1,12 +1,7 @@
 #!/bin/bash
 # nosql-put on MongoDB: only what is newer is put, users and TLS, and killed at random moments the collection is the source.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/stores.sh
-. "$ROOT/scripts/lib/stores.sh"
+uses oracles databases stores
 need_databases || skip "openssl or jq is missing"
 need_mongodb || skip "MongoDB is missing"
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,8 +1,7 @@
 #!/bin/bash
 # nosql-put on a real Redis: only what is newer is put, and killed at random moments the store is the source.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/stores.sh
-. "$ROOT/scripts/lib/stores.sh"
+uses stores
 need_redis || skip "Redis is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

@@ -1,10 +1,7 @@
 #!/bin/bash
 # spark-render's manifest before a real API server: it takes all of it, the driver may do what Spark needs, and names of the document stay names.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/controlplane.sh
-. "$ROOT/scripts/lib/controlplane.sh"
+uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"
 requires etcd
 PATH=$BAREPLANE_BIN:$PATH

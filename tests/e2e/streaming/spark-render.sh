@@ -1,12 +1,7 @@
 #!/bin/bash
 # One document of windows through stream-agg, through the rendered job on a real broker, and through DuckDB: equal rows, late ones included.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
-# shellcheck source=scripts/lib/spark.sh
-. "$ROOT/scripts/lib/spark.sh"
+uses oracles kafka spark
 need_duckdb || skip "DuckDB is missing"
 need_kafka || skip "Kafka is missing"
 need_spark || skip "Spark is missing"

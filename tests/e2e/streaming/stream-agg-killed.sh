@@ -1,8 +1,7 @@
 #!/bin/bash
 # stream-agg is killed at ten random moments: windows, late rows and rejects are those of one run, and DuckDB's.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
+uses oracles
 need_duckdb || skip "DuckDB is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

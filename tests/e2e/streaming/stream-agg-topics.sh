@@ -1,10 +1,7 @@
 #!/bin/bash
 # stream-agg between topics of a real broker: killed at random moments, shared by three, fenced; DuckDB judges.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/kafka.sh
-. "$ROOT/scripts/lib/kafka.sh"
+uses oracles kafka
 need_duckdb || skip "DuckDB is missing"
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH

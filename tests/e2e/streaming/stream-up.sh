@@ -1,12 +1,7 @@
 #!/bin/bash
 # The example's pipeline on real Kafka, PostgreSQL, MariaDB, Redis and S3, small, run by Airflow and Spark; a database is down at first.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-for part in kafka databases s3 stores spark airflow; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles kafka databases s3 stores spark airflow
 { need_kafka && need_databases && need_moto && need_redis && need_duckdb && need_spark && need_airflow; } || skip "a partner is missing"
 cd "$WORK"
 expect 2 "$ROOT/scripts/stream-up" --keep "$WORK/shop"

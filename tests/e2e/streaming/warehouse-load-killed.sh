@@ -1,8 +1,7 @@
 #!/bin/bash
 # warehouse-load on real PostgreSQL: types, hostile names, drift, and killed at random moments; the table is the source, nothing is there twice.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses databases
 need_databases || skip "PostgreSQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

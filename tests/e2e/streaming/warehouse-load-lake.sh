@@ -1,12 +1,7 @@
 #!/bin/bash
 # A lake's commits become rows of PostgreSQL, each once: folder and bucket, by arguments and by the document, killed in between.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
+uses oracles s3 databases
 need_databases || skip "PostgreSQL is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH

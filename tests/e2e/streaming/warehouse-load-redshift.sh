@@ -1,14 +1,7 @@
 #!/bin/bash
 # warehouse-load into Redshift: the SQL by its grammar and on a real PostgreSQL, the Data API by stand-ins that lose answers, copy half and break off; killed, nothing is there twice.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/oracles.sh
-. "$ROOT/scripts/lib/oracles.sh"
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
-# shellcheck source=scripts/lib/databases.sh
-. "$ROOT/scripts/lib/databases.sh"
-# shellcheck source=scripts/lib/redshift.sh
-. "$ROOT/scripts/lib/redshift.sh"
+uses oracles s3 databases redshift
 need_databases || skip "PostgreSQL is missing"
 need_moto || skip "moto is missing"
 need_duckdb || skip "DuckDB is missing"

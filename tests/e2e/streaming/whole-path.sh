@@ -11,12 +11,7 @@
 # What differs is told with its seed and the number of its round; KEEP=DIR keeps its folder there,
 # and ONLY=ROUND runs that one again.
 . "$(dirname "$0")/../lib.sh"
-# shellcheck source=scripts/lib/setup.sh
-. "$ROOT/scripts/lib/setup.sh"
-for part in oracles databases kafka stores; do
-  # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/$part.sh"
-done
+uses oracles databases kafka stores
 { need_databases && need_duckdb && need_kafka && need_redis && need_mongodb && need_mysql; } || skip "a partner is missing"
 export BAREPLANE_BIN=${BAREPLANE_BIN:-$CARGO_TARGET_DIR/debug}
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,7 +1,7 @@
 //go:build tools
 
 // Package oracles pins BuildKit's daemon and its client, with which img-build
-// builds in tests. Built by scripts/lib/registry.sh outside the checkout.
+// builds in tests. Built by tests/servers/registry.sh outside the checkout.
 package oracles
 
 import (

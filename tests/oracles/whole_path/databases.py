@@ -19,7 +19,7 @@ def asked(words, text):
 
 
 class Postgres:
-    """In a folder as postgres_up makes it (scripts/lib/databases.sh)."""
+    """In a folder as postgres_up makes it (tests/servers/databases.sh)."""
 
     name = types = "postgres"
 

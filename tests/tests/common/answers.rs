@@ -1,6 +1,6 @@
 //! A service of Amazon's that answers what it was once asked: `tests/fixtures/answers.ndjson`.
 //!
-//! A line is a question and its answer, as moto and the stand-in beside it gave them (scripts/lib/amazon.sh);
+//! A line is a question and its answer, as moto and the stand-in beside it gave them (tests/servers/amazon.sh);
 //! whatever else is asked is refused. The stories ask moto itself.
 
 use std::io::{BufRead, BufReader, Read, Write};

@@ -13,7 +13,7 @@ holders() {
 
 # The lab as ha-drill wants it described.
 drill_file() {
-  jq -n --arg lab "$ROOT/scripts/ha-lab" --arg prefix "$LAB-" \
+  jq -n --arg lab "$ROOT/tests/labs/ha-lab" --arg prefix "$LAB-" \
     --arg lb1 "$(via lb1)" --arg lb2 "$(via lb2)" '
     def broken($fault; $node): {inject: [$lab, "break", $fault, $node], heal: [$lab, "heal"]};
     { nodes: {lb1: ($lb1 / " "), lb2: ($lb2 / " ")},

@@ -18,7 +18,7 @@ need_packages() {
   rm -rf "$PACKAGES" && mkdir -p "$PACKAGES"
   # Each in a process of its own: `set -e` does not hold in what is asked for its answer.
   if (set -e; declare part; for part in python node java go rpm; do
-    "$BASH" -ec ". '$ROOT/scripts/lib/setup.sh'; . '$ROOT/scripts/lib/oracles.sh'; . '$ROOT/scripts/lib/packages.sh'; need_go; packages_$part"
+    "$BASH" -ec ". '$ROOT/tests/kit.sh'; uses oracles packages; need_go; packages_$part"
   done) >&2; then
     touch "$PACKAGES/complete"
   else
@@ -29,8 +29,7 @@ need_packages() {
 
 # The tree below the hosts of the cluster's lab.
 packages_debian() (
-  # shellcheck source=scripts/lib/hosts.sh
-  . "$ROOT/scripts/lib/hosts.sh"
+  uses hosts
   is_root && need_hosts && build_root >&2 && root_tree
 )
 

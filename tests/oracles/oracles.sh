@@ -63,7 +63,7 @@ need_forge() {
   { flock 6 && need_wheel RATTLER py-rattler==0.28.0 rattler; } 6>"$ORACLES_CACHE/.forge" || return 1
   say "installing ${*:2} from conda-forge into $place"
   rm -rf "$place"
-  { "$RATTLER" "$ROOT/scripts/lib/forge.py" "$place" "${@:2}" && touch "$place/complete"; } >&2 || {
+  { "$RATTLER" "$ROOT/tests/oracles/forge.py" "$place" "${@:2}" && touch "$place/complete"; } >&2 || {
     say "$2 could not be installed"
     return 1
   }

@@ -12,7 +12,7 @@ NET4=10.77.0
 NET6=fd77::
 VIP4=$NET4.100
 VIP6=${NET6}100
-declare -A HOST=([lb1]=11 [lb2]=12 [cp1]=21 [cp2]=22 [cp3]=23 [cl]=50)
+declare -gA HOST=([lb1]=11 [lb2]=12 [cp1]=21 [cp2]=22 [cp3]=23 [cl]=50)
 NODES=(lb1 lb2 cp1 cp2 cp3 cl)
 
 node_pid() {

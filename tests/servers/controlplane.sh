@@ -17,8 +17,7 @@
 # kubeadm-certs (its key in certificate-key), a bootstrap token (in token), and
 # cluster-info with signatures.
 
-# shellcheck source=scripts/lib/kubernetes.sh
-. "$ROOT/scripts/lib/kubernetes.sh"
+uses kubernetes
 
 CONTROL_PLANE_SANS=${CONTROL_PLANE_SANS:-}
 CONTROL_PLANE_MANAGER_FLAGS=()

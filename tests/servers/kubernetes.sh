@@ -16,7 +16,7 @@ need_kubernetes() {
 # need_cluster_hosts: what hosts-lab starts, the tree below its hosts and these images.
 need_cluster_hosts() (
   # shellcheck source=/dev/null
-  . "$ROOT/scripts/lib/hosts.sh"
+  uses hosts
   is_root && need_hosts && build_root && need_node_images "$(root_tree)"
 )
 

@@ -9,8 +9,7 @@
 #   forget                 nothing was asked yet
 #   amazon_down DIR        ends it
 
-# shellcheck source=scripts/lib/s3.sh
-. "$ROOT/scripts/lib/s3.sh"
+uses s3
 
 amazon_up() {
   local port

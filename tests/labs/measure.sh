@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Drills in the lab, for the benchmark and the demo.
 
-lab() { "$ROOT/scripts/ha-lab" "$@"; }
+lab() { "$ROOT/tests/labs/ha-lab" "$@"; }
 now_ms() { date +%s%3N; }
 
 # How long to look: the guide needs half a minute where ours needs none.

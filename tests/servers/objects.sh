@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Objects in a real API server (scripts/lib/controlplane.sh) whose nodes have no
+# Objects in a real API server (tests/servers/controlplane.sh) whose nodes have no
 # kubelet: what kubelets would report is written in their place, everything
 # else is the work of the real controllers.
 #

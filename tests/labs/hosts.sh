@@ -103,8 +103,8 @@ host_kubernetes() {
   for name in kubeadm kubectl kubelet; do ln -sf "/opt/kubernetes/bin/$name" "$root/usr/bin/$name"; done
   mkdir -p "$root"/opt/cni "$root"/etc/{cni/net.d,kubernetes/manifests}
   ln -s /opt/kubernetes/lib/cni "$root/opt/cni/bin"
-  cp "$ROOT/scripts/lib/kubelet.service" "$root/usr/lib/systemd/system/kubelet.service"
-  install -m 0755 "$ROOT/scripts/lib/own-kernel" "$root/usr/lib/own-kernel"
+  cp "$ROOT/tests/labs/kubelet.service" "$root/usr/lib/systemd/system/kubelet.service"
+  install -m 0755 "$ROOT/tests/labs/own-kernel" "$root/usr/lib/own-kernel"
   systemctl --quiet --root="$root" enable kubelet 2>/dev/null
   # All hosts have the machine's disk: one that is nearly full is no reason to run nothing, or to
   # throw away images that nobody can pull again.
