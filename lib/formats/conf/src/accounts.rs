@@ -63,6 +63,11 @@ impl Secret {
         self.hash.is_empty()
     }
 
+    /// Whether it is locked, as by `passwd -l`: an SSH daemon without PAM refuses its keys too (sshd(8)).
+    pub fn is_locked(&self) -> bool {
+        self.hash.starts_with('!')
+    }
+
     /// Whether there is a password that gets in: what is locked begins with `!` or `*`.
     pub fn opens(&self) -> bool {
         !self.hash.starts_with(['!', '*'])

@@ -80,6 +80,17 @@ impl Fstab {
     }
 }
 
+/// Whether two paths are one mount point: a slash at the end does not count.
+pub fn is_same_place(one: &str, other: &str) -> bool {
+    one.trim_end_matches('/') == other.trim_end_matches('/')
+}
+
+/// Whether an option is in effect: of `noexec` and `exec` the last one counts (mount(8)).
+pub fn has_option(options: &str, option: &str) -> bool {
+    let plain = |word: &'_ str| word.strip_prefix("no").unwrap_or(word).to_owned();
+    options.split(',').rfind(|one| plain(one) == plain(option)) == Some(option)
+}
+
 /// The entry a line holds, if it holds one.
 fn entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
     let seen = &line[..line.len().min(LINE_BYTES)];

@@ -33,6 +33,13 @@ pub struct Line {
     pub only: Option<String>,
 }
 
+impl Line {
+    /// Whether it is for every connection: outside of any `Match`, or below `Match all`.
+    pub fn is_for_all(&self) -> bool {
+        self.only.as_ref().is_none_or(|only| only.split(", ").all(|one| one.eq_ignore_ascii_case("all")))
+    }
+}
+
 /// Reads a configuration. `named` gives path and text of the files a pattern names, in order.
 pub fn read(path: &str, text: &str, named: &mut dyn FnMut(&str) -> Vec<(String, String)>) -> Vec<Line> {
     let mut lines = Vec::new();
@@ -81,9 +88,21 @@ fn file(
     }
 }
 
-/// The line that counts for all connections.
+/// The line that counts for all connections. One below `Match all` wins over the others, if its keyword
+/// is one that a `Match` can change.
 pub fn first<'a>(lines: &'a [Line], keyword: &str) -> Option<&'a Line> {
-    lines.iter().find(|line| line.only.is_none() && line.keyword == keyword)
+    const FIXED: [&str; 7] = [
+        "ciphers",
+        "kexalgorithms",
+        "logingracetime",
+        "macs",
+        "permituserenvironment",
+        "strictmodes",
+        "usepam",
+    ];
+    let mut all = lines.iter().filter(|line| line.is_for_all() && line.keyword == keyword);
+    let matched = all.clone().find(|line| line.only.is_some() && !FIXED.contains(&keyword));
+    matched.or_else(|| all.next())
 }
 
 /// The words of a line: keyword and value may have an `=` between them, words may be quoted, and
@@ -256,5 +275,13 @@ mod tests {
         fn any_text_is_taken(text in "([A-Za-z\"=# \t]{0,12}\n?){0,9}") {
             prop_assert!(read("/c", &text, &mut |_| Vec::new()).len() <= text.lines().count());
         }
+    }
+
+    #[test]
+    fn what_follows_match_all_is_for_everybody() {
+        let text = "X11Forwarding no\nUsePAM no\nMatch User a\nBanner /a\nMatch All\nX11Forwarding yes\nUsePAM yes\n";
+        let lines = read("/c", text, &mut |_| Vec::new());
+        let found = ["x11forwarding", "usepam", "banner"].map(|keyword| Some(first(&lines, keyword)?.number));
+        assert_eq!(found, [Some(6), Some(2), None]);
     }
 }
