@@ -34,7 +34,7 @@ pub(super) fn look(keyword: &str, expected: &Expected, facts: &Facts) -> Result<
     // Somebody wanted it so for some: that is told, and left to them.
     let some = daemon.lines.iter().filter(|line| line.keyword == lower && !expected.holds(&line.value));
     all.extend(some.filter_map(|line| {
-        let only = line.only.as_ref()?;
+        let only = line.only.as_ref().filter(|_| !line.is_for_all())?;
         let found = Found::new(Status::Warn).at(&line.file, Some(line.number)).is(&line.value);
         Some(found.should_be(expected.words()).note(format!("this applies to: {only}")))
     }));
@@ -86,5 +86,11 @@ mod tests {
         let config = "PermitRootLogin no\nMatch Address 10.0.0.0/8\nPermitRootLogin yes\n";
         let found = looked(config, "PermitRootLogin", &["no"]);
         assert_eq!(found, [(Status::Pass, Some(1)), (Status::Warn, Some(3))]);
+    }
+
+    #[test]
+    fn an_exception_for_all_is_the_rule() {
+        let config = "PermitRootLogin no\nMatch all\nPermitRootLogin yes\n";
+        assert_eq!(looked(config, "PermitRootLogin", &["no"]), [(Status::Fail, Some(3))]);
     }
 }
