@@ -41,7 +41,18 @@ pub(super) fn sources(what: Sources, facts: &Facts) -> Result<Vec<Found>, String
     let at = |found: Found, path: &str, source: &Source| {
         found.at(path, Some(source.line)).is(source.uris.join(" "))
     };
+    // Debian's unstable has the code name of the next release, no version, and no security suite.
+    let is_unstable = |suite: &String| ["sid", "unstable"].contains(&suite.as_str());
+    let rolls = || {
+        let is_numbered = facts.release()?.is_none_or(|os| os.version.is_some());
+        Ok::<_, String>(
+            !is_numbered && enabled.clone().any(|(_, source)| source.suites.iter().any(is_unstable)),
+        )
+    };
     let bad: Vec<Found> = match what {
+        Sources::Security | Sources::OneRelease if rolls()? => {
+            return Ok(vec![Found::not_applicable("unstable is not a release")]);
+        }
         Sources::Security => return security(&all, facts).map(|found| vec![found]),
         Sources::Trusted => {
             let is_blind = |source: &Source| {
@@ -176,5 +187,20 @@ mod tests {
     fn a_source_that_needs_no_signature_is_told() {
         let text = "deb [trusted=yes] http://x/ ./\ndeb http://y/ stable main\n";
         assert_eq!(judged("etc/apt/sources.list", text, Sources::Trusted), [(Status::Fail, Some(1))]);
+    }
+
+    // CISOfy/lynis#906
+    #[test]
+    fn unstable_has_no_security_suite_but_a_release_that_takes_from_it_is_told() {
+        let (list, text) = ("etc/apt/sources.list", "deb http://x/debian sid main\n");
+        for what in [Sources::Security, Sources::OneRelease] {
+            assert_eq!(judged(list, text, what), [(Status::NotApplicable, None)]);
+            let release = (DEBIAN.0, "ID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n");
+            let (_folder, system) = system(&[release, (list, text)]);
+            assert_eq!(
+                sources(what, &Facts::new(&system, SystemTime::now())).unwrap()[0].status,
+                Status::Fail
+            );
+        }
     }
 }
