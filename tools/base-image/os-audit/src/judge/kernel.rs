@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use conf::fstab::Fstab;
+use conf::fstab::{self, Fstab};
 use conf::sysctl::{self, Reader};
 use records::Remedy;
 
-use super::{Found, value};
+use super::{Found, services, value};
 use crate::facts::Facts;
 use crate::rules::Expected;
 
@@ -60,11 +60,27 @@ pub(super) fn module(name: &str, wanted: bool, facts: &Facts) -> Result<Found, S
         let found = Found::holds(forbidden.is_none()).is(name).should_be("not forbidden");
         return Ok(at(found));
     }
+    if let Some(list) = built_in(name, facts)? {
+        let found = Found::new(records::Status::Warn).at(list, None).is(name);
+        return Ok(found.note("it is built into the kernel, so modprobe cannot disable it"));
+    }
     if forbidden.is_none() && facts.modules()?.is_some_and(|all| !all.contains(&plain(name))) {
         return Ok(Found::holds(true).is(name).note("no kernel here has it"));
     }
     let found = Found::holds(forbidden.is_some()).is(name).should_be(format!("install {name} /bin/false"));
     Ok(at(found).mended_by(Remedy::Module { name: name.to_owned() }))
+}
+
+/// The list of a kernel that has a module built in.
+fn built_in(name: &str, facts: &Facts) -> Result<Option<String>, String> {
+    let end = format!("/{}.ko", plain(name));
+    for path in facts.system.named("/lib/modules/*/modules.builtin") {
+        if facts.system.text(&path)?.is_some_and(|text| plain(&text).lines().any(|line| line.ends_with(&end)))
+        {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
 }
 
 /// The line that keeps a module from being loaded even by its name.
@@ -88,7 +104,7 @@ fn plain(name: &str) -> String {
     name.replace('-', "_")
 }
 
-/// What fstab says; on a machine that runs, what is mounted.
+/// What fstab says, or else a mount unit; on a machine that runs, what is mounted.
 pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Found, String> {
     let want = if options.is_empty() { "a separate file system".to_owned() } else { options.join(",") };
     let table = Fstab::new(facts.system.bytes("/etc/fstab")?.unwrap_or_default().to_vec());
@@ -97,7 +113,7 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
         table.entries().map(|entry| (entry.line, text(&entry.target), text(&entry.options))).collect();
     let mut file = "/etc/fstab";
     let now = if facts.system.is_running() { fs::read_to_string("/proc/self/mounts").ok() } else { None };
-    let has_entry = entries.iter().any(|(_, target, _)| target == path);
+    let has_entry = entries.iter().any(|(_, target, _)| fstab::is_same_place(target, path));
     if let Some(now) = now.filter(|_| !has_entry) {
         file = "/proc/self/mounts";
         let rows = (1..).zip(now.lines()).filter_map(|(line, row)| {
@@ -110,19 +126,40 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
         return Ok(Found::not_applicable("nothing is mounted here yet: this is decided at installation"));
     }
     // What is mounted last lies on top.
-    let entry = entries.iter().rfind(|(_, target, _)| target == path);
+    let entry = entries.iter().rfind(|(_, target, _)| fstab::is_same_place(target, path));
     let Some((line, _, has)) = entry else {
+        if file == "/etc/fstab"
+            && let Some(found) = mount_unit(path, options, facts)?
+        {
+            return Ok(found.should_be(want));
+        }
         // Without an entry systemd mounts some itself, with options of its own.
         let is_own = options.is_empty();
         let found =
             if is_own { Found::holds(false) } else { Found::not_applicable("not a separate file system") };
         return Ok(found.at(file, None).should_be(want));
     };
-    let lacks: Vec<_> =
-        options.iter().filter(|option| !has.split(',').any(|has| has == **option)).cloned().collect();
+    let lacks: Vec<_> = options.iter().filter(|option| !fstab::has_option(has, option)).cloned().collect();
     let remedy =
         (file == "/etc/fstab").then(|| Remedy::Mount { path: path.to_owned(), options: lacks.clone() });
     Ok(Found::holds(lacks.is_empty()).at(file, Some(*line)).is(has).should_be(want).mended_by(remedy))
+}
+
+/// What the unit says that mounts a path at boot; the last `Options=` counts (systemd.mount(5)).
+fn mount_unit(path: &str, options: &[String], facts: &Facts) -> Result<Option<Found>, String> {
+    let name = path.trim_matches('/').replace('-', "\\x2d").replace('/', "-");
+    let files = services::started_by(&format!("{name}.mount"), facts)?;
+    let Some(own) = files.first() else { return Ok(None) };
+    let (mut file, mut line, mut has) = (own, None, String::new());
+    for path in &files {
+        for (number, said) in (1..).zip(facts.system.text(path)?.unwrap_or_default().lines()) {
+            if let Some((_, value)) = said.split_once('=').filter(|(key, _)| key.trim() == "Options") {
+                (file, line, has) = (path, Some(number), value.trim().to_owned());
+            }
+        }
+    }
+    let holds = options.iter().all(|option| fstab::has_option(&has, option));
+    Ok(Some(Found::holds(holds).at(file, line).is(has)))
 }
 
 #[cfg(test)]
@@ -178,5 +215,39 @@ mod tests {
         let found = mount("/tmp", &options, &facts(&tree)).unwrap();
         assert_eq!((found.status, found.line), (Status::Fail, Some(2)));
         assert_eq!(mount("/home", &[], &facts(&tree)).unwrap().status, Status::Fail);
+    }
+
+    // ComplianceAsCode/content#11184
+    #[test]
+    fn a_mount_unit_counts_with_its_drop_ins_if_it_is_enabled() {
+        let files = [
+            ("etc/fstab", "/dev/a / ext4 defaults 0 1\n"),
+            ("usr/lib/systemd/system/tmp.mount", "[Mount]\nWhere=/tmp\nOptions=nodev\n"),
+            ("etc/systemd/system/tmp.mount.d/a.conf", "[Mount]\nOptions=noexec\n"),
+            ("etc/systemd/system/local-fs.target.wants/tmp.mount@", "/usr/lib/systemd/system/tmp.mount"),
+        ];
+        let (_folder, tree) = system(&files);
+        let status = |options: &[String]| mount("/tmp", options, &facts(&tree)).unwrap().status;
+        let found = [status(&[]), status(&["noexec".into()]), status(&["nodev".into()])];
+        assert_eq!(found, [Status::Pass, Status::Pass, Status::Fail]);
+        let (_folder, tree) = system(&files[..3]);
+        assert_eq!(mount("/tmp", &[], &facts(&tree)).unwrap().status, Status::Fail);
+    }
+
+    #[test]
+    fn the_last_option_counts_and_a_slash_at_the_end_does_not() {
+        let (_folder, tree) = system(&[("etc/fstab", "tmpfs /tmp/ tmpfs noexec,dev,nodev,exec 0 0\n")]);
+        let status = |option: &str| mount("/tmp", &[option.into()], &facts(&tree)).unwrap().status;
+        assert_eq!((status("nodev"), status("noexec")), (Status::Pass, Status::Fail));
+    }
+
+    #[test]
+    fn a_module_that_is_built_in_does_not_pass() {
+        let (_folder, tree) = system(&[
+            ("lib/modules/6/modules.dep", ""),
+            ("lib/modules/6/modules.builtin", "kernel/drivers/usb/storage/usb-storage.ko\n"),
+        ]);
+        let status = |name: &str| module(name, false, &facts(&tree)).unwrap().status;
+        assert_eq!((status("usb_storage"), status("storage")), (Status::Warn, Status::Pass));
     }
 }

@@ -69,6 +69,17 @@ pub(super) fn look(units: &[String], wanted: Switch, facts: &Facts) -> Result<Fo
     }))
 }
 
+/// The files of a unit that starts at boot: its own, then its drop-ins. None if it does not start.
+pub(super) fn started_by(unit: &str, facts: &Facts) -> Result<Vec<String>, String> {
+    if !matches!(state(unit, facts)?, Unit::Wanted(_)) {
+        return Ok(Vec::new());
+    }
+    let own = UNITS.iter().map(|folder| format!("{folder}/{unit}")).find(|path| facts.system.has(path));
+    let folders = UNITS.map(|folder| format!("{folder}/{unit}.d"));
+    let parts = facts.system.layered(&folders.each_ref().map(String::as_str), ".conf");
+    Ok(own.into_iter().chain(parts).collect())
+}
+
 fn state(unit: &str, facts: &Facts) -> Result<Unit, String> {
     let system = facts.system;
     if UNITS.iter().any(|folder| system.link(&format!("{folder}/{unit}")) == Some("/dev/null")) {

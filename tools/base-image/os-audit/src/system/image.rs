@@ -31,7 +31,7 @@ const KEPT: [&str; 20] = [
     "var/lib/rpmmanifest/",
 ];
 /// The same, by how their paths end.
-const KEPT_NAMES: [&str; 2] = ["/.ssh/authorized_keys", "/modules.dep"];
+const KEPT_NAMES: [&str; 3] = ["/.ssh/authorized_keys", "/modules.builtin", "/modules.dep"];
 
 impl System {
     /// What a container of this image would see.
