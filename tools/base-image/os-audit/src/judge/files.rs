@@ -190,4 +190,18 @@ mod tests {
         assert_eq!(found[0].file.as_deref(), Some("/etc/b"));
         assert!(matches!(&found[0].remedy, Some(Remedy::Access { mode, .. }) if mode == "0640"));
     }
+
+    // k0sproject/k0s#2487
+    #[test]
+    fn what_pods_write_is_not_the_machines() {
+        let paths = ["srv/a", "var/lib/k0s/kubelet/pods/a/b", "var/lib/kubelet/pods/a/b"];
+        let (folder, _) = system(&paths.map(|path| (path, "")));
+        for path in paths {
+            let bits = std::os::unix::fs::PermissionsExt::from_mode(0o666);
+            std::fs::set_permissions(folder.path().join(path), bits).unwrap();
+        }
+        let system = crate::system::System::tree(folder.path()).unwrap();
+        let found = search(&Search::WorldWritable, &Facts::new(&system, SystemTime::now())).unwrap();
+        assert_eq!(found.iter().map(|found| found.file.as_deref()).collect::<Vec<_>>(), [Some("/srv/a")]);
+    }
 }

@@ -31,15 +31,19 @@ const OWN: [FsType; 8] = [
 
 /// Other systems' files: of containers and their images. What the kubelet and containerd put there
 /// for them is everybody's to write.
-const OTHERS: [&str; 12] = [
+const OTHERS: [&str; 16] = [
     "run/containerd",
     "run/docker",
+    "run/k0s/containerd",
     "run/k3s/containerd",
     "var/lib/containerd",
     "var/lib/containers",
     "var/lib/docker",
+    "var/lib/k0s/containerd",
+    "var/lib/k0s/kubelet/pods",
     "var/lib/kubelet/pods",
     "var/lib/rancher/k3s/agent/containerd",
+    "var/lib/rancher/k3s/agent/kubelet/pods",
     "var/lib/rancher/rke2/agent/containerd",
     "var/snap/microk8s/common/run/containerd",
     "var/snap/microk8s/common/var/lib/containerd",
