@@ -111,8 +111,19 @@ fn homes(known: &Known, facts: &Facts) -> Vec<Found> {
         let (place, node) = facts.system.find(&user.home)?;
         let mode = format!("{:04o}", node.mode & 0o7750);
         let remedy = Remedy::Access { path: place.clone(), mode, owner: None, group: None };
+        // Closing a folder of somebody else, such as /usr/bin or an SFTP chroot, shuts its users out.
+        let is_own = if facts.has_owners() {
+            node.owner.0 == user.id
+        } else {
+            place.starts_with("/home/") || place == "/root"
+        };
         let found = Found::holds(node.mode & 0o0027 == 0).at(place, None);
-        Some(found.is(format!("{:04o}", node.mode)).should_be("0750 or stricter").mended_by(remedy))
+        let found = found.is(format!("{:04o}", node.mode)).should_be("0750 or stricter");
+        Some(if is_own {
+            found.mended_by(remedy)
+        } else {
+            found.note(format!("it is the home of {}, who does not own it", user.name))
+        })
     });
     let found: Vec<_> = found.collect();
     if found.is_empty() {
@@ -161,5 +172,16 @@ mod tests {
         assert_eq!(broken(Accounts::ShadowGroupEmpty), [(Some(2), Some("ann".into()))]);
         assert_eq!(broken(Accounts::SystemWithoutShell), [(Some(4), Some("games: /bin/sh".into()))]);
         assert!(broken(Accounts::UniqueNames).is_empty() && broken(Accounts::Shadowed).is_empty());
+    }
+
+    #[test]
+    fn a_home_that_is_a_folder_of_the_system_is_told_and_not_closed() {
+        let passwd = "job:x:54321:1::/usr/bin:/bin/sh\n";
+        let (folder, _) = system(&[("etc/passwd", passwd), ("usr/bin/a", "")]);
+        let bits = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+        std::fs::set_permissions(folder.path().join("usr/bin"), bits).unwrap();
+        let system = crate::system::System::tree(folder.path()).unwrap();
+        let found = look(Accounts::HomesPrivate, &Facts::new(&system, SystemTime::now())).unwrap();
+        assert_eq!((found[0].status, found[0].remedy.is_none()), (Status::Fail, true));
     }
 }
