@@ -85,7 +85,9 @@ pub(crate) fn judge(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFindin
     } else {
         vec![Found::not_applicable(format!("no {}", rule.needs.join(" or ")))]
     };
-    found.into_iter().map(|found| finding(rule, target, found)).collect()
+    let may_mend = !rule.mend_unless.iter().any(|path| facts.system.has(path));
+    let found = found.into_iter().map(|found| if may_mend { found } else { found.mended_by(None) });
+    found.map(|found| finding(rule, target, found)).collect()
 }
 
 fn look(rule: &Rule, facts: &Facts) -> Result<Vec<Found>, String> {

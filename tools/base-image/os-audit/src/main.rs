@@ -60,7 +60,8 @@
 //! A rule checks one of `file` (path, mode, owner, group), `content`, `setuid`, `search`, `accounts`, `sshd`,
 //! `sysctl`, `mount`, `module`, `service`, `package`, `setting`, `words`, `sources` or `release`. Compare the
 //! value with `is`, `min`, `max` or `without`. `set` is the value that os-harden writes, `default` the value
-//! if nothing sets it. With `advice: true` the rule only warns; with `mend: false` os-harden does not fix it.
+//! if nothing sets it. With `advice: true` the rule only warns; with `mend: false` os-harden does not fix it,
+//! and with `mend_unless` not on a system that has one of these paths.
 //!
 //! # Exit status
 //!

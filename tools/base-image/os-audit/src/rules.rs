@@ -51,6 +51,8 @@ pub(crate) struct Rule {
     pub(crate) advice: bool,
     /// Whether os-harden may mend it.
     pub(crate) mend: bool,
+    /// With one of these paths it may not: another program has a say there.
+    pub(crate) mend_unless: Vec<String>,
     /// Whether it is about what is copied to many machines, and not about one that runs.
     pub(crate) images: bool,
     /// Without one of these paths it means nothing.
@@ -187,7 +189,7 @@ pub(crate) struct Setting {
 #[derive(Clone, Debug)]
 pub(crate) struct Words {
     pub(crate) paths: Vec<String>,
-    pub(crate) lacks: String,
+    pub(crate) lacks: Vec<String>,
     /// Only lines that have this are looked at.
     pub(crate) with: Option<String>,
 }
@@ -314,6 +316,7 @@ fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
         reference: keys.optional("ref", Field::text),
         advice: keys.or("advice", false, Field::boolean),
         mend: keys.or("mend", true, Field::boolean),
+        mend_unless: keys.or("mend_unless", Vec::new(), texts),
         images: keys.or("images", false, Field::boolean),
         needs: keys.or("needs", Vec::new(), texts),
         test: test(&mut keys, field)?,
@@ -467,7 +470,7 @@ fn setting(field: &Field) -> Option<Test> {
 fn words(field: &Field) -> Option<Test> {
     let mut keys = field.keys()?;
     let paths = keys.required("path", texts);
-    let lacks = keys.required("lacks", Field::text);
+    let lacks = keys.required("lacks", texts);
     let with = keys.optional("with", Field::text);
     keys.finish();
     Some(Test::Words(Words { paths: paths?, lacks: lacks?, with }))
@@ -485,6 +488,7 @@ pub(crate) fn of_nodes() -> Vec<Rule> {
         reference: Some("node-prep(1)".to_owned()),
         advice: false,
         mend: true,
+        mend_unless: Vec::new(),
         images: false,
         needs: Vec::new(),
         test,

@@ -157,7 +157,7 @@ rules:
 - {id: module-hfs, for: machines, severity: low, cis: "1.1.1.3", why: a file system nobody uses, module: hfs}
 - {id: module-hfsplus, for: machines, severity: low, cis: "1.1.1.4", why: a file system nobody uses, module: hfsplus}
 - {id: module-jffs2, for: machines, severity: low, cis: "1.1.1.5", why: a file system nobody uses, module: jffs2}
-- {id: module-udf, for: [minimal], severity: low, cis: "1.1.1.8", why: a file system nobody uses, module: udf}
+- {id: module-udf, for: [minimal], severity: low, cis: "1.1.1.8", why: a file system nobody uses, mend_unless: /etc/waagent.conf, fix: "Azure provisions a machine from a UDF disk: disable the module after the first boot", module: udf}
 - {id: module-usb-storage, for: machines, cis: "1.1.1.9", stig: UBTU-22-291010, why: a stick in the machine carries data away, module: usb-storage}
 - {id: module-dccp, for: machines, cis: "3.2.1", why: a protocol nobody uses that was the way into kernels, module: dccp}
 - {id: module-tipc, for: machines, cis: "3.2.2", why: a protocol nobody uses that was the way into kernels, module: tipc}
@@ -233,7 +233,7 @@ rules:
 - {id: apt-one-release, severity: high, why: an upgrade takes half of another release, fix: name the release that is installed, sources: one-release}
 - {id: apt-signed, severity: critical, stig: UBTU-22-214010, why: packages are installed that nobody signed, needs: /etc/apt, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Get::AllowUnauthenticated", is: ["false", "0", "no"], default: "false"}}
 - {id: apt-insecure, severity: critical, why: lists of packages are believed that nobody signed, needs: /etc/apt, setting: {file: /etc/apt/apt.conf, form: apt, key: "Acquire::AllowInsecureRepositories", is: ["false", "0", "no"], default: "false"}}
-- {id: dnf-signed, severity: critical, mend: false, why: packages are installed that nobody signed, fix: "set gpgcheck=1 and name the key with gpgkey", words: {path: [/etc/dnf/dnf.conf, /etc/yum.conf, /etc/yum.repos.d/*.repo, /etc/zypp/repos.d/*.repo], lacks: "0", with: gpgcheck}}
+- {id: dnf-signed, severity: critical, mend: false, why: packages are installed that nobody signed, fix: "set gpgcheck=1 and name the key with gpgkey", words: {path: [/etc/dnf/dnf.conf, /etc/yum.conf, /etc/yum.repos.d/*.repo, /etc/zypp/repos.d/*.repo], lacks: ["0", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"], with: gpgcheck}}
 - {id: upgrades-lists, for: machines, why: without new lists nothing is upgraded, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Periodic::Update-Package-Lists", min: 1, default: "0"}}
 - {id: upgrades-on, for: machines, why: it is installed and does nothing, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Periodic::Unattended-Upgrade", min: 1, default: "0"}}
 - {id: upgrades-no-reboot, for: [kubernetes-node], severity: high, why: a node has to be drained before it boots, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "Unattended-Upgrade::Automatic-Reboot", is: ["false", "0", "no"], default: "false"}}
@@ -248,7 +248,7 @@ rules:
 - {id: core-dumps, for: machines, cis: "1.5.3", why: memory of programs holds their secrets, needs: /usr/lib/systemd/systemd-coredump, setting: {file: /etc/systemd/coredump.conf, section: Coredump, key: Storage, is: none, default: external}}
 - {id: journal-kept, for: machines, cis: "6.1.2.4", why: what happened before a crash is gone after the boot, needs: /usr/lib/systemd/systemd-journald, setting: {file: /etc/systemd/journald.conf, section: Journal, key: Storage, is: persistent, default: auto}}
 - {id: journal-compressed, for: machines, severity: low, cis: "6.1.2.3", why: logs fill the disk sooner, needs: /usr/lib/systemd/systemd-journald, setting: {file: /etc/systemd/journald.conf, section: Journal, key: Compress, is: "yes", default: "yes"}}
-- {id: pam-nullok, severity: high, cis: "5.3.3.4.1", stig: UBTU-22-611060, why: an empty password gets in, words: {path: [/etc/pam.d/common-auth, /etc/pam.d/system-auth, /etc/pam.d/password-auth], lacks: nullok, with: pam_unix.so}}
+- {id: pam-nullok, severity: high, cis: "5.3.3.4.1", stig: UBTU-22-611060, why: an empty password gets in, mend_unless: /etc/authselect/authselect.conf, fix: "`authselect enable-feature without-nullok`", words: {path: [/etc/pam.d/common-auth, /etc/pam.d/system-auth, /etc/pam.d/password-auth], lacks: nullok, with: pam_unix.so}}
 - {id: sudo-password, for: machines, advice: true, cis: "5.2.4", stig: UBTU-22-432010, why: who has the user has root, fix: "take NOPASSWD out, unless a machine logs in there", words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: NOPASSWD}}
 - {id: sudo-authenticate, for: machines, severity: high, cis: "5.2.5", why: who has the user has root, fix: take !authenticate out, mend: false, words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: "!authenticate"}}
 - {id: cron-allow, for: machines, severity: low, cis: "2.4.1.8", why: everybody has commands run while nobody looks, needs: /usr/bin/crontab, content: {path: /etc/cron.allow, is: present}}

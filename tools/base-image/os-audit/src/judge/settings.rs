@@ -123,12 +123,11 @@ pub(super) fn words(wanted: &Words, facts: &Facts) -> Result<Vec<Found>, String>
                 let mut words = said.split(|sign: char| sign.is_whitespace() || ",:=".contains(sign));
                 words.any(|one| one == word)
             };
-            if has(&wanted.lacks) && wanted.with.as_deref().is_none_or(has) {
-                let remedy = Remedy::Word {
-                    path: path.clone(),
-                    word: wanted.lacks.clone(),
-                    with: wanted.with.clone(),
-                };
+            if let Some(word) = wanted.lacks.iter().find(|word| has(word))
+                && wanted.with.as_deref().is_none_or(has)
+            {
+                let remedy =
+                    Remedy::Word { path: path.clone(), word: word.clone(), with: wanted.with.clone() };
                 found
                     .push(Found::new(Status::Fail).at(&path, Some(number)).is(line.trim()).mended_by(remedy));
             }
@@ -181,7 +180,8 @@ mod tests {
     fn a_word_is_found_in_lines_that_count_alone() {
         let (_folder, system) =
             system(&[("etc/sudoers.d/a", "# NOPASSWD\nann ALL=(ALL) NOPASSWD:ALL # x\nbob ALL=ALL\n")]);
-        let wanted = Words { paths: vec!["/etc/sudoers.d/*".into()], lacks: "NOPASSWD".into(), with: None };
+        let wanted =
+            Words { paths: vec!["/etc/sudoers.d/*".into()], lacks: vec!["NOPASSWD".into()], with: None };
         let found = words(&wanted, &Facts::new(&system, SystemTime::now())).unwrap();
         assert_eq!(found.iter().map(|found| found.line).collect::<Vec<_>>(), [Some(2)]);
     }
