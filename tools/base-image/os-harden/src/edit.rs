@@ -1,6 +1,6 @@
 //! Texts of configurations, changed where they have to be and nowhere else.
 
-use conf::apt_conf;
+use conf::{apt_conf, fstab};
 use records::SettingForm;
 
 /// Goes before a line that is taken out of use.
@@ -109,10 +109,10 @@ pub(crate) fn without(text: &str, word: &str, with: Option<&str>) -> String {
 pub(crate) fn mount(text: &str, path: &str, options: &[String]) -> String {
     let lines = text.split_inclusive('\n').map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        if line.trim_start().starts_with('#') || fields.len() < 4 || fields[1] != path {
+        if line.trim_start().starts_with('#') || fields.len() < 4 || !fstab::is_same_place(fields[1], path) {
             return line.to_owned();
         }
-        let has = |option: &&String| fields[3].split(',').any(|has| has == option.as_str());
+        let has = |option: &&String| fstab::has_option(fields[3], option);
         let added: String =
             options.iter().filter(|option| !has(option)).map(|option| format!(",{option}")).collect();
         // The fourth field, wherever it begins.
@@ -164,5 +164,11 @@ mod tests {
         assert_eq!(changed, text.replacen("tmpfs defaults  0", "tmpfs defaults,nodev,nosuid  0", 1));
         assert_eq!(mount(&changed, "/tmp", &options), changed);
         assert_eq!(comment("a\nb\n", 2), "a\n#os-harden# b\n");
+    }
+
+    #[test]
+    fn an_option_that_a_later_one_undoes_is_added_again() {
+        let changed = mount("tmpfs /tmp/ tmpfs noexec,exec 0 0\n", "/tmp", &["noexec".to_owned()]);
+        assert_eq!(changed, "tmpfs /tmp/ tmpfs noexec,exec,noexec 0 0\n");
     }
 }
