@@ -8,19 +8,47 @@ use node::Machine;
 /// Groups whose members become root.
 const ADMINISTRATORS: [&str; 3] = ["sudo", "wheel", "admin"];
 
-/// The names of those who get in as root, or become it.
-pub(crate) fn ways_in(machine: &Machine, config: &[Line]) -> Vec<String> {
-    let text = |path: &str| machine.text(path).ok().flatten().unwrap_or_default();
-    let says = |keyword: &str| {
-        let line = sshd::first(config, keyword).map(|line| line.value.to_lowercase());
-        line.or_else(|| sshd::default(keyword, (99, 0)).map(str::to_owned)).unwrap_or_default()
+/// What holds for a keyword, in lower case.
+fn said(config: &[Line], keyword: &str) -> String {
+    let line = sshd::first(config, keyword).map(|line| line.value.to_lowercase());
+    line.or_else(|| sshd::default(keyword, (99, 0)).map(str::to_owned)).unwrap_or_default()
+}
+
+/// Whether all methods of one list of `AuthenticationMethods` will do; none if any single one is enough.
+fn has_methods(config: &[Line], will_do: impl Fn(&str) -> bool) -> Option<bool> {
+    let lists = said(config, "authenticationmethods");
+    // `keyboard-interactive:pam` names a device.
+    let is_done =
+        |list: &str| list.split(',').all(|method| will_do(method.split(':').next().unwrap_or(method)));
+    (!["", "any"].contains(&lists.as_str())).then(|| lists.split_whitespace().any(is_done))
+}
+
+/// Whether the daemon starts: not if each list of `AuthenticationMethods` has a method that is off.
+pub(crate) fn starts(config: &[Line]) -> bool {
+    let is_on = |method: &str| {
+        let keyword = match method {
+            "publickey" => "pubkeyauthentication",
+            "password" => "passwordauthentication",
+            "keyboard-interactive" => "kbdinteractiveauthentication",
+            "hostbased" => "hostbasedauthentication",
+            "gssapi-with-mic" => "gssapiauthentication",
+            _ => return true,
+        };
+        said(config, keyword) == "yes"
     };
+    has_methods(config, is_on) != Some(false)
+}
+
+/// The names of those who get in as root, or become it, once the accounts `locked` are locked too.
+pub(crate) fn ways_in(machine: &Machine, config: &[Line], locked: &[String]) -> Vec<String> {
+    let text = |path: &str| machine.text(path).ok().flatten().unwrap_or_default();
+    let says = |keyword: &str| said(config, keyword);
     let groups = accounts::groups(&text("/etc/group"));
     let secrets = accounts::secrets(&text("/etc/shadow"));
     let root = says("permitrootlogin");
     let takes_keys = says("pubkeyauthentication") == "yes";
-    let takes_passwords = says("passwordauthentication") == "yes"
-        || (says("kbdinteractiveauthentication") == "yes" && says("usepam") == "yes");
+    let (takes_passwords, has_pam) = (says("passwordauthentication") == "yes", says("usepam") == "yes");
+    let asks = says("kbdinteractiveauthentication") == "yes" && has_pam;
     let sudoers = sudoers(machine);
     let groups_of = |user: &User| -> Vec<String> {
         let is_in = |group: &&accounts::Group| group.id == user.group || group.members.contains(&user.name);
@@ -41,8 +69,23 @@ pub(crate) fn ways_in(machine: &Machine, config: &[Line]) -> Vec<String> {
         let by_key = takes_keys
             && has_key(machine, config, user)
             && (!is_root || matches!(root.as_str(), "yes" | "prohibit-password" | "without-password"));
-        let by_password = takes_passwords && has_password && (!is_root || root == "yes");
-        user.has_shell() && has_rights && is_let_in(config, user, &mine) && (by_key || by_password)
+        let may_type = !is_root || root == "yes";
+        let by_password = takes_passwords && has_password && may_type;
+        let by_methods = has_methods(config, |method| match method {
+            "publickey" => by_key,
+            "password" => by_password,
+            // As a second factor PAM may ask for a code instead of the password.
+            "keyboard-interactive" => asks && may_type,
+            _ => false,
+        });
+        let is_known = by_methods.unwrap_or(by_key || by_password || (asks && has_password && may_type));
+        let is_locked = locked.contains(&user.name)
+            || secrets.iter().any(|secret| secret.name == user.name && secret.is_locked());
+        user.has_shell()
+            && has_rights
+            && is_let_in(config, user, &mine)
+            && is_known
+            && (has_pam || !is_locked)
     };
     users.iter().filter(enters).map(|user| user.name.clone()).collect()
 }
@@ -79,7 +122,7 @@ fn has_key(machine: &Machine, config: &[Line], user: &User) -> bool {
 /// Whether `AllowUsers` and its kin let somebody in, wherever he comes from.
 fn is_let_in(config: &[Line], user: &User, groups: &[String]) -> bool {
     let lists = |keyword: &str, names: &[String]| {
-        let lines = config.iter().filter(|line| line.only.is_none() && line.keyword == keyword);
+        let lines = config.iter().filter(|line| line.is_for_all() && line.keyword == keyword);
         let mut patterns = lines.flat_map(|line| line.value.split_whitespace()).peekable();
         patterns.peek()?;
         let fits = |pattern: &str| {
@@ -118,7 +161,7 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         let lines = sshd::read("/etc/ssh/sshd_config", config, &mut |_| Vec::new());
-        ways_in(&Machine::tree(tree.path()), &lines)
+        ways_in(&Machine::tree(tree.path()), &lines, &[])
     }
 
     #[test]
@@ -142,5 +185,25 @@ mod tests {
         assert!(ways(&key, &format!("{only}PermitRootLogin no\n")).is_empty());
         assert!(ways(&key, &format!("{only}AllowUsers ann\n")).is_empty());
         assert!(ways(&[("root/.ssh/authorized_keys", "# none\n")], only).is_empty());
+    }
+
+    // dev-sec/ansible-ssh-hardening#170
+    #[test]
+    fn a_key_is_not_enough_where_a_second_factor_is_required() {
+        let key = [("home/ann/.ssh/authorized_keys", "ssh-ed25519 AAAA x\n")];
+        let two = "UsePAM yes\nAuthenticationMethods publickey,keyboard-interactive:pam";
+        assert_eq!(ways(&key, two), ["ann"]);
+        let off = format!("KbdInteractiveAuthentication no\n{two}");
+        assert!(ways(&key, &off).is_empty());
+        assert_eq!(ways(&key, &format!("{off} publickey,password")), ["ann"]);
+    }
+
+    // dev-sec/ansible-ssh-hardening#114
+    #[test]
+    fn without_pam_a_locked_account_does_not_get_in_by_its_key() {
+        let files =
+            [("root/.ssh/authorized_keys", "ssh-ed25519 AAAA x\n"), ("etc/shadow", "root:!:::::::\n")];
+        assert!(ways(&files, "UsePAM no\n").is_empty());
+        assert_eq!(ways(&files, "UsePAM yes\n"), ["root"]);
     }
 }

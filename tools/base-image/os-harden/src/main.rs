@@ -129,8 +129,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Plan { job, form } => {
             let (tree, work) = job.look(None)?;
-            if work.locks_out() {
-                return refuse(out);
+            if let Some(first) = work.locks_out() {
+                return refuse(first, out);
             }
             let Some(form) = form else { return change_options::plan(&tree, &work.wanted(), out) };
             let plan = tree.plan(&work.wanted()).doing("comparing")?;
@@ -144,8 +144,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Verb::Apply { job, keep } => {
             let (tree, work) = job.look(Some(out))?;
-            if work.locks_out() {
-                return refuse(out);
+            if let Some(first) = work.locks_out() {
+                return refuse(first, out);
             }
             change_options::apply(&tree, &work.wanted(), keep.keep, out)
         }
@@ -156,10 +156,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn refuse(out: &mut Out) -> cli::Result {
+fn refuse(first: &str, out: &mut Out) -> cli::Result {
     cli::warn_hint(
         "checking who can still log in: nobody could, so nothing is changed",
-        "give an administrator a key first, or leave the rule out with os-audit --skip",
+        format!("{first}, or leave the rule out with os-audit --skip"),
     );
     Steps::new(out).failed("log-in", "guard")?;
     Ok(Answer::No)

@@ -219,7 +219,7 @@ impl Work {
             let top: String =
                 settings.iter().map(|(keyword, value)| format!("{keyword} {value}\n")).collect();
             let text = self.text(self.sshd_config())?;
-            return self.edit(sshd::CONFIG[0], 0o600, |_| format!("{top}{text}"));
+            self.edit(sshd::CONFIG[0], 0o600, |_| format!("{top}{text}"))?;
         }
         for (keyword, value) in &settings {
             let keyword = keyword.to_lowercase();
@@ -258,15 +258,29 @@ impl Work {
         })
     }
 
-    /// Whether somebody could log in and nobody will.
-    pub(crate) fn locks_out(&self) -> bool {
-        if self.sshd.is_empty() && self.masks.is_empty() {
-            return false;
+    /// What to do first, if somebody could log in and nobody will.
+    pub(crate) fn locks_out(&self) -> Option<&'static str> {
+        if self.sshd.is_empty() && self.masks.is_empty() && self.locked.is_empty() {
+            return None;
+        }
+        let lines = self.sshd_lines();
+        if guard::starts(&self.before) && !guard::starts(&lines) {
+            return Some("AuthenticationMethods requires a method that would be disabled: change it first");
         }
         let has_daemon = !self.masks.iter().any(|unit| unit.starts_with("ssh"));
-        let before = guard::ways_in(&self.machine, &self.before);
-        let after = if has_daemon { guard::ways_in(&self.machine, &self.sshd_lines()) } else { Vec::new() };
-        !before.is_empty() && after.is_empty()
+        let before = guard::ways_in(&self.machine, &self.before, &[]);
+        let after = if has_daemon { guard::ways_in(&self.machine, &lines, &self.locked) } else { Vec::new() };
+        if before.is_empty() || !after.is_empty() {
+            return None;
+        }
+        // Whether PAM alone would let somebody in.
+        let mut with_pam = sshd::read("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
+        with_pam.extend(lines);
+        Some(if has_daemon && !guard::ways_in(&self.machine, &with_pam, &self.locked).is_empty() {
+            "without PAM, sshd refuses the key of a locked account: set UsePAM yes first"
+        } else {
+            "give an administrator a key first"
+        })
     }
 
     /// The same for what makes the changes.
