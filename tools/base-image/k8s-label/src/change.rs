@@ -104,7 +104,7 @@ fn barred(place: &Place) -> Option<&'static str> {
 }
 
 /// The line of a template of pods in an object of a kind that others have made.
-fn foreign_pods(values: &Values, object: &Object) -> Option<u32> {
+pub(crate) fn foreign_pods(values: &Values, object: &Object) -> Option<u32> {
     let template = values.at(object.node, &["spec", "template"]).filter(|_| object.template().is_none())?;
     values.at(template, &["spec", "containers"]).map(|_| template.line)
 }

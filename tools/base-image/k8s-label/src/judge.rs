@@ -1,6 +1,6 @@
 //! Labels against what is wanted of them.
 
-use manifests::Values;
+use manifests::{Object, Values};
 use records::{Finding, Rule, Severity, Status};
 use yaml_edit::{Node, Style, Value};
 
@@ -10,6 +10,8 @@ use crate::place::Place;
 const TOOL: &str = "k8s-label";
 const SYNTAX: &str = "https://kubernetes.io/docs/concepts/overview/working-with-objects/labels/";
 const COMMON: &str = "https://kubernetes.io/docs/concepts/overview/working-with-objects/common-labels/";
+
+const NO_TEXT: &str = "without quotes this is a number, a boolean or null, which the API server rejects";
 
 /// The check for keys that have to be there.
 pub(crate) const MISSING: &str = "label-required";
@@ -38,9 +40,7 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
         let why = match value.text() {
             None => "a label must be a single text".to_owned(),
             Some(_) if is_no_text(value) => {
-                format!(
-                    "{key}: without quotes this is a number, a boolean or null, which the API server rejects"
-                )
+                format!("{key}: {NO_TEXT}")
             }
             Some(text) => grammar::wrong_key(key).or_else(|| grammar::wrong_value(text))?,
         };
@@ -49,6 +49,38 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
         Some(Finding { why, ..finding })
     });
     required.chain(wrong).collect()
+}
+
+/// Values in an object's selector that are no text, which the API server refuses as it does in labels.
+pub(crate) fn unquoted(file: &str, values: &Values, object: &Object) -> Vec<Finding> {
+    // Services and replication controllers have the labels right there.
+    let path = ["spec", "selector", "matchLabels"];
+    let selected = values.at(object.node, if object.group().is_none() { &path[..2] } else { &path });
+    let wrong = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
+        let value = Some(values.follow(value)).filter(|value| is_no_text(value))?;
+        let mut finding = VALUE.found(&format!("{} spec.selector", object.title()), Status::Fail);
+        finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
+        Some(Finding { why: format!("{}: {NO_TEXT}", key.text()?), ..finding })
+    });
+    wrong.collect()
+}
+
+/// The labels that a workload selects and its own pods lack: the API server refuses it.
+pub(crate) fn unselected(file: &str, values: &Values, object: &Object, place: &Place) -> Vec<Finding> {
+    let selected = values.at(object.node, &["spec", "selector", "matchLabels"]).filter(|_| place.is_template);
+    let labels = values.at(place.holder, &["metadata", "labels"]);
+    let lacking = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
+        let (key, value) = (key.text().filter(|key| *key != "<<")?, values.follow(value).text()?);
+        let there = labels.and_then(|labels| values.get(labels, key)?.text());
+        if there == Some(value) {
+            return None;
+        }
+        let mut finding = VALUE.found(&place.target, Status::Fail).should_be(format!("{key}={value}"));
+        finding.file(file).line(labels.map_or(place.line, |labels| labels.line));
+        let why = format!("spec.selector requires {key}={value}, which the pods do not have");
+        Some(Finding { why, current: there.map(|there| format!("{key}={there}")), ..finding })
+    });
+    lacking.collect()
 }
 
 /// Whether Kubernetes' reader takes a value for something else than text: it goes by YAML 1.1.
@@ -69,6 +101,17 @@ pub(crate) fn is_no_text(value: &Node) -> bool {
 pub(crate) fn unread(file: &str, line: u32) -> Finding {
     let mut finding = READ.unknown(file, "a template: only its rendered output is a manifest");
     finding.file(file).line(line).fix("`helm template CHART | k8s-label check -`");
+    finding
+}
+
+/// Pods of a kind that others have made.
+pub(crate) fn foreign(file: &str, line: u32, object: &Object) -> Finding {
+    let why = format!(
+        "the labels of its pods were not checked: {} is not a kind of Kubernetes itself",
+        object.kind
+    );
+    let mut finding = READ.unknown(&object.title(), &why);
+    finding.file(file).line(line);
     finding
 }
 

@@ -57,8 +57,9 @@
 //! - label-required: a label of `--require` is missing; by default, the name and version that Kubernetes
 //!   recommends
 //! - label-value: the API server would refuse the label, such as `version: 1.4` without quotes, which is a
-//!   number
-//! - read: the file is a template; check the rendered output instead
+//!   number; with `--template`, also pods that lack a label which their own workload selects
+//! - read: the file is a template; check the rendered output instead. With `--template`, also the pods of a
+//!   kind that is not built in
 //!
 //! # Exit status
 //! 0 no problems found, or done; 1 findings, or changes pending; `apply` also if it could not change
@@ -142,7 +143,7 @@ fn run(args: &Args, out: &mut Out) -> Result {
             let mut findings = Vec::new();
             for text in &texts {
                 match Sight::of(&text.name, text.body(), require, scope.template) {
-                    Ok(sight) => findings.extend(sight.findings),
+                    Ok(sight) => findings.extend(sight.findings.into_iter().chain(sight.unseen)),
                     // One broken file does not keep the others from being judged.
                     Err(error) if texts.len() > 1 => findings.push(judge::broken(&text.name, &error)),
                     Err(error) => return Err(error),
@@ -161,6 +162,8 @@ fn run(args: &Args, out: &mut Out) -> Result {
 #[derive(Default)]
 struct Sight {
     findings: Vec<Finding>,
+    /// Pods whose labels were asked for, and not judged.
+    unseen: Vec<Finding>,
     selectors: Vec<Selector>,
 }
 
@@ -182,9 +185,14 @@ impl Sight {
             }
             for object in objects(&values) {
                 sight.selectors.extend(selectors::of(&values, &object));
+                if let Some(line) = change::foreign_pods(&values, &object).filter(|_| with_template) {
+                    sight.unseen.push(judge::foreign(name, line, &object));
+                }
+                sight.findings.extend(judge::unquoted(name, &values, &object));
                 for place in place::places(&values, &object, with_template) {
                     is_any = true;
                     sight.findings.extend(judge::judge(name, &values, &place, require));
+                    sight.findings.extend(judge::unselected(name, &values, &object, &place));
                 }
             }
         }
