@@ -65,6 +65,13 @@ impl Job {
                         pin(&mut editor, &image, &digest.to_string()).doing(&doing)?;
                         Some(digest)
                     }
+                    (Said::Image(reference), Some(_)) if reference.digest.is_none() => {
+                        cli::warn(format!(
+                            "{} line {}: not pinned: no tag is written here",
+                            text.name, image.line
+                        ));
+                        None
+                    }
                     _ => None,
                 };
                 if let Some(policy) = self.rules.policy

@@ -40,7 +40,7 @@ pub(crate) enum Name<'n> {
 pub(crate) enum Chooser {
     /// The API server, by the tag, when the object is made.
     Cluster,
-    /// The chart's templates.
+    /// The chart's templates, or the controller of a custom resource.
     Chart,
 }
 
@@ -105,6 +105,9 @@ impl Image<'_> {
         match text(self.written) {
             Some(policy) if is_unfilled(policy) => return unknown("it is a template value"),
             Some(policy) => return effect(policy, "it is set there"),
+            None if self.chooser == Chooser::Chart && self.object.is_some() => {
+                return unknown("the controller of this kind chooses it");
+            }
             None if self.chooser == Chooser::Chart => return unknown("the chart's templates choose it"),
             None => {}
         }

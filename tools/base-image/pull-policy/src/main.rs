@@ -30,8 +30,8 @@
 //!
 //! # Checks
 //! All containers, init containers, ephemeral containers and image volumes, in every built-in kind that has
-//! pods, also inside a List. For pods in other kinds, use `--path`. A file without Kubernetes objects is read
-//! as Helm values: images are found by `repository` and `tag`, or by `image`.
+//! pods, also inside a List. For pods or single images in other kinds, use `--path`. A file without
+//! Kubernetes objects is read as Helm values: images are found by `repository` and `tag`, or by `image`.
 //!
 //! - policy: the effective policy differs from `--policy`, or is invalid
 //! - moving-tag: the tag is `latest` or missing; this fails if nodes would keep an old version

@@ -36,6 +36,8 @@ pub(crate) struct Strange {
     pub(crate) line: u32,
     /// Where they are.
     pub(crate) place: String,
+    /// Whether it is one image, outside of any list of containers.
+    pub(crate) is_alone: bool,
 }
 
 /// The lists of a pod's containers.
@@ -64,6 +66,10 @@ pub(crate) fn images<'n>(values: &Values<'n>, places: &[Place]) -> Option<(Vec<I
             strange.extend(containers(object));
         }
         let title = object.title();
+        for (place, map) in pods.iter().filter(|_| template.is_none()) {
+            let alone = crate::values::image(values, map, place);
+            images.extend(alone.map(|image| Image { object: Some(title.clone()), ..image }));
+        }
         images.extend(pods.iter().flat_map(|(place, spec)| of_pod(values, &title, place, spec)));
     }
     (!objects.is_empty()).then_some((images, strange))
@@ -118,21 +124,28 @@ fn of_pod<'n>(values: &Values<'n>, object: &str, place: &str, spec: &'n Node) ->
     containers.chain(volumes).collect()
 }
 
-/// Lists that look like a pod's containers, wherever they are.
+/// Lists that look like a pod's containers, wherever they are, and images in the spec of a custom resource.
 fn containers(object: &Object) -> Vec<Strange> {
+    let is_custom =
+        object.group().is_some_and(|group| group.contains('.') && group != "apiextensions.k8s.io");
+    let is_image =
+        |item: &Node| item.get("image").is_some_and(|image| !image.is_null() && image.text().is_some());
+    let strange = |line, place: &str, is_alone| Strange {
+        object: object.title(),
+        kind: object.kind.to_owned(),
+        line,
+        place: place.to_owned(),
+        is_alone,
+    };
     let (mut found, mut waiting) = (Vec::new(), vec![(String::new(), object.node)]);
     while let Some((place, node)) = waiting.pop() {
+        if is_custom && place.split('.').next() == Some("spec") && is_image(node) {
+            found.push(strange(node.line, &place, true));
+        }
         for (key, value) in node.entries() {
             let Some(key) = key.text() else { continue };
-            let is_image = |item: &Node| item.get("image").is_some_and(|image| image.text().is_some());
             if CONTAINERS.contains(&key) && value.items().iter().any(is_image) {
-                let place = place.clone();
-                found.push(Strange {
-                    object: object.title(),
-                    kind: object.kind.to_owned(),
-                    line: value.line,
-                    place,
-                });
+                found.push(strange(value.line, &place, false));
                 break;
             }
             let dot = if place.is_empty() { "" } else { "." };
@@ -193,5 +206,14 @@ mod tests {
     fn an_anchor_stands_for_its_container_wherever_it_is_used() {
         let text = "apiVersion: v1\nkind: Pod\nx: &x {image: a}\nspec:\n  containers:\n  - {<<: *x, name: b}\n  - *x\n";
         assert_eq!(found(text, &[]).0, ["spec.containers[0] a", "spec.containers[1] a"]);
+    }
+
+    // NVIDIA/gpu-operator#153
+    #[test]
+    fn an_image_of_a_custom_resource_is_told_until_somebody_says_where_it_is() {
+        let text = "{apiVersion: ci.example/v1, kind: Task, spec: {steps: [{image: a}]}, status: {image: b}}";
+        assert_eq!(found(text, &[]), (vec![], vec!["spec.steps".to_owned()]));
+        assert_eq!(found(text, &["Task=spec.steps"]), (vec!["spec.steps[0] a".to_owned()], vec![]));
+        assert_eq!(found("{apiVersion: v1, kind: ConfigMap, data: {image: a}}", &[]), (vec![], vec![]));
     }
 }

@@ -174,12 +174,14 @@ fn later_on(finding: Finding) -> Finding {
 
 /// Containers nobody says are a pod's.
 pub(crate) fn strange(file: &str, strange: &Strange) -> Finding {
-    let Strange { object, kind, line, place } = strange;
+    let Strange { object, kind, line, place, is_alone } = strange;
+    let (what, when) =
+        if *is_alone { ("an image", "to check it") } else { ("containers", "if they belong to a pod") };
     let mut finding = why(
         READ.found(object, Status::Unknown),
-        &format!("{place} has containers, but {kind} is not a kind of Kubernetes itself"),
+        &format!("{place} has {what}, but {kind} is not a kind of Kubernetes itself"),
     );
-    finding.file(file).line(*line).fix(format!("if they belong to a pod, use --path {kind}={place}"));
+    finding.file(file).line(*line).fix(format!("{when}, use --path {kind}={place}"));
     finding
 }
 

@@ -24,6 +24,11 @@ pub(crate) fn images<'n>(values: &Values<'n>) -> Vec<Image<'n>> {
     found
 }
 
+/// The image that one mapping names itself: custom resources write them as charts do.
+pub(crate) fn image<'n>(values: &Values<'n>, map: &'n Node, place: &str) -> Option<Image<'n>> {
+    Search { values, global: None, found: &mut Vec::new() }.image(map, None, place, false)
+}
+
 struct Search<'s, 'n> {
     values: &'s Values<'n>,
     /// The registry that stands for those of all images.
@@ -68,10 +73,15 @@ impl<'n> Search<'_, 'n> {
         let repository = text("repository")
             .filter(|_| has(&["tag", "digest", "registry"]) || policy(map).is_some())
             .or_else(|| text("name").filter(|_| is_image && has(&["tag", "digest"])));
-        let (name, line) = if let Some(repository) = repository {
+        // Some have the last part of the name on its own: `repository: r.lan/team`, `image: api`.
+        let is_rest = |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
+        let rest = text("repository").and(text("image")).filter(is_rest);
+        let version = || get("version").filter(|_| text("version").is_some());
+        let (name, line) = if let Some(repository) = repository.or_else(|| rest.and(text("repository"))) {
+            let repository = rest.map_or(repository.to_owned(), |rest| format!("{repository}/{rest}"));
             let registry = self.global.or_else(|| text("registry"));
-            let repository = registry.map_or(repository.to_owned(), |host| format!("{host}/{repository}"));
-            let tag = get("tag");
+            let repository = registry.map_or(repository.clone(), |host| format!("{host}/{repository}"));
+            let tag = get("tag").or_else(|| rest.and_then(|_| version()));
             (Name::Parts { repository, tag, digest: get("digest") }, tag.map_or(map.line, |tag| tag.line))
         } else {
             let node =
@@ -121,6 +131,8 @@ mod tests {
             ("a: {image: {name: x, tag: 1}}", "a.image x:1 ?"),
             ("a: {image: 'r.lan/x:1', imagePullPolicy: ''}", "a r.lan/x:1 ?"),
             ("a: {image: x, imageTag: 2}", "a x:2 ?"),
+            ("a: {repository: r.lan/team, image: x, version: 2}", "a r.lan/team/x:2 ?"),
+            ("a: {repository: r.lan/team, image: x, tag: 2}", "a r.lan/team/x:2 ?"),
             ("side: [{name: a, image: 'x:1'}]", "side[0] x:1 IfNotPresent"),
             (
                 "global: {imageRegistry: g.lan}\nimage: {registry: r.lan, repository: x, tag: 1}",
