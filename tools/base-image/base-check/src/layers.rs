@@ -21,7 +21,7 @@ impl From<&Image> for Layers {
 }
 
 impl Layers {
-    fn stands_on(&self, base: &Self) -> bool {
+    pub(crate) fn stands_on(&self, base: &Self) -> bool {
         !base.ids.is_empty() && self.ids.starts_with(&base.ids)
     }
 

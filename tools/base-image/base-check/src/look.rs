@@ -16,6 +16,8 @@ use crate::updates::updates;
 
 const NAME: &str = "org.opencontainers.image.base.name";
 const DIGEST: &str = "org.opencontainers.image.base.digest";
+/// What builders write where there is no base; no registry has it.
+const SCRATCH: &str = "scratch";
 
 type Result<T> = std::result::Result<T, Error>;
 
@@ -72,13 +74,22 @@ impl Look<'_> {
             rebuild_rank: None,
             error: None,
         };
-        let Some(place) = claim.base else { return Ok(record) };
+        let annotated = image.manifest.as_ref().and_then(|manifest| manifest.annotations.get(NAME));
+        let annotated = annotated.filter(|name| !name.is_empty());
+        let Some(place) = claim.base else {
+            // Labels are inherited: only an annotation is surely the image's own.
+            if annotated.is_some_and(|name| name == SCRATCH) {
+                (record.state, record.why) = (BaseState::Current, "it is built from scratch".into());
+            }
+            return Ok(record);
+        };
         let Some(source) = self.source(&place)? else {
             record.why = "the base no longer exists".into();
             return Ok(record);
         };
         record.current_digest = Some(source.root.digest.to_string());
-        let today = match Image::open(&source, Some(&platform)) {
+        let own = Layers::from(image);
+        let today = match below(&own, &source, &platform) {
             Ok(today) => today,
             Err(error) if error.kind() == Kind::Invalid => {
                 record.why = format!("the current base: {error}");
@@ -87,11 +98,14 @@ impl Look<'_> {
             Err(error) => return Err(error.into()),
         };
         let used = match (registry::reference(&place), &claim.digest) {
-            (Some(reference), Some(digest)) => self.used(&reference.at(digest.clone()), &platform)?,
+            (Some(reference), Some(digest)) => self.used(&own, &reference.at(digest.clone()), &platform)?,
             _ => None,
         };
         let layers = used.as_ref().map(Layers::from);
-        (record.state, record.why) = layers::judge(&image.into(), &(&today).into(), layers.as_ref());
+        (record.state, record.why) = layers::judge(&own, &(&today).into(), layers.as_ref());
+        if record.state == BaseState::Current && self.base.is_none() && annotated.is_none() {
+            record.why.push_str("; a label names it, which may be inherited from an image in between");
+        }
         if record.state == BaseState::Stale {
             record.behind_days = days(created(used.as_ref().unwrap_or(image)), created(&today));
         }
@@ -128,6 +142,12 @@ impl Look<'_> {
         let Some(name) = said(NAME) else {
             return none(None, "the image does not record its base: give it with --base");
         };
+        if name == SCRATCH {
+            return none(
+                Some(name),
+                "its label says scratch, which may be inherited: give the base with --base",
+            );
+        }
         let Ok(reference) = name.parse::<Reference>() else {
             return none(Some(name), "its recorded base is in no registry: give another with --base");
         };
@@ -159,10 +179,28 @@ impl Look<'_> {
     }
 
     /// The base as it was; none if the registry has thrown it away, or it is for another platform.
-    fn used(&mut self, reference: &Reference, platform: &Platform) -> Result<Option<Image>> {
+    fn used(&mut self, own: &Layers, reference: &Reference, platform: &Platform) -> Result<Option<Image>> {
         let source = self.source(&Place::Registry(reference.clone()))?;
-        Ok(source.and_then(|source| Image::open(&source, Some(platform)).ok()))
+        Ok(source.and_then(|source| below(own, &source, platform).ok()))
     }
+}
+
+/// The image of a base for a platform. Where several suit, as versions of Windows and variants of arm do,
+/// the one that these layers stand on.
+fn below(own: &Layers, source: &Source, platform: &Platform) -> oci::Result<Image> {
+    let first = Image::open(source, Some(platform))?;
+    if own.stands_on(&(&first).into()) || !source.root.is_index() {
+        return Ok(first);
+    }
+    let manifests = Index::parse(&source.document(&source.root)?)?.manifests.into_iter();
+    let suiting = manifests.filter(|found| found.platform.as_ref().is_some_and(|its| its.suits(platform)));
+    for root in suiting.skip(1) {
+        let other = Image::open(&Source { root, ..source.clone() }, Some(platform))?;
+        if own.stands_on(&(&other).into()) {
+            return Ok(other);
+        }
+    }
+    Ok(first)
 }
 
 /// The images of all platforms, or of the one that is asked for.
