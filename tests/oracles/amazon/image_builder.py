@@ -26,7 +26,7 @@ def create(kind):
         if asked["clientToken"] in TOKENS:
             return TOKENS[asked["clientToken"]]
         slug = "".join(f"-{c.lower()}" if c.isupper() else c for c in kind).lstrip("-")
-        arn = f"arn:aws:imagebuilder:us-east-1:123456789012:{slug}/{asked['name'].lower().replace(' ', '-')}"
+        arn = f"arn:aws:imagebuilder:us-east-1:123456789012:{slug}/{asked['name'].lower().replace(' ', '-').replace('_', '-')}"
         if kind in VERSIONED:
             arn += f"/{asked['semanticVersion']}" + ("/1" if kind == "Component" else "")
         if arn in KEPT:

@@ -145,7 +145,7 @@ fn decode(root: &Field) -> Option<Image> {
 /// As they stand in ARNs, so that nobody has to look up what a name became there.
 fn name(field: &Field) -> Option<String> {
     let text = field.text()?;
-    let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_');
+    let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !(3..=128).contains(&text.len()) || !text.chars().all(is_good) {
         field.wrong("a name must have 3 to 128 lower-case letters, digits and dashes");
     }
@@ -265,5 +265,10 @@ build: {profile: image-builder}
             .replace("{profile: image-builder}", "{profile: a/b, subnet: subnet-1}");
         assert_eq!(parse(&wrong).unwrap_err().len(), 6, "{:?}", parse(&wrong));
         assert!(parse(IMAGE).is_ok());
+    }
+
+    #[test]
+    fn a_name_that_would_be_another_in_its_arn_is_refused() {
+        assert_eq!(parse(&IMAGE.replace("name: harden", "name: harden_os")).unwrap_err().len(), 1);
     }
 }
