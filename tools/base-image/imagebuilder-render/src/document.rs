@@ -108,6 +108,11 @@ fn decode(root: &Field) -> Option<Image> {
         let text = field.text()?;
         if !["cron(", "rate("].iter().any(|start| text.starts_with(start)) || !text.ends_with(')') {
             field.wrong("a schedule must be cron(…) or rate(…)");
+        } else if text.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
+            field.wrong_hint(
+                "cron(…) needs six fields, with `?` for the day of the month or of the week",
+                "for example cron(0 4 ? * mon *)",
+            );
         }
         Some(text)
     });
@@ -142,6 +147,12 @@ fn decode(root: &Field) -> Option<Image> {
     })
 }
 
+/// <https://docs.aws.amazon.com/imagebuilder/latest/userguide/cron-expressions.html>
+fn is_cron(fields: &str) -> bool {
+    let fields: Vec<_> = fields.split_whitespace().collect();
+    matches!(fields[..], [_, _, "?", _, _, _] | [_, _, _, _, "?", _])
+}
+
 /// As they stand in ARNs, so that nobody has to look up what a name became there.
 fn name(field: &Field) -> Option<String> {
     let text = field.text()?;
@@ -172,7 +183,9 @@ fn region(field: &Field) -> Option<String> {
 fn component(field: &Field) -> Option<Component> {
     if let yaml::Value::Text(_) = field.value() {
         let text = field.text()?;
-        if !text.starts_with("arn:aws") || !text.contains(":component/") {
+        if !text.starts_with("arn:aws")
+            || !text.split(':').nth(5).is_some_and(|it| it.starts_with("component/"))
+        {
             field.wrong("a component is an ARN, or has a name and a script");
         }
         return Some(Component::Arn(text));
@@ -270,5 +283,19 @@ build: {profile: image-builder}
     #[test]
     fn a_name_that_would_be_another_in_its_arn_is_refused() {
         assert_eq!(parse(&IMAGE.replace("name: harden", "name: harden_os")).unwrap_err().len(), 1);
+    }
+
+    // hashicorp/terraform-provider-aws#17665
+    #[test]
+    fn a_line_of_a_crontab_is_no_schedule() {
+        let is_taken = |schedule: &str| parse(&format!("{IMAGE}schedule: {schedule}\n")).is_ok();
+        assert!(is_taken("cron(0 4 ? * mon *)") && is_taken("cron(0 4 1 * ? *)") && is_taken("rate(1 day)"));
+        assert!(!is_taken("cron(0 4 * * mon)") && !is_taken("cron(0 4 * * mon *)"));
+    }
+
+    #[test]
+    fn an_arn_inside_an_arn_is_no_component() {
+        assert!(parse(&IMAGE.replace("- arn:", "- arn:aws:imagebuilder:arn:")).is_err());
+        assert!(parse(&IMAGE.replace(":aws:component", ":aws-marketplace:component")).is_ok());
     }
 }
