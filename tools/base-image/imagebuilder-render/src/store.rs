@@ -371,6 +371,42 @@ impl Store {
     }
 }
 
+/// What is wanted, with what somebody set besides at any depth: a schedule's time zone, a region's key.
+fn over(there: &Value, wanted: &Value) -> Value {
+    match (there, wanted) {
+        (Value::Object(there), Value::Object(wanted)) => {
+            let mut all = there.clone();
+            if let Some(Value::Object(shared)) = all.get_mut("launchPermission") {
+                shared.remove("userIds");
+            }
+            all.retain(|field, value| field != "arn" && !OURS.contains(&&**field) && *value != json!({}));
+            for (field, value) in wanted {
+                all.insert(field.clone(), over(there.get(field).unwrap_or(&Value::Null), value));
+            }
+            all.into()
+        }
+        (Value::Array(there), Value::Array(wanted)) => {
+            let one = |one: &Value| {
+                let old =
+                    there.iter().find(|old| one["region"].is_string() && old["region"] == one["region"]);
+                over(old.unwrap_or(&Value::Null), one)
+            };
+            wanted.iter().map(one).collect()
+        }
+        _ => wanted.clone(),
+    }
+}
+
+/// Who may use the images of a distribution, region by region.
+fn accounts(object: &Value) -> Vec<&Value> {
+    let mut all = Vec::new();
+    for region in object["distributions"].as_array().into_iter().flatten() {
+        let shared = &region["amiDistributionConfiguration"]["launchPermission"];
+        all.extend(shared["userIds"].as_array().into_iter().flatten());
+    }
+    all
+}
+
 /// The names of others in an object.
 fn references(value: &Value) -> Vec<String> {
     match value {
@@ -430,22 +466,22 @@ impl Objects for Store {
         }
         let is_said = |object: &Value, field: &str| !object[field].is_null() && object[field] != json!([]);
         contains(there, &wanted)
+            && accounts(there) == accounts(&wanted)
             && !OURS.iter().any(|field| is_said(there, field) && !is_said(&wanted, field))
     }
 
     fn write(&mut self, reference: &str, object: &Value) -> cli::Result<()> {
         let Some((kind, name, hash)) = parts(reference) else { return Ok(()) };
         let there = if hash.is_some() { None } else { self.read(reference)? };
-        let Some(mut there) = there else { return self.create(kind, name, hash, object, reference) };
-        // What somebody set besides stays, unless it is put back as it was.
-        let was_there = object["arn"].is_string();
-        if let (Value::Object(there), Value::Object(object)) = (&mut there, object) {
-            there.retain(|field, _| field != "arn" && !was_there && !OURS.contains(&&**field));
-            let given = object.iter().filter(|(field, _)| kind.fields.contains(&&***field));
-            there.extend(given.map(|(field, value)| (field.clone(), value.clone())));
+        let Some(there) = there else { return self.create(kind, name, hash, object, reference) };
+        let mut given = object.clone();
+        if let Value::Object(given) = &mut given {
+            given.retain(|field, _| kind.fields.contains(&&**field));
         }
+        // What somebody set besides stays, unless it is put back as it was.
+        let after = if object["arn"].is_string() { given } else { over(&there, &given) };
         let mut request = json!({kind.arn: self.named(kind, name)?});
-        if let (Value::Object(request), Value::Object(fields)) = (&mut request, self.request(&there, None)?) {
+        if let (Value::Object(request), Value::Object(fields)) = (&mut request, self.request(&after, None)?) {
             request.extend(fields);
         }
         self.send(&format!("PUT /Update{}", kind.name), request, reference).map(drop)
@@ -489,5 +525,26 @@ mod tests {
             |arn: &str| version(&json!({"arn": arn, "tags": {HASH: "abc"}}), "harden").map(|one| one.number);
         assert_eq!(one("arn:aws:imagebuilder:r:1:component/harden/1.0.12/1"), Some([1, 0, 12]));
         assert_eq!(one("arn:aws:imagebuilder:r:1:component/harden-more/1.0.12/1"), None);
+    }
+
+    // aws/aws-cdk#29688
+    #[test]
+    fn an_update_keeps_the_time_zone_of_a_schedule() {
+        let there = json!({"arn": "a", "schedule": {"scheduleExpression": "old", "timezone": "Asia/Tokyo"}});
+        let after = over(&there, &json!({"schedule": {"scheduleExpression": "new"}}));
+        assert_eq!(after, json!({"schedule": {"scheduleExpression": "new", "timezone": "Asia/Tokyo"}}));
+        assert_eq!(over(&there, &json!({})), json!({}));
+    }
+
+    #[test]
+    fn a_region_keeps_its_key_but_not_accounts_that_the_document_dropped() {
+        let region = |name: &str, ami: Value| json!({"region": name, "amiDistributionConfiguration": ami});
+        let shared = json!({"name": "n", "kmsKeyId": "k", "launchPermission": {"userIds": ["210987654321"]}});
+        let there = json!({"distributions": [region("a", shared)]});
+        let new = region("b", json!({"name": "n"}));
+        let wanted = json!({"distributions": [new, region("a", json!({"name": "n"}))]});
+        assert_ne!(accounts(&there), accounts(&wanted));
+        let kept = region("a", json!({"name": "n", "kmsKeyId": "k"}));
+        assert_eq!(over(&there, &wanted), json!({"distributions": [new, kept]}));
     }
 }
