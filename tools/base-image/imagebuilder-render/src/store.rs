@@ -324,7 +324,7 @@ impl Store {
         loop {
             match self.site.call(operation, &request) {
                 Err(refusal)
-                    if is_missing(&refusal)
+                    if is_early(&refusal)
                         && tries.next().is_some()
                         && self.site.wait(Duration::from_secs(1)) => {}
                 answer => return answer.doing(doing),
@@ -425,6 +425,11 @@ fn references(value: &Value) -> Vec<String> {
 
 fn is_missing(refusal: &Refusal) -> bool {
     refusal.name == "ResourceNotFoundException"
+}
+
+/// Whether a request names what may not be known everywhere yet. A new instance profile is a wrong value.
+fn is_early(refusal: &Refusal) -> bool {
+    is_missing(refusal) || refusal.message.contains("instance profile does not exist")
 }
 
 /// One of a list: `…:component/harden/1.0.2/1`, where a recipe has no number of its build.
@@ -546,5 +551,20 @@ mod tests {
         assert_ne!(accounts(&there), accounts(&wanted));
         let kept = region("a", json!({"name": "n", "kmsKeyId": "k"}));
         assert_eq!(over(&there, &wanted), json!({"distributions": [new, kept]}));
+    }
+
+    // aws/aws-cdk#11441
+    #[test]
+    fn a_new_instance_profile_is_waited_for() {
+        let refusal = |message: &str| Refusal {
+            why: aws::Why::Refused,
+            name: "InvalidParameterValueException".to_owned(),
+            message: message.to_owned(),
+            status: 400,
+            retry_after: None,
+            answer: Box::default(),
+        };
+        assert!(is_early(&refusal("this instance profile does not exist")));
+        assert!(!is_early(&refusal("no such subnet")));
     }
 }
