@@ -1,8 +1,9 @@
 //! The document.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use cli::{Error, Result};
+use cli::{Context, Error, Result};
 use yaml::{Field, Problem, Problems, Value};
 
 use crate::DOCUMENT_BYTES;
@@ -139,13 +140,30 @@ pub(crate) fn secrets(wanted: &[Parameter]) -> Result<BTreeMap<String, Secret>> 
     let mut secrets = BTreeMap::new();
     for parameter in wanted {
         let Content::Secret(place) = &parameter.content else { continue };
-        let value = cli::secret(place)?;
+        let value = value_at(place)?;
         if let Some(why) = fault(&value, parameter.pattern.as_deref()) {
             return Err(Error::invalid(format!("reading the secret {place} for {}", parameter.name), why));
         }
         secrets.insert(parameter.name.clone(), Secret { place: place.to_string(), value });
     }
     Ok(secrets)
+}
+
+fn value_at(place: &fault::Secret) -> Result<String> {
+    let fault::Secret::File(path) = place else { return cli::secret(place) };
+    let doing = format!("reading the secret {place}");
+    let bytes = files::read(Path::new(path), DOCUMENT_BYTES).doing(&doing)?;
+    let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&doing, "not text"))?;
+    Ok(stored(&text).to_owned())
+}
+
+/// One line is stored without its end. Several stay as they are: a private key needs its last line end.
+fn stored(text: &str) -> &str {
+    let mut lines = text.lines();
+    match (lines.next(), lines.next()) {
+        (Some(line), None) => line,
+        _ => text,
+    }
 }
 
 #[cfg(test)]
@@ -194,5 +212,11 @@ mod tests {
         assert!(parsed(&format!("  a: {}\n", "x".repeat(8193))).unwrap_err().contains("8193 bytes"));
         assert!(parsed(&format!("  a: {{value: {}, tier: standard}}\n", "x".repeat(4097))).is_err());
         assert!(parsed("  {}\n").unwrap_err().contains("none found"));
+    }
+
+    // segmentio/chamber#226
+    #[test]
+    fn a_file_of_several_lines_keeps_its_last_line_end() {
+        assert_eq!(["word\n", "word\r\n", "word", "a\nb\n"].map(stored), ["word", "word", "word", "a\nb\n"]);
     }
 }
