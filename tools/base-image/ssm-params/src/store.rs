@@ -59,7 +59,7 @@ impl Store {
         for one in &described {
             let mut object = Map::new();
             for field in KEPT {
-                let value = one[field].as_str().filter(|value| !value.is_empty() && *value != "text");
+                let value = one[field].as_str().filter(|value| *value != unsaid(field));
                 if let Some(value) = value {
                     object.insert(field.to_owned(), value.into());
                 }
@@ -175,6 +175,17 @@ impl Store {
     }
 }
 
+/// What a field holds where nobody set it.
+fn unsaid(field: &str) -> &'static str {
+    if field == "DataType" { "text" } else { "" }
+}
+
+/// Whether it is as wanted; a document may name what a field holds anyway.
+fn same(there: &Value, wanted: &Value) -> bool {
+    let mut fields = wanted.as_object().into_iter().flatten();
+    fields.all(|(field, value)| there.get(field).map_or(*value == unsaid(field), |there| there == value))
+}
+
 /// A call that leaves a parameter as the object says, in all it says and all it does not.
 fn request(name: &str, object: &Value, value: &str, there: Option<&Value>) -> Value {
     let said = |field: &str| object[field].as_str();
@@ -183,10 +194,7 @@ fn request(name: &str, object: &Value, value: &str, there: Option<&Value>) -> Va
     let tier = if advanced { ADVANCED } else { "Standard" };
     let mut body = json!({"Name": name, "Type": object["Type"], "Value": value, "Tier": tier, "Overwrite": there.is_some()});
     for field in ["Description", "AllowedPattern", "KeyId", "DataType"] {
-        let gone = there.is_some_and(|there| there[field].is_string()).then_some(match field {
-            "DataType" => "text",
-            _ => "",
-        });
+        let gone = there.is_some_and(|there| there[field].is_string()).then_some(unsaid(field));
         if let Some(text) = said(field).or(gone.filter(|_| field != "KeyId")) {
             body[field] = text.into();
         }
@@ -240,6 +248,10 @@ impl Objects for Store {
             }
         }
         Ok(left)
+    }
+
+    fn same(&self, there: &Value, wanted: &Value) -> bool {
+        same(there, wanted)
     }
 
     /// What the document does not name stays; of a secret the next version is wanted.
@@ -358,5 +370,13 @@ mod tests {
         assert_eq!(after, json!({"Type": "SecureString", "Version": 5}));
         assert_eq!(merged(None, &wanted, Some("hunter2")).unwrap()["Version"], 1);
         assert!(merged(None, &json!({"Type": "SecureString"}), None).is_err());
+    }
+
+    #[test]
+    fn naming_a_default_changes_nothing() {
+        let there = json!({"Type": "String", "Value": "a"});
+        assert!(same(&there, &json!({"Value": "a", "DataType": "text", "Description": ""})));
+        assert!(!same(&there, &json!({"Value": "a", "Description": "text"})));
+        assert!(!same(&json!({"DataType": IMAGE}), &json!({"DataType": "text"})));
     }
 }
