@@ -110,7 +110,7 @@ impl Store {
     }
 
     /// A secret as it was in a version.
-    fn former(&mut self, name: &str, version: &Value) -> Result<String> {
+    fn former(&mut self, name: &str, version: u64) -> Result<String> {
         let question = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
         let answer = self.site.call("GetParameter", &question);
         let answer = answer.doing(format!("reading version {version} of {name}"))?;
@@ -124,7 +124,7 @@ impl Store {
         let is_secret = object["Type"] == SECURE;
         let value = match self.secrets.get(name) {
             Some(secret) if is_secret => secret.value.clone(),
-            None if is_secret => self.former(name, &object["Version"])?,
+            None if is_secret => self.former(name, source(object, self.there.get(name)))?,
             _ => object["Value"].as_str().unwrap_or_default().to_owned(),
         };
         let body = request(name, object, &value, self.there.get(name));
@@ -173,6 +173,12 @@ impl Store {
         let by = format!("{value} was not taken: no such image, or none of this account");
         Ok(Some(Refused { name: name.to_owned(), by, fix: None }))
     }
+}
+
+/// The version that has the value of a secret without a place: a former one for undo, else the newest.
+fn source(object: &Value, there: Option<&Value>) -> u64 {
+    let wanted = object["Version"].as_u64().unwrap_or_default();
+    there.and_then(|there| there["Version"].as_u64()).map_or(wanted, |newest| newest.min(wanted))
 }
 
 /// What a field holds where nobody set it.
@@ -378,5 +384,14 @@ mod tests {
         assert!(same(&there, &json!({"Value": "a", "DataType": "text", "Description": ""})));
         assert!(!same(&there, &json!({"Value": "a", "Description": "text"})));
         assert!(!same(&json!({"DataType": IMAGE}), &json!({"DataType": "text"})));
+    }
+
+    // hashicorp/terraform-provider-aws#20150
+    #[test]
+    fn a_kept_secret_gets_another_key_with_the_value_it_has() {
+        let there = json!({"Type": SECURE, "Version": 4, "KeyId": "alias/old"});
+        let after = merged(Some(&there), &json!({"Type": SECURE, "KeyId": "alias/new"}), None).unwrap();
+        assert_eq!(source(&after, Some(&there)), 4);
+        assert_eq!(source(&there, Some(&after)), 4, "undo");
     }
 }
