@@ -327,6 +327,13 @@ fn merged(
     if let Some(why) = value.and_then(|value| fault(value, merged["AllowedPattern"].as_str())) {
         return Err((why, None));
     }
+    // The plan shows the tier: it costs money, and there is no way back.
+    if value.is_some_and(|value| value.len() > STANDARD_BYTES) {
+        if wanted["Tier"] == "Standard" {
+            return Err((format!("the standard tier allows {STANDARD_BYTES} bytes"), Some("tier: advanced")));
+        }
+        merged["Tier"] = ADVANCED.into();
+    }
     if let Some(fields) = merged.as_object_mut().filter(|fields| fields["Type"] == SECURE) {
         fields.remove("Secret");
         let version = there.and_then(|there| there["Version"].as_u64()).unwrap_or_default() + 1;
@@ -393,5 +400,15 @@ mod tests {
         let after = merged(Some(&there), &json!({"Type": SECURE, "KeyId": "alias/new"}), None).unwrap();
         assert_eq!(source(&after, Some(&there)), 4);
         assert_eq!(source(&there, Some(&after)), 4, "undo");
+    }
+
+    // hashicorp/terraform-provider-aws#18521
+    #[test]
+    fn a_value_that_outgrows_its_tier_shows_the_new_one() {
+        let large = "x".repeat(STANDARD_BYTES + 1);
+        let there = json!({"Type": "String", "Value": "a", "Tier": "Standard"});
+        let after = merged(Some(&there), &json!({"Type": "String", "Value": large}), None).unwrap();
+        assert_eq!(after["Tier"], ADVANCED);
+        assert!(merged(None, &json!({"Type": SECURE, "Tier": "Standard"}), Some(large.as_str())).is_err());
     }
 }
