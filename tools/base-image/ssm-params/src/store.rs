@@ -171,7 +171,9 @@ impl Store {
             }
         }
         let by = format!("{value} was not taken: no such image, or none of this account");
-        Ok(Some(Refused { name: name.to_owned(), by, fix: None }))
+        // Without this right the service drops the value in the same way: boto/boto3#3588.
+        let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
+        Ok(Some(Refused { name: name.to_owned(), by, fix }))
     }
 }
 
