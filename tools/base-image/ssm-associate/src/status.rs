@@ -38,7 +38,10 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
                 continue;
             }
         }
-        let findings = run.map_or(Ok(Vec::new()), |run| machines(store, &run, name))?;
+        let mut findings = run.map_or(Ok(Vec::new()), |run| machines(store, &run, name))?;
+        if has_ended {
+            findings.extend(absent(&association, &findings));
+        }
         let answer = out.findings(&findings)?;
         if has_ended {
             return Ok(answer);
@@ -82,6 +85,18 @@ fn machines(store: &mut Store, run: &Value, name: &str) -> Result<Vec<Finding>> 
     Ok(found.iter().map(machine).collect())
 }
 
+/// Machines that are named, and that the run does not know: it succeeds without those not registered yet.
+fn absent(association: &Value, findings: &[Finding]) -> Vec<Finding> {
+    // Beside other targets, a named machine need not fit.
+    let named = match association["Targets"].as_array().map(Vec::as_slice) {
+        Some([one]) if one["Key"] == "InstanceIds" => one["Values"].as_array(),
+        _ => None,
+    };
+    let named = named.into_iter().flatten().filter_map(Value::as_str);
+    let absent = named.filter(|id| *id != "*" && findings.iter().all(|it| it.target != *id));
+    absent.map(|id| RULE.unknown(id, "it was not part of the run: Systems Manager may not know it")).collect()
+}
+
 fn machine(target: &Value) -> Finding {
     let said = |field: &str| target[field].as_str().unwrap_or_default();
     let id = said("ResourceId");
@@ -114,5 +129,17 @@ mod tests {
             newest(json!({"AssociationVersion": "3", "ApplyOnlyAtCronInterval": true})),
             Some("old".into())
         );
+    }
+
+    // hashicorp/terraform-provider-aws#31175
+    #[test]
+    fn a_named_machine_that_did_not_run_it_has_not_passed() {
+        let of = |ids: &[&str]| {
+            let association = json!({"Targets": [{"Key": "InstanceIds", "Values": ids}]});
+            absent(&association, &[RULE.holds("i-1", true)])
+        };
+        let found = of(&["i-1", "i-2"]);
+        assert!(found.len() == 1 && found[0].target == "i-2" && found[0].status == Status::Unknown);
+        assert!(of(&["*"]).is_empty());
     }
 }
