@@ -6,6 +6,8 @@ use data_encoding::BASE64;
 /// packed, and unpacked on the machine.
 pub(crate) fn lines(script: &str) -> Vec<String> {
     let script = script.trim_start_matches('\u{feff}');
+    // `#!` counts only at the very beginning.
+    let script = if script.trim_start().starts_with("#!") { script.trim_start() } else { script };
     if !script.contains("{{") {
         return script.lines().map(str::to_owned).collect();
     }
@@ -40,5 +42,12 @@ mod tests {
         let packed = lines("#!/bin/bash -e\ndocker inspect -f '{{.Id}}' x\n");
         assert!(packed.iter().all(|line| !line.contains("{{")), "{packed:?}");
         assert_eq!(packed.last().unwrap(), "/bin/bash -e \"$script\"");
+    }
+
+    // aws/amazon-ssm-agent#46
+    #[test]
+    fn blanks_before_the_interpreter_do_not_hide_it() {
+        assert_eq!(lines("\n  #!/bin/bash\n  true\n"), ["#!/bin/bash", "  true"]);
+        assert_eq!(lines("  true\n"), ["  true"]);
     }
 }
