@@ -367,6 +367,11 @@ fn merged(
     if let Some(fields) = merged.as_object_mut().filter(|_| wanted["ScheduleExpression"].is_null()) {
         fields.retain(|field, _| !field.starts_with("Schedule"));
     }
+    // Only a cron schedule can be waited for.
+    let is_cron = wanted["ScheduleExpression"].as_str().is_some_and(|it| it.starts_with("cron("));
+    if !is_cron && merged["ApplyOnlyAtCronInterval"] == true {
+        merged["ApplyOnlyAtCronInterval"] = false.into();
+    }
     merged["DocumentVersion"] = version.into();
     Ok(merged)
 }
@@ -405,5 +410,14 @@ mod tests {
         let document = json!({"schemaVersion": "2.2", "description": "base, kept as code"});
         assert!(merged(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
         assert!(merged(None, &document, "1").is_ok());
+    }
+
+    #[test]
+    fn who_leaves_a_cron_schedule_no_longer_waits_for_it() {
+        let there = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)", "ApplyOnlyAtCronInterval": true});
+        for (schedule, waits) in [("rate(1 day)", false), ("cron(0 3 ? * * *)", true)] {
+            let after = merged(Some(&there), &json!({"Name": "base", "ScheduleExpression": schedule}), "1");
+            assert_eq!(after.unwrap()["ApplyOnlyAtCronInterval"], waits);
+        }
     }
 }
