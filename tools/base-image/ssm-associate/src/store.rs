@@ -249,6 +249,13 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
+/// An output without a folder goes to the top of its bucket, not to the folder it had.
+fn same_folder(there: &Value, wanted: &Value) -> bool {
+    let [is, should] = [there, wanted].map(|of| &of["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]);
+    wanted["OutputLocation"].is_null()
+        || is.as_str().unwrap_or_default() == should.as_str().unwrap_or_default()
+}
+
 /// What of an association can be changed, with the values it has where nobody says any.
 fn kept(there: &Value) -> Value {
     let mut object = Map::new();
@@ -306,6 +313,7 @@ impl Objects for Store {
         }
         // Without a schedule it runs once.
         contains(there, wanted)
+            && same_folder(there, wanted)
             && there["ScheduleExpression"] == wanted["ScheduleExpression"]
             && (self.content.is_none() || there["DocumentVersion"] == *self.runs_version)
     }
@@ -419,5 +427,13 @@ mod tests {
             let after = merged(Some(&there), &json!({"Name": "base", "ScheduleExpression": schedule}), "1");
             assert_eq!(after.unwrap()["ApplyOnlyAtCronInterval"], waits);
         }
+    }
+
+    #[test]
+    fn an_output_without_its_folder_is_another_place() {
+        let top = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs"}}});
+        let below = json!({"OutputLocation": {"S3Location": {"OutputS3KeyPrefix": "a"}}});
+        assert!(!same_folder(&below, &top));
+        assert!(same_folder(&top, &top) && same_folder(&below, &json!({})));
     }
 }
