@@ -16,6 +16,7 @@ mod account;
 mod find;
 pub mod pattern;
 mod policy;
+mod template;
 mod tree;
 
 pub use account::{Account, Holder, Missing};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::pattern;
 use crate::tree::{Node, Value};
+use crate::{pattern, template};
 
 /// What a policy is for; it decides how long it may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -189,6 +189,11 @@ impl Policy {
         Self { pointer, line, kind, name, document, statements, faults }
     }
 
+    /// Whether a part of it depends on a condition of its template.
+    pub fn has_branches(&self) -> bool {
+        template::has_branches(&self.document)
+    }
+
     /// How long it is, as AWS counts: without blanks and line ends.
     pub fn characters(&self) -> usize {
         serde_json::Value::from(&self.document).to_string().chars().filter(|c| !c.is_whitespace()).count()
@@ -213,8 +218,8 @@ impl Reader {
                         self.fault(item, &format!("{pointer}/{at}/Sid"), what);
                     }
                 }
-                let all = items.iter().enumerate();
-                all.map(|(at, item)| self.statement(item, &format!("{pointer}/{at}"))).collect()
+                let all = template::members(node, pointer).into_iter();
+                all.map(|(item, pointer)| self.statement(item, &pointer)).collect()
             }
             _ => {
                 self.fault(node, pointer, "no statement");
@@ -228,7 +233,8 @@ impl Reader {
             self.fault(value, &format!("{pointer}/{}", escaped(name)), format!("a statement has no {name}"));
         }
         let effect = node.text_of("Effect");
-        if !matches!(effect, Some("Allow" | "Deny")) {
+        if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
+        {
             let found = effect.map_or_else(|| "none".to_owned(), |word| format!("`{word}`"));
             self.fault(node, pointer, format!("Effect must be Allow or Deny, not {found}"));
         }
@@ -255,15 +261,25 @@ impl Reader {
                 self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
             }
         }
+        // What is neither is judged as if it allowed.
+        let allow = !effect.is_some_and(|word| word.eq_ignore_ascii_case("deny"));
+        let mut conditions = self.conditions(node, pointer);
+        // What a template may allow counts as allowed; what it may deny does not count as denied.
+        if !allow && (pointer.contains("/Fn::If/") || template::has_branches(node)) {
+            conditions.push(Condition {
+                operator: "Fn::If".to_owned(),
+                key: String::new(),
+                values: Vec::new(),
+            });
+        }
         Statement {
             pointer: pointer.to_owned(),
             line: node.line,
-            // What is neither is judged as if it allowed.
-            allow: !effect.is_some_and(|word| word.eq_ignore_ascii_case("deny")),
+            allow,
             actions,
             resources,
             principals,
-            conditions: self.conditions(node, pointer),
+            conditions,
         }
     }
 
@@ -294,37 +310,20 @@ impl Reader {
         Terms { but, terms, pointer, line: value.line }
     }
 
+    /// What `CloudFormation` fills in later stands for a name of some kind; all else but texts is refused.
     fn texts(&mut self, node: &Node, pointer: &str) -> Vec<Term> {
-        let term = |text: &str, pointer: String, line| Term { text: text.to_owned(), pointer, line };
-        match &node.value {
-            Value::Text(text) => vec![term(text, pointer.to_owned(), node.line)],
-            Value::List(items) => {
-                let mut terms = Vec::new();
-                for (at, item) in items.iter().enumerate() {
-                    let pointer = format!("{pointer}/{at}");
-                    match &item.value {
-                        Value::Text(text) => terms.push(term(text, pointer, item.line)),
-                        _ => self.foreign(item, &pointer, &mut terms),
-                    }
+        let mut terms = Vec::new();
+        for (item, pointer) in template::members(node, pointer) {
+            let line = item.line;
+            match item.text() {
+                Some(text) => terms.push(Term { text: text.to_owned(), pointer, line }),
+                None if template::is_function(item) => {
+                    terms.push(Term { text: template::text(item), pointer, line });
                 }
-                terms
-            }
-            _ => {
-                let mut terms = Vec::new();
-                self.foreign(node, pointer, &mut terms);
-                terms
+                None => self.fault(item, &pointer, "only texts are allowed here"),
             }
         }
-    }
-
-    /// What `CloudFormation` fills in later stands for a name of some kind; all else is refused.
-    fn foreign(&mut self, node: &Node, pointer: &str, terms: &mut Vec<Term>) {
-        match node.fields() {
-            [(name, _)] if name == "Ref" || name.starts_with("Fn::") => {
-                terms.push(Term { text: "${}".to_owned(), pointer: pointer.to_owned(), line: node.line });
-            }
-            _ => self.fault(node, pointer, "only texts are allowed here"),
-        }
+        terms
     }
 
     fn principals(&mut self, node: &Node, pointer: &str) -> Option<Vec<Principal>> {
@@ -499,5 +498,22 @@ mod tests {
             assert!(is_operator(word), "{word}");
         }
         assert!(!is_operator("StringEqual") && !is_operator("NumericLike"));
+    }
+
+    // aws-cloudformation/cfn-lint#249, #948, #4022
+    #[test]
+    fn both_branches_of_a_template_are_read() {
+        let found = policy(
+            r#"{"Statement": [
+                {"Effect": {"Ref": "E"}, "Action": [{"Fn::If": ["C", "iam:*", {"Ref": "AWS::NoValue"}]}],
+                 "Resource": {"Fn::Sub": "arn:${AWS::Partition}:iam::${Id}:user/${!name}"}},
+                {"Fn::If": ["C", {"Effect": "Deny", "Action": "*", "Resource": "*"}, {"Ref": "AWS::NoValue"}]}]}"#,
+        );
+        assert!(found.faults.is_empty() && found.has_branches(), "{:?}", found.faults);
+        let (allows, denies) = (&found.statements[0], &found.statements[1]);
+        assert!(allows.allow && allows.actions.matches("iam:PassRole"));
+        assert_eq!(allows.resources.terms[0].text, "arn:${}:iam::${}:user/${name}");
+        assert_eq!(denies.pointer, "/Statement/1/Fn::If/1");
+        assert!(!denies.allow && !denies.conditions.is_empty());
     }
 }

@@ -126,7 +126,8 @@ fn terms(policy: &Policy) -> impl Iterator<Item = &Term> {
 
 /// The policy that allows what was used, and what nobody can know; none if that is all it allows.
 pub(crate) fn smaller(policy: &Policy, file: &str, trail: &Trail) -> Option<SmallerPolicy> {
-    if !is_of_who_has_it(policy) {
+    // The branches of a template cannot be written as one list.
+    if !is_of_who_has_it(policy) || policy.has_branches() {
         return None;
     }
     let (mut denied, mut unknown) = (Vec::new(), Vec::new());
