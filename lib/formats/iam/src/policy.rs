@@ -152,12 +152,14 @@ const ELEMENTS: [&str; 11] = [
 /// Reads one, and notes what is wrong with it on the way.
 pub(crate) struct Reader {
     faults: Vec<Fault>,
+    /// What IAM refuses, but buckets, queues and keys take.
+    faults_in_iam: Vec<Fault>,
 }
 
 impl Policy {
     /// Makes one of a document. `kind` is what the place tells; otherwise the document does.
     pub(crate) fn new(document: Node, pointer: &str, kind: Option<Kind>, name: Option<String>) -> Self {
-        let mut reader = Reader { faults: Vec::new() };
+        let mut reader = Reader { faults: Vec::new(), faults_in_iam: Vec::new() };
         let statements = match document.get("Statement") {
             Some(found) => reader.statements(found, &format!("{pointer}/Statement")),
             None => vec![reader.statement(&document, pointer)],
@@ -177,6 +179,9 @@ impl Policy {
             }
         });
         let mut faults = reader.faults;
+        if kind != Kind::Resource {
+            faults.extend(reader.faults_in_iam);
+        }
         if !matches!(kind, Kind::Trust | Kind::Resource) {
             let named = statements.iter().filter(|one| one.principals.is_some());
             faults.extend(named.map(|one| Fault {
@@ -232,6 +237,12 @@ impl Reader {
         for (name, value) in node.fields().iter().filter(|(name, _)| !ELEMENTS.contains(&&**name)) {
             self.fault(value, &format!("{pointer}/{}", escaped(name)), format!("a statement has no {name}"));
         }
+        let is_odd =
+            |name: &&str| !name.contains("${") && name.contains(|c: char| !c.is_ascii_alphanumeric());
+        if let Some(name) = node.text_of("Sid").filter(is_odd) {
+            let what = format!("`{name}` is not a Sid: only letters and digits are allowed");
+            self.faults_in_iam.push(Fault { pointer: format!("{pointer}/Sid"), line: node.line, what });
+        }
         let effect = node.text_of("Effect");
         if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
         {
@@ -250,6 +261,9 @@ impl Reader {
             if !is_whole && !term.text.contains("${") {
                 let what =
                     format!("`{}` is not an action: its service is missing, as in s3:GetObject", term.text);
+                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+            } else if template::blanked(&term.text).matches(':').count() > 1 {
+                let what = format!("`{}` is not an action: it has more than one colon", term.text);
                 self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
             }
         }
@@ -344,6 +358,10 @@ impl Reader {
         let mut all = Vec::new();
         for (of, value) in value.fields() {
             let who = self.texts(value, &format!("{pointer}/{of}"));
+            for term in who.iter().filter(|term| of == "AWS" && is_broken_arn(&term.text)) {
+                let what = format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", term.text);
+                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+            }
             all.extend(who.into_iter().map(|who| Principal { of: of.clone(), but, who }));
         }
         Some(all)
@@ -385,6 +403,13 @@ impl Reader {
             self.fault(document, pointer, what);
         }
     }
+}
+
+/// Whether a principal begins as an ARN, and is none of an account, a role, a user or a session.
+fn is_broken_arn(who: &str) -> bool {
+    let who = template::blanked(who);
+    let parts: Vec<_> = who.splitn(6, ':').collect();
+    who.starts_with("arn:") && !matches!(parts[..], [_, _, "iam" | "sts", _, _, _])
 }
 
 fn has_variable(node: &Node) -> bool {
@@ -515,5 +540,20 @@ mod tests {
         assert_eq!(allows.resources.terms[0].text, "arn:${}:iam::${}:user/${name}");
         assert_eq!(denies.pointer, "/Statement/1/Fn::If/1");
         assert!(!denies.allow && !denies.conditions.is_empty());
+    }
+
+    // aws-cloudformation/cfn-lint#708, #935, #2412
+    #[test]
+    fn odd_sids_second_colons_and_broken_principals_are_refused() {
+        let own = r#"{"Sid": "read all", "Effect": "Allow", "Action": "s3:s3:GetObject", "Resource": "*"}"#;
+        let told = wrong(own);
+        assert!(told.len() == 2 && told[0].contains("colon") && told[1].starts_with("/Sid"), "{told:?}");
+        let bucket = |who: &str| {
+            let principal = format!(r#""Principal": {{"AWS": "{who}"}}, "Effect""#);
+            wrong(&own.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()
+        };
+        let good = ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
+        assert_eq!(good.map(bucket), [0; 3]);
+        assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(bucket), [1; 2]);
     }
 }
