@@ -66,6 +66,10 @@ impl Group {
             if template["Version"].as_str().is_some_and(|version| !Self::follows(version)) {
                 template["Version"] = number.into();
             }
+            // Answers have the id and the name; a request must have one of them.
+            if let Some(fields) = template.as_object_mut().filter(|it| it.contains_key("LaunchTemplateId")) {
+                fields.remove("LaunchTemplateName");
+            }
             template
         };
         launch["LaunchTemplateSpecification"] = pin(of_all);
@@ -430,5 +434,15 @@ mod tests {
         let all = wanted("ami-1", &names(&["t", "t"]), &names(&["b", "a"]), true);
         let all: Vec<_> = all.iter().map(|one| &*one.name).collect();
         assert_eq!(all, ["template/t", "group/a", "group/b", "machines/a", "machines/b"]);
+    }
+
+    // aws/aws-cli#7281
+    #[test]
+    fn a_policy_is_sent_back_without_the_name_of_its_template() {
+        let policy = |template: Value| json!({"LaunchTemplate": {"LaunchTemplateSpecification": template}});
+        let told = policy(json!({"LaunchTemplateId": "lt-1", "LaunchTemplateName": "web", "Version": "1"}));
+        let sent = Group::pinned(told, "2");
+        let template = &sent["LaunchTemplate"]["LaunchTemplateSpecification"];
+        assert_eq!(*template, json!({"LaunchTemplateId": "lt-1", "Version": "2"}));
     }
 }
