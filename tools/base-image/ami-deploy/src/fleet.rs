@@ -8,6 +8,9 @@ use change_options::{Objects, Refused, Wanted};
 use cli::{Context, Error, Look};
 use serde_json::{Value, json};
 
+use crate::disk::{disks, repeated};
+use crate::image::describe;
+
 /// The pauses between two looks at a refresh: the first ones are short.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
 
@@ -30,6 +33,11 @@ pub(crate) struct Version {
 impl Version {
     fn image(&self) -> &str {
         self.data["imageId"].as_str().unwrap_or_default()
+    }
+
+    /// The description of its copy with another image.
+    fn with(&self, image: &str) -> String {
+        format!("ami-deploy: {image} in place of that of {}", self.number)
     }
 }
 
@@ -179,19 +187,27 @@ impl Fleet {
     fn new_version(&mut self, name: &str, image: &str) -> cli::Result<String> {
         let default = self.default_of(name)?;
         let newest = self.versions(json!({"LaunchTemplateName": name}), &["$Latest"])?.remove(0);
-        let description = format!("ami-deploy: {image} in place of that of {}", default.number);
         // An earlier run may have come as far as this.
-        if newest.description == description && newest.image() == image {
+        if newest.description == default.with(image) && newest.image() == image {
             return Ok(newest.number);
         }
+        self.copy(&default, image, &format!("changing the launch template {name}"))
+    }
+
+    /// Makes a version that differs from another in its image alone, and tells its number.
+    fn copy(&mut self, source: &Version, image: &str, doing: &str) -> cli::Result<String> {
+        let mut data = json!({"ImageId": image});
+        if disks(&source.data["blockDeviceMappingSet"]).any(|disk| disk["ebs"]["snapshotId"].is_string()) {
+            let found = describe(self, image)?.unwrap_or_default();
+            data["BlockDeviceMapping"] = repeated(&source.data, &found);
+        }
         let asked = json!({
-            "LaunchTemplateId": default.template,
-            "SourceVersion": default.number,
-            "VersionDescription": description,
-            "LaunchTemplateData": {"ImageId": image},
+            "LaunchTemplateId": source.template,
+            "SourceVersion": source.number,
+            "VersionDescription": source.with(image),
+            "LaunchTemplateData": data,
         });
-        let made = self.ec2.call_once("CreateLaunchTemplateVersion", &asked);
-        let made = made.doing(format!("changing the launch template {name}"))?;
+        let made = self.ec2.call_once("CreateLaunchTemplateVersion", &asked).doing(doing)?;
         Ok(made["launchTemplateVersion"]["versionNumber"].as_str().unwrap_or_default().to_owned())
     }
 

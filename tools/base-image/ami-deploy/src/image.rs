@@ -50,7 +50,7 @@ fn of_itself(image: &str, found: &Value, now: &str) -> Vec<Finding> {
     findings
 }
 
-fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Value>> {
+pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Value>> {
     let asked = json!({"ImageId": [image], "IncludeDeprecated": true});
     match fleet.ec2.call("DescribeImages", &asked) {
         Ok(answer) => Ok(Some(answer["imagesSet"][0].clone()).filter(Value::is_object)),

@@ -30,6 +30,7 @@
 //! 0 done, or nothing to change; 1 changes pending (`plan`, `status`), the image is refused, or a refresh
 //! failed; 2 invalid argument or credentials; 3 time limit reached, or AWS is unavailable: try again.
 
+mod disk;
 mod fleet;
 mod image;
 

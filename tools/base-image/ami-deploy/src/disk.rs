@@ -1,0 +1,59 @@
+//! The disks of a launch template, beside those of an image.
+
+use serde_json::Value;
+
+/// Those of a list; an empty one is an empty text.
+pub(crate) fn disks(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// The image's own disk in the place of a template's.
+fn of_image<'a>(image: &'a Value, disk: &Value) -> Option<&'a Value> {
+    let mut own = disks(&image["blockDeviceMapping"]);
+    own.find(|own| own["deviceName"] == disk["deviceName"] && own["ebs"].is_object())
+}
+
+/// A template's disks for a request: a new version inherits no snapshots. Where the image brings the disk,
+/// the snapshot is that of the old image, and stays behind.
+pub(crate) fn repeated(data: &Value, image: &Value) -> Value {
+    let one = |disk: &Value| {
+        let mut asked = capitalized(disk);
+        let is_brought = disk["deviceName"] == image["rootDeviceName"] || of_image(image, disk).is_some();
+        if is_brought && let Some(Value::Object(ebs)) = asked.get_mut("Ebs") {
+            ebs.remove("SnapshotId");
+        }
+        asked
+    };
+    disks(&data["blockDeviceMappingSet"]).map(one).collect()
+}
+
+/// Names begin with a small letter in answers, and with a capital in requests.
+fn capitalized(value: &Value) -> Value {
+    let Value::Object(fields) = value else { return value.clone() };
+    let field = |(name, value): (&String, &Value)| {
+        let mut name = name.clone();
+        if let Some(first) = name.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        (name, capitalized(value))
+    };
+    Value::Object(fields.iter().map(field).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    // aws/aws-cli#4297
+    #[test]
+    fn a_disk_of_data_keeps_its_snapshot_and_the_root_does_not() {
+        let data = json!({"blockDeviceMappingSet": [
+            {"deviceName": "/dev/xvda", "ebs": {"snapshotId": "snap-1", "volumeSize": "8"}},
+            {"deviceName": "/dev/sdf", "ebs": {"snapshotId": "snap-2"}}]});
+        let asked = json!([
+            {"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": "8"}},
+            {"DeviceName": "/dev/sdf", "Ebs": {"SnapshotId": "snap-2"}}]);
+        assert_eq!(repeated(&data, &json!({"rootDeviceName": "/dev/xvda"})), asked);
+    }
+}
