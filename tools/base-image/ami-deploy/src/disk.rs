@@ -27,6 +27,23 @@ pub(crate) fn repeated(data: &Value, image: &Value) -> Value {
     disks(&data["blockDeviceMappingSet"]).map(one).collect()
 }
 
+/// The template's disks that are smaller than the image's: the device, its GiB, and those needed.
+pub(crate) fn too_small<'a>(data: &'a Value, image: &Value) -> Vec<(&'a str, u64, u64)> {
+    let mut all = Vec::new();
+    for disk in disks(&data["blockDeviceMappingSet"]) {
+        if let (Some(has), Some(needs)) = (gib(disk), of_image(image, disk).and_then(gib))
+            && has < needs
+        {
+            all.push((disk["deviceName"].as_str().unwrap_or_default(), has, needs));
+        }
+    }
+    all
+}
+
+fn gib(disk: &Value) -> Option<u64> {
+    disk["ebs"]["volumeSize"].as_str()?.parse().ok()
+}
+
 /// Names begin with a small letter in answers, and with a capital in requests.
 fn capitalized(value: &Value) -> Value {
     let Value::Object(fields) = value else { return value.clone() };
@@ -55,5 +72,13 @@ mod tests {
             {"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": "8"}},
             {"DeviceName": "/dev/sdf", "Ebs": {"SnapshotId": "snap-2"}}]);
         assert_eq!(repeated(&data, &json!({"rootDeviceName": "/dev/xvda"})), asked);
+    }
+
+    #[test]
+    fn an_image_does_not_fit_on_a_smaller_disk() {
+        let of = |size: &str| json!([{"deviceName": "/dev/xvda", "ebs": {"volumeSize": size}}]);
+        let data = json!({"blockDeviceMappingSet": of("20")});
+        assert_eq!(too_small(&data, &json!({"blockDeviceMapping": of("100")})), [("/dev/xvda", 20, 100)]);
+        assert!(too_small(&data, &json!({"blockDeviceMapping": of("20")})).is_empty());
     }
 }

@@ -4,6 +4,7 @@ use cli::Context;
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
+use crate::disk::too_small;
 use crate::fleet::Fleet;
 
 const USABLE: Rule =
@@ -15,6 +16,9 @@ const DEPRECATED: Rule =
 const ARCHITECTURE: Rule =
     Rule::new("ami-deploy", "image-architecture", Severity::High, "the template's machines cannot run it")
         .fix("use the image for the other architecture");
+const DISK: Rule =
+    Rule::new("ami-deploy", "image-disk", Severity::High, "the template's disk is too small for it")
+        .fix("make the disk larger in the default version of the template");
 
 /// What speaks against an image for these templates.
 pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli::Result<Vec<Finding>> {
@@ -25,6 +29,11 @@ pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli
     let ours = found["architecture"].as_str().unwrap_or_default();
     for name in templates {
         let default = fleet.default_of(name)?;
+        for (device, has, needs) in too_small(&default.data, &found) {
+            findings.push(
+                DISK.holds(name, false).is(format!("{device}: {has} GiB")).should_be(format!("{needs} GiB")),
+            );
+        }
         let theirs = architectures(fleet, &default.data)?;
         match &theirs[..] {
             _ if ours.is_empty() => cli::warn(format!("{image}: architecture unknown")),

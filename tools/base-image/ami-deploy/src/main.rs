@@ -17,7 +17,7 @@
 //! apply did.
 //!
 //! # Refused changes
-//! - an image that is unavailable or deprecated, or that the template's machines cannot run
+//! - an image that is unavailable or deprecated, or that the template's machines cannot run or hold
 //! - a group that uses none of the templates
 //!
 //! Templates that take the image from a parameter are left alone: change the parameter instead.
