@@ -228,6 +228,13 @@ impl Fleet {
     /// Lets a group that names a version by its number name another one.
     fn pin(&mut self, name: &str, object: &Value) -> cli::Result<()> {
         let group = self.group(name)?;
+        // It does not follow the default: after an undo, the newest version still has the new image.
+        if group.version() == "$Latest" {
+            let (newest, image) = (self.version_of(&group)?, object["image"].as_str().unwrap_or_default());
+            if newest.image() != image {
+                self.copy(&newest, image, &format!("changing the group {name}"))?;
+            }
+        }
         if Group::follows(group.version()) {
             return Ok(());
         }
