@@ -6,7 +6,7 @@ use std::time::Duration;
 use aws_options::{Account, Site};
 use change_options::{Objects, Refused, Wanted};
 use cli::{Context, Error, Look};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::disk::{disks, repeated};
 use crate::image::describe;
@@ -31,14 +31,36 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    fn image(&self) -> &str {
+    pub(crate) fn image(&self) -> &str {
         self.data["imageId"].as_str().unwrap_or_default()
+    }
+
+    /// The settings that its machines would lose with a copy of an older default.
+    pub(crate) fn ahead_of(&self, default: &Self) -> Vec<String> {
+        if self.number.parse::<u64>().ok() <= default.number.parse::<u64>().ok() {
+            return Vec::new();
+        }
+        let (ours, theirs) = (settings(&self.data), settings(&default.data));
+        let names: BTreeSet<_> = ours.keys().chain(theirs.keys()).collect();
+        names.into_iter().filter(|name| ours.get(*name) != theirs.get(*name)).cloned().collect()
     }
 
     /// The description of its copy with another image.
     fn with(&self, image: &str) -> String {
         format!("ami-deploy: {image} in place of that of {}", self.number)
     }
+}
+
+/// The data of a version without what changes with its image.
+fn settings(data: &Value) -> Map<String, Value> {
+    let mut all = data.as_object().cloned().unwrap_or_default();
+    all.remove("imageId");
+    for disk in all.get_mut("blockDeviceMappingSet").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(Value::Object(ebs)) = disk.get_mut("ebs") {
+            ebs.remove("snapshotId");
+        }
+    }
+    all
 }
 
 /// How a group names its template.
@@ -160,7 +182,7 @@ impl Fleet {
     }
 
     /// The version with which a group starts machines.
-    fn version_of(&mut self, group: &Group) -> cli::Result<Version> {
+    pub(crate) fn version_of(&mut self, group: &Group) -> cli::Result<Version> {
         let version = if group.version().is_empty() { "$Default" } else { group.version() };
         let by = json!({"LaunchTemplateId": group.template["LaunchTemplateId"]});
         Ok(self.versions(by, &[version])?.remove(0))
@@ -467,5 +489,20 @@ mod tests {
         let sent = Group::pinned(told, "2");
         let template = &sent["LaunchTemplate"]["LaunchTemplateSpecification"];
         assert_eq!(*template, json!({"LaunchTemplateId": "lt-1", "Version": "2"}));
+    }
+
+    // aws-cloudformation/cloudformation-coverage-roadmap#1518
+    #[test]
+    fn a_default_that_stayed_behind_lacks_the_later_settings() {
+        let version = |number: &str, kind: &str| Version {
+            template: "lt-1".to_owned(),
+            number: number.to_owned(),
+            description: String::new(),
+            data: json!({"imageId": number, "instanceType": kind}),
+        };
+        let default = version("9", "small");
+        assert_eq!(version("10", "large").ahead_of(&default), ["instanceType"]);
+        assert!(version("10", "small").ahead_of(&default).is_empty());
+        assert!(version("8", "large").ahead_of(&default).is_empty());
     }
 }

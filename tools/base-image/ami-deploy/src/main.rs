@@ -18,7 +18,7 @@
 //!
 //! # Refused changes
 //! - an image that is unavailable or deprecated, or that the template's machines cannot run or hold
-//! - a group that uses none of the templates
+//! - a group that uses none of the templates, or a version newer than the default with other settings
 //!
 //! Templates that take the image from a parameter are left alone: change the parameter instead.
 //!
@@ -137,27 +137,45 @@ impl Job {
     /// Goes on if nothing speaks against the image.
     fn run(&self, out: &mut Out, go_on: impl FnOnce(&mut Fleet, &mut Out) -> cli::Result) -> cli::Result {
         let mut fleet = self.site.fleet(false)?;
-        self.check_groups(&mut fleet)?;
-        let findings = image::judge(&mut fleet, &self.image, &self.template)?;
+        let mut findings = self.check_groups(&mut fleet)?;
+        findings.extend(image::judge(&mut fleet, &self.image, &self.template)?);
         if findings.is_empty() { go_on(&mut fleet, out) } else { out.findings(findings) }
     }
 
-    fn check_groups(&self, fleet: &mut Fleet) -> cli::Result<()> {
-        let ours = self
-            .template
-            .iter()
-            .map(|name| Ok(fleet.default_of(name)?.template))
-            .collect::<cli::Result<Vec<_>>>()?;
+    /// Each group uses one of the templates, and loses nothing by a copy of its default version.
+    fn check_groups(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
+        const SETTINGS: Rule = Rule::new(
+            TOOL,
+            "group-settings",
+            Severity::High,
+            "it would lose settings that the default version lacks",
+        )
+        .fix("make the group's version the default of the template first");
+        let ours =
+            self.template.iter().map(|name| fleet.default_of(name)).collect::<cli::Result<Vec<_>>>()?;
+        let mut findings = Vec::new();
         for name in &self.group {
-            let template = fleet.group(name)?.template;
-            if !ours.iter().any(|id| template["LaunchTemplateId"] == **id) {
-                let used = template["LaunchTemplateName"].as_str().unwrap_or("another one");
+            let group = fleet.group(name)?;
+            let Some(default) = ours.iter().find(|it| group.template["LaunchTemplateId"] == *it.template)
+            else {
+                let used = group.template["LaunchTemplateName"].as_str().unwrap_or("another one");
                 let why = format!("it uses the launch template {used}");
                 return Err(Error::invalid(format!("looking at the group {name}"), why)
                     .hint(format!("--template {used}")));
+            };
+            let version = fleet.version_of(&group)?;
+            let lost = version.ahead_of(default);
+            if !lost.is_empty() && (version.image() != self.image || default.image() != self.image) {
+                let is = format!(
+                    "version {} differs from {} in {}",
+                    version.number,
+                    default.number,
+                    lost.join(", ")
+                );
+                findings.push(SETTINGS.holds(name, false).is(is));
             }
         }
-        Ok(())
+        Ok(findings)
     }
 }
 
