@@ -14,6 +14,9 @@ use crate::image::describe;
 /// The pauses between two looks at a refresh: the first ones are short.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
 
+/// How an image begins that a parameter names.
+const PARAMETER: &str = "resolve:ssm:";
+
 pub(crate) struct Fleet {
     pub(crate) ec2: Site,
     pub(crate) groups: Site,
@@ -348,6 +351,16 @@ impl Fleet {
     }
 }
 
+/// What stands for a group's machines. Those that start from a parameter are spared, as their template is.
+fn of_machines(images: Value, starts: &str) -> Value {
+    let mut object = json!({});
+    object["images"] = images;
+    if starts.starts_with(PARAMETER) {
+        object["image"] = starts.into();
+    }
+    object
+}
+
 /// An instance refresh.
 #[derive(Clone, Debug)]
 pub(crate) struct Refresh {
@@ -400,7 +413,11 @@ impl Objects for Fleet {
                 let version = self.version_of(&group)?;
                 json!({"image": version.image(), "version": group.version()})
             }
-            _ => json!({"images": self.running(name)?}),
+            _ => {
+                let group = self.group(name)?;
+                let version = self.version_of(&group)?;
+                of_machines(self.running(name)?, version.image())
+            }
         }))
     }
 
@@ -413,7 +430,7 @@ impl Objects for Fleet {
     }
 
     fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
-        let parameter = there["image"].as_str()?.strip_prefix("resolve:ssm:")?;
+        let parameter = there["image"].as_str()?.strip_prefix(PARAMETER)?;
         Some(Refused {
             name: name.to_owned(),
             by: format!("its image comes from the parameter {parameter}"),
@@ -504,5 +521,11 @@ mod tests {
         assert_eq!(version("10", "large").ahead_of(&default), ["instanceType"]);
         assert!(version("10", "small").ahead_of(&default).is_empty());
         assert!(version("8", "large").ahead_of(&default).is_empty());
+    }
+
+    #[test]
+    fn machines_tell_of_the_parameter_they_start_from() {
+        assert_eq!(of_machines(json!(["ami-1"]), "ami-2"), json!({"images": ["ami-1"]}));
+        assert_eq!(of_machines(json!(["ami-1"]), "resolve:ssm:/a")["image"], "resolve:ssm:/a");
     }
 }
