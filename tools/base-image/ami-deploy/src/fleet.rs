@@ -73,6 +73,8 @@ pub(crate) struct Group {
     policy: Option<Value>,
     pub(crate) template: Value,
     machines: Vec<String>,
+    /// So many of them a refresh does not replace.
+    pub(crate) held: usize,
 }
 
 impl Group {
@@ -114,6 +116,11 @@ impl Group {
         }
         policy
     }
+}
+
+/// Whether a refresh waits for somebody to release a machine: for an hour, and then it fails.
+fn is_held(machine: &Value) -> bool {
+    machine["ProtectedFromScaleIn"] == "true" || machine["LifecycleState"] == "Standby"
 }
 
 /// The templates that kinds of machines have in the place of the group's.
@@ -161,6 +168,7 @@ impl Fleet {
             return Err(Error::invalid(doing, "none found"));
         }
         let machines = found["Instances"].as_array().into_iter().flatten();
+        let held = machines.clone().filter(|one| is_held(one)).count();
         let machines = machines.filter_map(|one| one["InstanceId"].as_str()).map(str::to_owned).collect();
         let policy = Some(found["MixedInstancesPolicy"].take()).filter(Value::is_object);
         let template = match &policy {
@@ -181,7 +189,7 @@ impl Fleet {
             let hint = "two templates have two images: give each a group of its own";
             return Err(Error::invalid(doing, why).hint(hint));
         }
-        Ok(Group { policy, template, machines })
+        Ok(Group { policy, template, machines, held })
     }
 
     /// The version with which a group starts machines.
@@ -482,8 +490,12 @@ mod tests {
             json!({"LaunchTemplate": {"LaunchTemplateSpecification": named(of_all),
                 "Overrides": [{"InstanceType": "a"}, {"InstanceType": "b", "LaunchTemplateSpecification": named(own)}]}})
         };
-        let group =
-            |policy: Value| Group { template: named("$Default"), policy: Some(policy), machines: Vec::new() };
+        let group = |policy: Value| Group {
+            template: named("$Default"),
+            policy: Some(policy),
+            machines: Vec::new(),
+            held: 0,
+        };
         assert_eq!(group(policy("$Default", "3")).version(), "3");
         assert_eq!(group(policy("$Default", "$Latest")).version(), "$Default");
         assert_eq!(Group::pinned(policy("$Default", "3"), "4"), policy("$Default", "4"));
@@ -527,5 +539,14 @@ mod tests {
     fn machines_tell_of_the_parameter_they_start_from() {
         assert_eq!(of_machines(json!(["ami-1"]), "ami-2"), json!({"images": ["ami-1"]}));
         assert_eq!(of_machines(json!(["ami-1"]), "resolve:ssm:/a")["image"], "resolve:ssm:/a");
+    }
+
+    // hashicorp/terraform-provider-aws#29827
+    #[test]
+    fn protection_and_standby_hold_a_machine() {
+        let held = |protected: &str, state: &str| {
+            is_held(&json!({"ProtectedFromScaleIn": protected, "LifecycleState": state}))
+        };
+        assert!(held("true", "InService") && held("false", "Standby") && !held("false", "InService"));
     }
 }

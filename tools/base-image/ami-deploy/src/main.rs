@@ -163,6 +163,12 @@ impl Job {
                 return Err(Error::invalid(format!("looking at the group {name}"), why)
                     .hint(format!("--template {used}")));
             };
+            if self.refresh && group.held > 0 && fleet.machines(name)?.keys().any(|it| *it != self.image) {
+                cli::warn_hint(
+                    format!("{name}: machines protected from scale-in, or in standby: {}", group.held),
+                    "release them, or the refresh waits for an hour and fails",
+                );
+            }
             let version = fleet.version_of(&group)?;
             let lost = version.ahead_of(default);
             if !lost.is_empty() && (version.image() != self.image || default.image() != self.image) {
