@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::pattern;
 use crate::tree::{Node, Value};
+use crate::{pattern, template};
 
 /// What a policy is for; it decides how long it may be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -152,12 +152,14 @@ const ELEMENTS: [&str; 11] = [
 /// Reads one, and notes what is wrong with it on the way.
 pub(crate) struct Reader {
     faults: Vec<Fault>,
+    /// What IAM refuses, but buckets, queues and keys take.
+    faults_in_iam: Vec<Fault>,
 }
 
 impl Policy {
     /// Makes one of a document. `kind` is what the place tells; otherwise the document does.
     pub(crate) fn new(document: Node, pointer: &str, kind: Option<Kind>, name: Option<String>) -> Self {
-        let mut reader = Reader { faults: Vec::new() };
+        let mut reader = Reader { faults: Vec::new(), faults_in_iam: Vec::new() };
         let statements = match document.get("Statement") {
             Some(found) => reader.statements(found, &format!("{pointer}/Statement")),
             None => vec![reader.statement(&document, pointer)],
@@ -177,6 +179,9 @@ impl Policy {
             }
         });
         let mut faults = reader.faults;
+        if kind != Kind::Resource {
+            faults.extend(reader.faults_in_iam);
+        }
         if !matches!(kind, Kind::Trust | Kind::Resource) {
             let named = statements.iter().filter(|one| one.principals.is_some());
             faults.extend(named.map(|one| Fault {
@@ -187,6 +192,11 @@ impl Policy {
         }
         let (pointer, line) = (pointer.to_owned(), document.line);
         Self { pointer, line, kind, name, document, statements, faults }
+    }
+
+    /// Whether a part of it depends on a condition of its template.
+    pub fn has_branches(&self) -> bool {
+        template::has_branches(&self.document)
     }
 
     /// How long it is, as AWS counts: without blanks and line ends.
@@ -213,8 +223,8 @@ impl Reader {
                         self.fault(item, &format!("{pointer}/{at}/Sid"), what);
                     }
                 }
-                let all = items.iter().enumerate();
-                all.map(|(at, item)| self.statement(item, &format!("{pointer}/{at}"))).collect()
+                let all = template::members(node, pointer).into_iter();
+                all.map(|(item, pointer)| self.statement(item, &pointer)).collect()
             }
             _ => {
                 self.fault(node, pointer, "no statement");
@@ -227,8 +237,15 @@ impl Reader {
         for (name, value) in node.fields().iter().filter(|(name, _)| !ELEMENTS.contains(&&**name)) {
             self.fault(value, &format!("{pointer}/{}", escaped(name)), format!("a statement has no {name}"));
         }
+        let is_odd =
+            |name: &&str| !name.contains("${") && name.contains(|c: char| !c.is_ascii_alphanumeric());
+        if let Some(name) = node.text_of("Sid").filter(is_odd) {
+            let what = format!("`{name}` is not a Sid: only letters and digits are allowed");
+            self.faults_in_iam.push(Fault { pointer: format!("{pointer}/Sid"), line: node.line, what });
+        }
         let effect = node.text_of("Effect");
-        if !matches!(effect, Some("Allow" | "Deny")) {
+        if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
+        {
             let found = effect.map_or_else(|| "none".to_owned(), |word| format!("`{word}`"));
             self.fault(node, pointer, format!("Effect must be Allow or Deny, not {found}"));
         }
@@ -245,6 +262,9 @@ impl Reader {
                 let what =
                     format!("`{}` is not an action: its service is missing, as in s3:GetObject", term.text);
                 self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+            } else if template::blanked(&term.text).matches(':').count() > 1 {
+                let what = format!("`{}` is not an action: it has more than one colon", term.text);
+                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
             }
         }
         let resources = self.terms(node, pointer, ["Resource", "NotResource"], principals.is_none());
@@ -255,15 +275,25 @@ impl Reader {
                 self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
             }
         }
+        // What is neither is judged as if it allowed.
+        let allow = !effect.is_some_and(|word| word.eq_ignore_ascii_case("deny"));
+        let mut conditions = self.conditions(node, pointer);
+        // What a template may allow counts as allowed; what it may deny does not count as denied.
+        if !allow && (pointer.contains("/Fn::If/") || template::has_branches(node)) {
+            conditions.push(Condition {
+                operator: "Fn::If".to_owned(),
+                key: String::new(),
+                values: Vec::new(),
+            });
+        }
         Statement {
             pointer: pointer.to_owned(),
             line: node.line,
-            // What is neither is judged as if it allowed.
-            allow: !effect.is_some_and(|word| word.eq_ignore_ascii_case("deny")),
+            allow,
             actions,
             resources,
             principals,
-            conditions: self.conditions(node, pointer),
+            conditions,
         }
     }
 
@@ -294,37 +324,20 @@ impl Reader {
         Terms { but, terms, pointer, line: value.line }
     }
 
+    /// What `CloudFormation` fills in later stands for a name of some kind; all else but texts is refused.
     fn texts(&mut self, node: &Node, pointer: &str) -> Vec<Term> {
-        let term = |text: &str, pointer: String, line| Term { text: text.to_owned(), pointer, line };
-        match &node.value {
-            Value::Text(text) => vec![term(text, pointer.to_owned(), node.line)],
-            Value::List(items) => {
-                let mut terms = Vec::new();
-                for (at, item) in items.iter().enumerate() {
-                    let pointer = format!("{pointer}/{at}");
-                    match &item.value {
-                        Value::Text(text) => terms.push(term(text, pointer, item.line)),
-                        _ => self.foreign(item, &pointer, &mut terms),
-                    }
+        let mut terms = Vec::new();
+        for (item, pointer) in template::members(node, pointer) {
+            let line = item.line;
+            match item.text() {
+                Some(text) => terms.push(Term { text: text.to_owned(), pointer, line }),
+                None if template::is_function(item) => {
+                    terms.push(Term { text: template::text(item), pointer, line });
                 }
-                terms
-            }
-            _ => {
-                let mut terms = Vec::new();
-                self.foreign(node, pointer, &mut terms);
-                terms
+                None => self.fault(item, &pointer, "only texts are allowed here"),
             }
         }
-    }
-
-    /// What `CloudFormation` fills in later stands for a name of some kind; all else is refused.
-    fn foreign(&mut self, node: &Node, pointer: &str, terms: &mut Vec<Term>) {
-        match node.fields() {
-            [(name, _)] if name == "Ref" || name.starts_with("Fn::") => {
-                terms.push(Term { text: "${}".to_owned(), pointer: pointer.to_owned(), line: node.line });
-            }
-            _ => self.fault(node, pointer, "only texts are allowed here"),
-        }
+        terms
     }
 
     fn principals(&mut self, node: &Node, pointer: &str) -> Option<Vec<Principal>> {
@@ -345,6 +358,10 @@ impl Reader {
         let mut all = Vec::new();
         for (of, value) in value.fields() {
             let who = self.texts(value, &format!("{pointer}/{of}"));
+            for term in who.iter().filter(|term| of == "AWS" && is_broken_arn(&term.text)) {
+                let what = format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", term.text);
+                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+            }
             all.extend(who.into_iter().map(|who| Principal { of: of.clone(), but, who }));
         }
         Some(all)
@@ -386,6 +403,13 @@ impl Reader {
             self.fault(document, pointer, what);
         }
     }
+}
+
+/// Whether a principal begins as an ARN, and is none of an account, a role, a user or a session.
+fn is_broken_arn(who: &str) -> bool {
+    let who = template::blanked(who);
+    let parts: Vec<_> = who.splitn(6, ':').collect();
+    who.starts_with("arn:") && !matches!(parts[..], [_, _, "iam" | "sts", _, _, _])
 }
 
 fn has_variable(node: &Node) -> bool {
@@ -499,5 +523,37 @@ mod tests {
             assert!(is_operator(word), "{word}");
         }
         assert!(!is_operator("StringEqual") && !is_operator("NumericLike"));
+    }
+
+    // aws-cloudformation/cfn-lint#249, #948, #4022
+    #[test]
+    fn both_branches_of_a_template_are_read() {
+        let found = policy(
+            r#"{"Statement": [
+                {"Effect": {"Ref": "E"}, "Action": [{"Fn::If": ["C", "iam:*", {"Ref": "AWS::NoValue"}]}],
+                 "Resource": {"Fn::Sub": "arn:${AWS::Partition}:iam::${Id}:user/${!name}"}},
+                {"Fn::If": ["C", {"Effect": "Deny", "Action": "*", "Resource": "*"}, {"Ref": "AWS::NoValue"}]}]}"#,
+        );
+        assert!(found.faults.is_empty() && found.has_branches(), "{:?}", found.faults);
+        let (allows, denies) = (&found.statements[0], &found.statements[1]);
+        assert!(allows.allow && allows.actions.matches("iam:PassRole"));
+        assert_eq!(allows.resources.terms[0].text, "arn:${}:iam::${}:user/${name}");
+        assert_eq!(denies.pointer, "/Statement/1/Fn::If/1");
+        assert!(!denies.allow && !denies.conditions.is_empty());
+    }
+
+    // aws-cloudformation/cfn-lint#708, #935, #2412
+    #[test]
+    fn odd_sids_second_colons_and_broken_principals_are_refused() {
+        let own = r#"{"Sid": "read all", "Effect": "Allow", "Action": "s3:s3:GetObject", "Resource": "*"}"#;
+        let told = wrong(own);
+        assert!(told.len() == 2 && told[0].contains("colon") && told[1].starts_with("/Sid"), "{told:?}");
+        let bucket = |who: &str| {
+            let principal = format!(r#""Principal": {{"AWS": "{who}"}}, "Effect""#);
+            wrong(&own.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()
+        };
+        let good = ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
+        assert_eq!(good.map(bucket), [0; 3]);
+        assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(bucket), [1; 2]);
     }
 }

@@ -6,10 +6,16 @@ use std::time::Duration;
 use aws_options::{Account, Site};
 use change_options::{Objects, Refused, Wanted};
 use cli::{Context, Error, Look};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
+
+use crate::disk::{disks, repeated};
+use crate::image::describe;
 
 /// The pauses between two looks at a refresh: the first ones are short.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
+
+/// How an image begins that a parameter names.
+const PARAMETER: &str = "resolve:ssm:";
 
 pub(crate) struct Fleet {
     pub(crate) ec2: Site,
@@ -28,9 +34,36 @@ pub(crate) struct Version {
 }
 
 impl Version {
-    fn image(&self) -> &str {
+    pub(crate) fn image(&self) -> &str {
         self.data["imageId"].as_str().unwrap_or_default()
     }
+
+    /// The settings that its machines would lose with a copy of an older default.
+    pub(crate) fn ahead_of(&self, default: &Self) -> Vec<String> {
+        if self.number.parse::<u64>().ok() <= default.number.parse::<u64>().ok() {
+            return Vec::new();
+        }
+        let (ours, theirs) = (settings(&self.data), settings(&default.data));
+        let names: BTreeSet<_> = ours.keys().chain(theirs.keys()).collect();
+        names.into_iter().filter(|name| ours.get(*name) != theirs.get(*name)).cloned().collect()
+    }
+
+    /// The description of its copy with another image.
+    fn with(&self, image: &str) -> String {
+        format!("ami-deploy: {image} in place of that of {}", self.number)
+    }
+}
+
+/// The data of a version without what changes with its image.
+fn settings(data: &Value) -> Map<String, Value> {
+    let mut all = data.as_object().cloned().unwrap_or_default();
+    all.remove("imageId");
+    for disk in all.get_mut("blockDeviceMappingSet").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(Value::Object(ebs)) = disk.get_mut("ebs") {
+            ebs.remove("snapshotId");
+        }
+    }
+    all
 }
 
 /// How a group names its template.
@@ -40,6 +73,8 @@ pub(crate) struct Group {
     policy: Option<Value>,
     pub(crate) template: Value,
     machines: Vec<String>,
+    /// So many of them a refresh does not replace.
+    pub(crate) held: usize,
 }
 
 impl Group {
@@ -66,6 +101,10 @@ impl Group {
             if template["Version"].as_str().is_some_and(|version| !Self::follows(version)) {
                 template["Version"] = number.into();
             }
+            // Answers have the id and the name; a request must have one of them.
+            if let Some(fields) = template.as_object_mut().filter(|it| it.contains_key("LaunchTemplateId")) {
+                fields.remove("LaunchTemplateName");
+            }
             template
         };
         launch["LaunchTemplateSpecification"] = pin(of_all);
@@ -77,6 +116,11 @@ impl Group {
         }
         policy
     }
+}
+
+/// Whether a refresh waits for somebody to release a machine: for an hour, and then it fails.
+fn is_held(machine: &Value) -> bool {
+    machine["ProtectedFromScaleIn"] == "true" || machine["LifecycleState"] == "Standby"
 }
 
 /// The templates that kinds of machines have in the place of the group's.
@@ -124,6 +168,7 @@ impl Fleet {
             return Err(Error::invalid(doing, "none found"));
         }
         let machines = found["Instances"].as_array().into_iter().flatten();
+        let held = machines.clone().filter(|one| is_held(one)).count();
         let machines = machines.filter_map(|one| one["InstanceId"].as_str()).map(str::to_owned).collect();
         let policy = Some(found["MixedInstancesPolicy"].take()).filter(Value::is_object);
         let template = match &policy {
@@ -144,11 +189,11 @@ impl Fleet {
             let hint = "two templates have two images: give each a group of its own";
             return Err(Error::invalid(doing, why).hint(hint));
         }
-        Ok(Group { policy, template, machines })
+        Ok(Group { policy, template, machines, held })
     }
 
     /// The version with which a group starts machines.
-    fn version_of(&mut self, group: &Group) -> cli::Result<Version> {
+    pub(crate) fn version_of(&mut self, group: &Group) -> cli::Result<Version> {
         let version = if group.version().is_empty() { "$Default" } else { group.version() };
         let by = json!({"LaunchTemplateId": group.template["LaunchTemplateId"]});
         Ok(self.versions(by, &[version])?.remove(0))
@@ -175,19 +220,27 @@ impl Fleet {
     fn new_version(&mut self, name: &str, image: &str) -> cli::Result<String> {
         let default = self.default_of(name)?;
         let newest = self.versions(json!({"LaunchTemplateName": name}), &["$Latest"])?.remove(0);
-        let description = format!("ami-deploy: {image} in place of that of {}", default.number);
         // An earlier run may have come as far as this.
-        if newest.description == description && newest.image() == image {
+        if newest.description == default.with(image) && newest.image() == image {
             return Ok(newest.number);
         }
+        self.copy(&default, image, &format!("changing the launch template {name}"))
+    }
+
+    /// Makes a version that differs from another in its image alone, and tells its number.
+    fn copy(&mut self, source: &Version, image: &str, doing: &str) -> cli::Result<String> {
+        let mut data = json!({"ImageId": image});
+        if disks(&source.data["blockDeviceMappingSet"]).any(|disk| disk["ebs"]["snapshotId"].is_string()) {
+            let found = describe(self, image)?.unwrap_or_default();
+            data["BlockDeviceMapping"] = repeated(&source.data, &found);
+        }
         let asked = json!({
-            "LaunchTemplateId": default.template,
-            "SourceVersion": default.number,
-            "VersionDescription": description,
-            "LaunchTemplateData": {"ImageId": image},
+            "LaunchTemplateId": source.template,
+            "SourceVersion": source.number,
+            "VersionDescription": source.with(image),
+            "LaunchTemplateData": data,
         });
-        let made = self.ec2.call_once("CreateLaunchTemplateVersion", &asked);
-        let made = made.doing(format!("changing the launch template {name}"))?;
+        let made = self.ec2.call_once("CreateLaunchTemplateVersion", &asked).doing(doing)?;
         Ok(made["launchTemplateVersion"]["versionNumber"].as_str().unwrap_or_default().to_owned())
     }
 
@@ -208,6 +261,13 @@ impl Fleet {
     /// Lets a group that names a version by its number name another one.
     fn pin(&mut self, name: &str, object: &Value) -> cli::Result<()> {
         let group = self.group(name)?;
+        // It does not follow the default: after an undo, the newest version still has the new image.
+        if group.version() == "$Latest" {
+            let (newest, image) = (self.version_of(&group)?, object["image"].as_str().unwrap_or_default());
+            if newest.image() != image {
+                self.copy(&newest, image, &format!("changing the group {name}"))?;
+            }
+        }
         if Group::follows(group.version()) {
             return Ok(());
         }
@@ -299,6 +359,16 @@ impl Fleet {
     }
 }
 
+/// What stands for a group's machines. Those that start from a parameter are spared, as their template is.
+fn of_machines(images: Value, starts: &str) -> Value {
+    let mut object = json!({});
+    object["images"] = images;
+    if starts.starts_with(PARAMETER) {
+        object["image"] = starts.into();
+    }
+    object
+}
+
 /// An instance refresh.
 #[derive(Clone, Debug)]
 pub(crate) struct Refresh {
@@ -351,7 +421,11 @@ impl Objects for Fleet {
                 let version = self.version_of(&group)?;
                 json!({"image": version.image(), "version": group.version()})
             }
-            _ => json!({"images": self.running(name)?}),
+            _ => {
+                let group = self.group(name)?;
+                let version = self.version_of(&group)?;
+                of_machines(self.running(name)?, version.image())
+            }
         }))
     }
 
@@ -364,7 +438,7 @@ impl Objects for Fleet {
     }
 
     fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
-        let parameter = there["image"].as_str()?.strip_prefix("resolve:ssm:")?;
+        let parameter = there["image"].as_str()?.strip_prefix(PARAMETER)?;
         Some(Refused {
             name: name.to_owned(),
             by: format!("its image comes from the parameter {parameter}"),
@@ -416,8 +490,12 @@ mod tests {
             json!({"LaunchTemplate": {"LaunchTemplateSpecification": named(of_all),
                 "Overrides": [{"InstanceType": "a"}, {"InstanceType": "b", "LaunchTemplateSpecification": named(own)}]}})
         };
-        let group =
-            |policy: Value| Group { template: named("$Default"), policy: Some(policy), machines: Vec::new() };
+        let group = |policy: Value| Group {
+            template: named("$Default"),
+            policy: Some(policy),
+            machines: Vec::new(),
+            held: 0,
+        };
         assert_eq!(group(policy("$Default", "3")).version(), "3");
         assert_eq!(group(policy("$Default", "$Latest")).version(), "$Default");
         assert_eq!(Group::pinned(policy("$Default", "3"), "4"), policy("$Default", "4"));
@@ -430,5 +508,45 @@ mod tests {
         let all = wanted("ami-1", &names(&["t", "t"]), &names(&["b", "a"]), true);
         let all: Vec<_> = all.iter().map(|one| &*one.name).collect();
         assert_eq!(all, ["template/t", "group/a", "group/b", "machines/a", "machines/b"]);
+    }
+
+    // aws/aws-cli#7281
+    #[test]
+    fn a_policy_is_sent_back_without_the_name_of_its_template() {
+        let policy = |template: Value| json!({"LaunchTemplate": {"LaunchTemplateSpecification": template}});
+        let told = policy(json!({"LaunchTemplateId": "lt-1", "LaunchTemplateName": "web", "Version": "1"}));
+        let sent = Group::pinned(told, "2");
+        let template = &sent["LaunchTemplate"]["LaunchTemplateSpecification"];
+        assert_eq!(*template, json!({"LaunchTemplateId": "lt-1", "Version": "2"}));
+    }
+
+    // aws-cloudformation/cloudformation-coverage-roadmap#1518
+    #[test]
+    fn a_default_that_stayed_behind_lacks_the_later_settings() {
+        let version = |number: &str, kind: &str| Version {
+            template: "lt-1".to_owned(),
+            number: number.to_owned(),
+            description: String::new(),
+            data: json!({"imageId": number, "instanceType": kind}),
+        };
+        let default = version("9", "small");
+        assert_eq!(version("10", "large").ahead_of(&default), ["instanceType"]);
+        assert!(version("10", "small").ahead_of(&default).is_empty());
+        assert!(version("8", "large").ahead_of(&default).is_empty());
+    }
+
+    #[test]
+    fn machines_tell_of_the_parameter_they_start_from() {
+        assert_eq!(of_machines(json!(["ami-1"]), "ami-2"), json!({"images": ["ami-1"]}));
+        assert_eq!(of_machines(json!(["ami-1"]), "resolve:ssm:/a")["image"], "resolve:ssm:/a");
+    }
+
+    // hashicorp/terraform-provider-aws#29827
+    #[test]
+    fn protection_and_standby_hold_a_machine() {
+        let held = |protected: &str, state: &str| {
+            is_held(&json!({"ProtectedFromScaleIn": protected, "LifecycleState": state}))
+        };
+        assert!(held("true", "InService") && held("false", "Standby") && !held("false", "InService"));
     }
 }

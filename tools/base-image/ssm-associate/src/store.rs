@@ -249,6 +249,13 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
+/// An output without a folder goes to the top of its bucket, not to the folder it had.
+fn same_folder(there: &Value, wanted: &Value) -> bool {
+    let [is, should] = [there, wanted].map(|of| &of["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]);
+    wanted["OutputLocation"].is_null()
+        || is.as_str().unwrap_or_default() == should.as_str().unwrap_or_default()
+}
+
 /// What of an association can be changed, with the values it has where nobody says any.
 fn kept(there: &Value) -> Value {
     let mut object = Map::new();
@@ -306,6 +313,7 @@ impl Objects for Store {
         }
         // Without a schedule it runs once.
         contains(there, wanted)
+            && same_folder(there, wanted)
             && there["ScheduleExpression"] == wanted["ScheduleExpression"]
             && (self.content.is_none() || there["DocumentVersion"] == *self.runs_version)
     }
@@ -367,6 +375,11 @@ fn merged(
     if let Some(fields) = merged.as_object_mut().filter(|_| wanted["ScheduleExpression"].is_null()) {
         fields.retain(|field, _| !field.starts_with("Schedule"));
     }
+    // Only a cron schedule can be waited for.
+    let is_cron = wanted["ScheduleExpression"].as_str().is_some_and(|it| it.starts_with("cron("));
+    if !is_cron && merged["ApplyOnlyAtCronInterval"] == true {
+        merged["ApplyOnlyAtCronInterval"] = false.into();
+    }
     merged["DocumentVersion"] = version.into();
     Ok(merged)
 }
@@ -405,5 +418,22 @@ mod tests {
         let document = json!({"schemaVersion": "2.2", "description": "base, kept as code"});
         assert!(merged(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
         assert!(merged(None, &document, "1").is_ok());
+    }
+
+    #[test]
+    fn who_leaves_a_cron_schedule_no_longer_waits_for_it() {
+        let there = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)", "ApplyOnlyAtCronInterval": true});
+        for (schedule, waits) in [("rate(1 day)", false), ("cron(0 3 ? * * *)", true)] {
+            let after = merged(Some(&there), &json!({"Name": "base", "ScheduleExpression": schedule}), "1");
+            assert_eq!(after.unwrap()["ApplyOnlyAtCronInterval"], waits);
+        }
+    }
+
+    #[test]
+    fn an_output_without_its_folder_is_another_place() {
+        let top = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs"}}});
+        let below = json!({"OutputLocation": {"S3Location": {"OutputS3KeyPrefix": "a"}}});
+        assert!(!same_folder(&below, &top));
+        assert!(same_folder(&top, &top) && same_folder(&below, &json!({})));
     }
 }

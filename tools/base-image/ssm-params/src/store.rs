@@ -59,7 +59,7 @@ impl Store {
         for one in &described {
             let mut object = Map::new();
             for field in KEPT {
-                let value = one[field].as_str().filter(|value| !value.is_empty() && *value != "text");
+                let value = one[field].as_str().filter(|value| *value != unsaid(field));
                 if let Some(value) = value {
                     object.insert(field.to_owned(), value.into());
                 }
@@ -110,7 +110,7 @@ impl Store {
     }
 
     /// A secret as it was in a version.
-    fn former(&mut self, name: &str, version: &Value) -> Result<String> {
+    fn former(&mut self, name: &str, version: u64) -> Result<String> {
         let question = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
         let answer = self.site.call("GetParameter", &question);
         let answer = answer.doing(format!("reading version {version} of {name}"))?;
@@ -124,7 +124,7 @@ impl Store {
         let is_secret = object["Type"] == SECURE;
         let value = match self.secrets.get(name) {
             Some(secret) if is_secret => secret.value.clone(),
-            None if is_secret => self.former(name, &object["Version"])?,
+            None if is_secret => self.former(name, source(object, self.there.get(name)))?,
             _ => object["Value"].as_str().unwrap_or_default().to_owned(),
         };
         let body = request(name, object, &value, self.there.get(name));
@@ -171,8 +171,27 @@ impl Store {
             }
         }
         let by = format!("{value} was not taken: no such image, or none of this account");
-        Ok(Some(Refused { name: name.to_owned(), by, fix: None }))
+        // Without this right the service drops the value in the same way: boto/boto3#3588.
+        let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
+        Ok(Some(Refused { name: name.to_owned(), by, fix }))
     }
+}
+
+/// The version that has the value of a secret without a place: a former one for undo, else the newest.
+fn source(object: &Value, there: Option<&Value>) -> u64 {
+    let wanted = object["Version"].as_u64().unwrap_or_default();
+    there.and_then(|there| there["Version"].as_u64()).map_or(wanted, |newest| newest.min(wanted))
+}
+
+/// What a field holds where nobody set it.
+fn unsaid(field: &str) -> &'static str {
+    if field == "DataType" { "text" } else { "" }
+}
+
+/// Whether it is as wanted; a document may name what a field holds anyway.
+fn same(there: &Value, wanted: &Value) -> bool {
+    let mut fields = wanted.as_object().into_iter().flatten();
+    fields.all(|(field, value)| there.get(field).map_or(*value == unsaid(field), |there| there == value))
 }
 
 /// A call that leaves a parameter as the object says, in all it says and all it does not.
@@ -183,10 +202,7 @@ fn request(name: &str, object: &Value, value: &str, there: Option<&Value>) -> Va
     let tier = if advanced { ADVANCED } else { "Standard" };
     let mut body = json!({"Name": name, "Type": object["Type"], "Value": value, "Tier": tier, "Overwrite": there.is_some()});
     for field in ["Description", "AllowedPattern", "KeyId", "DataType"] {
-        let gone = there.is_some_and(|there| there[field].is_string()).then_some(match field {
-            "DataType" => "text",
-            _ => "",
-        });
+        let gone = there.is_some_and(|there| there[field].is_string()).then_some(unsaid(field));
         if let Some(text) = said(field).or(gone.filter(|_| field != "KeyId")) {
             body[field] = text.into();
         }
@@ -240,6 +256,10 @@ impl Objects for Store {
             }
         }
         Ok(left)
+    }
+
+    fn same(&self, there: &Value, wanted: &Value) -> bool {
+        same(there, wanted)
     }
 
     /// What the document does not name stays; of a secret the next version is wanted.
@@ -309,6 +329,13 @@ fn merged(
     if let Some(why) = value.and_then(|value| fault(value, merged["AllowedPattern"].as_str())) {
         return Err((why, None));
     }
+    // The plan shows the tier: it costs money, and there is no way back.
+    if value.is_some_and(|value| value.len() > STANDARD_BYTES) {
+        if wanted["Tier"] == "Standard" {
+            return Err((format!("the standard tier allows {STANDARD_BYTES} bytes"), Some("tier: advanced")));
+        }
+        merged["Tier"] = ADVANCED.into();
+    }
     if let Some(fields) = merged.as_object_mut().filter(|fields| fields["Type"] == SECURE) {
         fields.remove("Secret");
         let version = there.and_then(|there| there["Version"].as_u64()).unwrap_or_default() + 1;
@@ -358,5 +385,32 @@ mod tests {
         assert_eq!(after, json!({"Type": "SecureString", "Version": 5}));
         assert_eq!(merged(None, &wanted, Some("hunter2")).unwrap()["Version"], 1);
         assert!(merged(None, &json!({"Type": "SecureString"}), None).is_err());
+    }
+
+    #[test]
+    fn naming_a_default_changes_nothing() {
+        let there = json!({"Type": "String", "Value": "a"});
+        assert!(same(&there, &json!({"Value": "a", "DataType": "text", "Description": ""})));
+        assert!(!same(&there, &json!({"Value": "a", "Description": "text"})));
+        assert!(!same(&json!({"DataType": IMAGE}), &json!({"DataType": "text"})));
+    }
+
+    // hashicorp/terraform-provider-aws#20150
+    #[test]
+    fn a_kept_secret_gets_another_key_with_the_value_it_has() {
+        let there = json!({"Type": SECURE, "Version": 4, "KeyId": "alias/old"});
+        let after = merged(Some(&there), &json!({"Type": SECURE, "KeyId": "alias/new"}), None).unwrap();
+        assert_eq!(source(&after, Some(&there)), 4);
+        assert_eq!(source(&there, Some(&after)), 4, "undo");
+    }
+
+    // hashicorp/terraform-provider-aws#18521
+    #[test]
+    fn a_value_that_outgrows_its_tier_shows_the_new_one() {
+        let large = "x".repeat(STANDARD_BYTES + 1);
+        let there = json!({"Type": "String", "Value": "a", "Tier": "Standard"});
+        let after = merged(Some(&there), &json!({"Type": "String", "Value": large}), None).unwrap();
+        assert_eq!(after["Tier"], ADVANCED);
+        assert!(merged(None, &json!({"Type": SECURE, "Tier": "Standard"}), Some(large.as_str())).is_err());
     }
 }
