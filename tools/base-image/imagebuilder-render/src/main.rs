@@ -45,7 +45,7 @@
 //! - `distribute`: `regions` to copy to, and `accounts` that may use the image [default: only this region and
 //!   account]
 //! - `schedule`: cron(…) or rate(…) [default: started by hand]
-//! - `tags`
+//! - `tags`: set when something is created; a pipeline or configuration that exists keeps its own
 //!
 //! # Versions
 //! Changed components and recipes get a new version, and old versions are kept. Names such as
