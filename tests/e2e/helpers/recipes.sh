@@ -17,11 +17,11 @@ plainly() { env -i HOME="$WORK" "$(recipe crontab | grep ^PATH=)" "$@"; }
 mkdir "$WORK/shop" "$WORK/feeds"
 recipe orders >"$WORK/shop/orders"
 chmod +x "$WORK/shop/orders"
-sqlite3 "$WORK/shop/shop.db" "CREATE TABLE orders(id INTEGER PRIMARY KEY, kind TEXT, updated_at TEXT);
-  INSERT INTO orders VALUES (1, 'web', '2026-01-01 08:00:00'), (2, 'test', '2026-01-01 08:00:01'), (3, 'shop', '2026-01-01 08:00:02')"
+sqlite3 "$WORK/shop/shop.db" "CREATE TABLE orders(id INTEGER PRIMARY KEY, kind TEXT, updated_at TEXT, email TEXT DEFAULT 'a@example.org');
+  INSERT INTO orders(id, kind, updated_at) VALUES (1, 'web', '2026-01-01 08:00:00'), (2, 'test', '2026-01-01 08:00:01'), (3, 'shop', '2026-01-01 08:00:02')"
 hourly() { expect 0 plainly sh -c "$(recipe crontab | sed -n 's/^5 \* \* \* \* //p')"; }
 hourly
-sqlite3 "$WORK/shop/shop.db" "INSERT INTO orders VALUES (4, 'web', '2026-01-01 09:00:00')"
+sqlite3 "$WORK/shop/shop.db" "INSERT INTO orders(id, kind, updated_at) VALUES (4, 'web', '2026-01-01 09:00:00')"
 hourly
 hourly
 [ -z "$(cat "$OUT" "$ERR")" ] || fail "cron would send a mail"
