@@ -8,7 +8,8 @@
 //! - `cdc`: the whole table, and then every change from the database's log
 //!
 //! With `--state`, a run continues where the last one ended. With `--into`, rows go to another command, and
-//! are repeated until that command succeeds.
+//! are repeated until that command succeeds. A plain pipe does not do this: after `--state s | head`, or a
+//! reader that fails, the next run skips those rows. To only look at rows, leave out `--state`.
 //!
 //! To load new orders into a lake:
 //!
@@ -182,7 +183,7 @@ struct Args {
     /// How to read the table
     #[arg(long, value_name = "MODE", default_value = "snapshot")]
     mode: Mode,
-    /// Cursor columns for incremental reading, most significant first
+    /// Cursor columns for incremental reading, most significant first, such as `updated_at,id`
     #[arg(long, value_name = "COLUMN", value_delimiter = ',')]
     cursor: Vec<String>,
     /// How far before the last row to start, to find rows committed late
@@ -205,7 +206,8 @@ struct Args {
     /// Name of the source
     #[arg(long, value_name = "NAME", requires = "pipeline")]
     step: Option<String>,
-    /// Store the progress in FILE, and continue from it
+    /// Store the progress in FILE, and continue from it. Rows printed to a pipe are not repeated, even if
+    /// the reader fails: use --into or --out
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     /// Write to FILE instead of standard output
