@@ -171,7 +171,7 @@ impl Known {
         let why =
             format!("not the input of which the lake already has {} rows as source {}", self.to, self.source);
         Error::invalid(format!("reading {}", self.name), why)
-            .hint("use --source NAME for another input, or --append to add these rows")
+            .hint("use --source NAME for another input; --append adds these rows each time you run it")
     }
 }
 

@@ -26,7 +26,8 @@
 //! # Offsets
 //! Rows are numbered from 0. After a crash, start lake-sink again with the same input: it continues where the
 //! lake ends, and no row is there twice. `--source` names the input. If the lake already has a different
-//! input with this name, the run is refused; use `--append` to add the rows after the existing ones. In
+//! input with this name, the run is refused. Give each input its own name, such as its date. `--append` adds
+//! the rows after the existing ones instead, and adds them again if you repeat the run. In
 //! `db-extract --into`, you need neither: each batch is added once, in one commit.
 //!
 //! With `--messages`, each line is a Kafka message as kafka-relay(1) prints it. Topic, partition and offset
@@ -120,7 +121,7 @@ struct Args {
     /// Name of this input, if the topic has several [default: 0, or the source of a batch]
     #[arg(long, value_name = "NAME")]
     source: Option<job::Source>,
-    /// Add the rows after those in the lake
+    /// Add the rows after those in the lake; a repeated run adds them again
     #[arg(long)]
     append: bool,
     /// Read Kafka messages, one a line
