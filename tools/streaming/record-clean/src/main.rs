@@ -17,6 +17,13 @@
 //! {"id":7,"meta":{"page":"/a/b","depth":2}}
 //! ```
 //!
+//! To drop test orders, and mask all but the last 4 characters of a field:
+//!
+//! ```console
+//! $ printf '{"kind":"%s","email":"ada@example.org"}\n' test web | record-clean -q --rule 'discard: {kind: [test]}' --rule 'mask: {email: 4}'
+//! {"kind":"web","email":"***********.org"}
+//! ```
+//!
 //! To write bad rows to a file, with line, field, rule and reason:
 //!
 //! ```console
