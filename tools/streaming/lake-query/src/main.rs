@@ -45,11 +45,10 @@
 //! time column, or else the first column that is not a number. Other text columns name the series, and
 //! numbers are the values. For a heat map, give the two axes first and the colour last.
 //!
-//! To draw a line for each country:
+//! To sum by hour, and draw a line for each country:
 //!
 //! ```sh
-//! lake-query --pipeline pipeline.yaml --step lake --plot line --title 'Orders a minute' \
-//!   --sql 'SELECT window_start, country, n AS orders FROM p ORDER BY 1' >orders.svg
+//! $ lake-query --lake file:lake --plot line --sql "SELECT date_trunc('hour', ts) AS hour, country, sum(amount) AS total FROM payments GROUP BY 1, 2 ORDER BY 1" >payments.svg
 //! ```
 //!
 //! # Tables
@@ -60,7 +59,7 @@
 //!
 //! The SQL dialect is that of DataFusion, close to PostgreSQL:
 //! <https://datafusion.apache.org/user-guide/sql/>. Statements that write, create or set something are
-//! refused.
+//! refused. Put text in single quotes: `"DE"` is the name of a column.
 //!
 //! # Rows
 //! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON. NaN is
@@ -159,7 +158,7 @@ struct Ask {
     #[arg(long, value_name = "SHAPE")]
     plot: Option<Plot>,
     /// Title of the chart
-    #[arg(long, value_name = "TEXT", requires = "plot", default_value = "")]
+    #[arg(long, value_name = "TEXT", requires = "plot", default_value = "", hide_default_value = true)]
     title: String,
     /// Memory limit for sorting, joins and grouping
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
