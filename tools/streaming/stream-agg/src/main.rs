@@ -3,7 +3,8 @@
 //! It reads one JSON object a line, and prints one row for each window and key when the window is over: when
 //! a row is later than its end plus `--watermark`, or at the end of the input. Only the times in the rows
 //! count, so the same input always gives the same output. Rows that arrive after their windows are late: they
-//! are counted, and `--late` stores them.
+//! are counted, and `--late` stores them. The end of a file also closes windows that are only half read; for
+//! a file that grows, use `--checkpoint` with `--at-eof keep`.
 //!
 //! To count and sum payments for each minute and country:
 //!
@@ -173,7 +174,7 @@ struct Args {
         required_unless_present = "pipeline"
     )]
     aggregates: Vec<job::Named<pipeline::Aggregate>>,
-    /// How far behind the newest row a row may be without being late
+    /// How far behind the newest row a row may be without being late; 0s if the rows are sorted by time
     #[arg(long, value_name = "TIME", required_unless_present = "pipeline")]
     watermark: Option<Span>,
     /// How long a window accepts late rows after its end
