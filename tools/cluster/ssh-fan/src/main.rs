@@ -31,6 +31,9 @@
 //! 2
 //! ```
 //!
+//! Without any host, ssh-fan warns and exits with status 0. In scripts, use
+//! `set -o pipefail` to notice that `inventory` has failed.
+//!
 //! # Sessions
 //!
 //! ssh runs with `StrictHostKeyChecking=yes` and `BatchMode=yes`: the host's key
