@@ -37,7 +37,8 @@
 //! - modules: `overlay`, `br_netfilter`, `nf_conntrack` and those that Calico's
 //!   encapsulation needs
 //! - sysctl: the current parameters and those after a reboot; higher values than
-//!   needed are kept
+//!   needed are kept. For `fs.inotify.max_user_watches`, 524288 is enough, and
+//!   1048576 is written
 //! - firewall: opens the ports that the roles need in firewalld, ufw or nftables;
 //!   `--firewall disable` turns the firewall off
 //! - hostname: the name in the platform document; machine-id and product UUID are
@@ -80,6 +81,9 @@
 //! warnings.
 //!
 //! `undo` does not unload modules or downgrade packages.
+//!
+//! With `--root`, the journals are inside the tree. Remove its
+//! `/var/lib/bareplane/undo` before you make an image of it.
 //!
 //! In a container, kernel parameters outside the network are only written to the
 //! file, with a warning.
