@@ -33,7 +33,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "WAY", default_value = "aes128")]
     privacy: Privacy,
     /// SNMP v3 context name
-    #[arg(long, value_name = "NAME", requires = "user", default_value = "")]
+    #[arg(long, value_name = "NAME", requires = "user", default_value = "", hide_default_value = true)]
     context: String,
     /// Time limit for each request
     #[arg(long, value_name = "TIME", default_value = "2s")]
