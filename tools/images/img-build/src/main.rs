@@ -61,8 +61,8 @@ use crate::recipe::{Driver, Pair, Recipe, Secret};
 #[derive(Parser)]
 #[command(version)]
 struct Args {
-    /// Build context: the folder with the files for the build
-    #[arg(default_value = ".")]
+    /// Build context: the folder with the files for the build [default: the current folder]
+    #[arg(default_value = ".", hide_default_value = true)]
     context: PathBuf,
     /// Build file [default: Containerfile or Dockerfile in the build context]
     #[arg(short, long, value_name = "FILE")]
