@@ -77,8 +77,8 @@ struct Args {
     /// Ignore findings listed in this file, the output of an earlier run
     #[arg(long, value_name = "BASELINE")]
     new_only: Option<Input>,
-    /// Folder of the sources
-    #[arg(long, value_name = "DIR", default_value = ".")]
+    /// Folder of the sources [default: the current folder]
+    #[arg(long, value_name = "DIR", default_value = ".", hide_default_value = true)]
     source: PathBuf,
     /// Print a report in this format instead of records
     #[arg(long, value_name = "FORM")]
