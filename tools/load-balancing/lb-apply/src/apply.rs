@@ -66,7 +66,7 @@ fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
         }
     }
     job.steps.done("stage")?;
-    let mut wrong = Vec::new();
+    let mut wrong: Vec<String> = Vec::new();
     for (daemon, path, copy) in &staged {
         match validate::check(*daemon, copy) {
             Ok(()) => {}
@@ -90,7 +90,13 @@ fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
     let _ = std::fs::remove_dir_all(&scratch);
     if !wrong.is_empty() {
         job.steps.failed("validate", "validate")?;
-        return Err(Error::invalid_all("validating", wrong));
+        let lacks_ca = wrong.iter().any(|why| why.contains("ca-file"));
+        let refused = Error::invalid_all("validating", wrong);
+        return Err(if lacks_ca {
+            refused.hint("copy the cluster's ca.crt there first; bareplane-recipes(7) has the first balancer")
+        } else {
+            refused
+        });
     }
     job.steps.done("validate")?;
     job.steps.done("diff")
