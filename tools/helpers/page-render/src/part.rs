@@ -39,6 +39,10 @@ const CELLS: usize = 1 << 24;
 /// What a part says of itself.
 const FIELDS: [&str; 4] = ["title", "text", "status", "draw"];
 
+/// What a person reviews of a finding. Those of a scan have a dozen fields more.
+const REVIEWED: &str =
+    "tool target check status severity file line current want why fix ref package exploited";
+
 /// The parts of a stream of records: those it says, and one for each kind of record where it says none.
 pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
     let mut parts: Vec<Part> = Vec::new();
@@ -72,7 +76,10 @@ pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
     }
     parts.iter_mut().for_each(Part::settle);
     if !said {
-        parts.iter_mut().filter(|part| part.head.title == "finding").for_each(Part::worst_first);
+        for part in parts.iter_mut().filter(|part| part.head.title == "finding") {
+            part.worst_first();
+            part.without_details();
+        }
     }
     Ok(parts)
 }
@@ -132,6 +139,29 @@ impl Part {
         });
     }
 
+    /// Leaves room for reason and fix: of a package its name, and nothing that only programs read.
+    fn without_details(&mut self) {
+        let mut left_out = Vec::new();
+        for at in (0..self.columns.len()).rev() {
+            if !REVIEWED.split(' ').any(|name| name == self.columns[at].name) {
+                left_out.insert(0, self.columns.remove(at).name);
+                self.rows.iter_mut().for_each(|row| drop(row.remove(at)));
+            }
+        }
+        if !left_out.is_empty() {
+            self.head.text = Some(format!("Not shown: {}.", left_out.join(", ")));
+        }
+        let Some(at) = self.columns.iter().position(|column| column.name == "package") else { return };
+        for row in &mut self.rows {
+            if let Cell::Text(text) = &mut row[at]
+                && let Ok(package) = serde_json::from_str::<serde_json::Value>(text)
+                && let Some(name) = package["name"].as_str()
+            {
+                name.clone_into(text);
+            }
+        }
+    }
+
     /// Says what columns hold, once all rows are there, and leaves out those that hold nothing.
     fn settle(&mut self) {
         for row in &mut self.rows {
@@ -175,6 +205,15 @@ mod tests {
             (parts[0].columns[0].kind, parts[1].columns[0].kind),
             (plot::Kind::Number, plot::Kind::Time)
         );
+    }
+
+    #[test]
+    fn a_finding_of_a_scan_names_its_package_and_what_is_not_shown() {
+        let line = br#"{"record":"finding","aliases":["a"],"why":"w","package":{"name":"zlib","type":"deb"},"cvss":"c"}"#;
+        let part = read(line).unwrap().remove(0);
+        assert_eq!(names(&part), ["why", "package"]);
+        assert_eq!(part.rows, [[Cell::Text("w".into()), Cell::Text("zlib".into())]]);
+        assert_eq!(part.head.text.as_deref(), Some("Not shown: aliases, cvss."));
     }
 
     #[test]
