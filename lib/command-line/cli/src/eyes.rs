@@ -1,4 +1,4 @@
-//! Records for eyes: findings worst first, changes as diffs, everything else as tables.
+//! Records for eyes: findings worst first, changes as diffs, files as lines, everything else as tables.
 
 use std::cmp::Reverse;
 use std::fmt::Write;
@@ -45,6 +45,7 @@ impl Eyes {
                 }
             }
             Some("change") if record["diff"].is_string() => return self.finish() + &change(&record),
+            Some("file") if record["content"].is_string() => return self.finish() + &file(&record),
             _ => {}
         }
         let lists = lists(&mut record);
@@ -110,6 +111,17 @@ fn change(change: &Value) -> String {
         let _ = writeln!(shown_change, "    {}", shown(line));
     }
     shown_change
+}
+
+/// Where a file goes, and below it its lines.
+fn file(file: &Value) -> String {
+    let text = |field: &str| file[field].as_str().unwrap_or_default();
+    let place = [text("node"), text("path")].join(" ");
+    let mut all = format!("{} (mode {})\n", shown(place.trim()), shown(text("mode")));
+    for line in text("content").lines() {
+        let _ = writeln!(all, "{}", format!("    {}", shown(line)).trim_end());
+    }
+    all
 }
 
 /// Takes the fields out that are lists of objects: each is a table of its own.
@@ -179,6 +191,12 @@ mod tests {
         let change = json!({"record": "change", "target": "lb1", "path": "/etc/a", "action": "update", "before_sha256": "1",
             "after_sha256": "2", "diff": "--- /etc/a\n+++ /etc/a\n@@ -1 +1 @@\n-b\n+c\u{1b}[2J\n"});
         assert_eq!(text([change]), "update: lb1 /etc/a\n    @@ -1 +1 @@\n    -b\n    +c[2J\n");
+    }
+
+    #[test]
+    fn a_file_is_its_lines() {
+        let file = json!({"record": "file", "node": "lb1", "path": "/etc/a", "mode": "0644", "content": "b\n\n  c\n"});
+        assert_eq!(text([file]), "lb1 /etc/a (mode 0644)\n    b\n\n      c\n");
     }
 
     #[test]
