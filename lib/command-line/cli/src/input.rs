@@ -77,6 +77,7 @@ impl Input {
         parsed.map_err(|problems| match Foreign::of_text(&text) {
             _ if text.starts_with("{\"record\":") => {
                 Error::invalid(format!("reading {self}"), "these are records of a command, not a document")
+                    .hint("check the order of the arguments")
             }
             None | Some(Foreign::Yaml) => Error::invalid_all(format!("reading {self}"), problems),
             Some(foreign) => self.is_foreign(foreign),

@@ -27,7 +27,8 @@ impl Kept {
             let there = file.metadata().doing(&doing)?.len();
             if there < bytes {
                 let why = format!("{there} bytes, but {bytes} were written before");
-                return Err(Error::invalid(doing, why).hint("remove the state or checkpoint to start over"));
+                return Err(Error::invalid(doing, why)
+                    .hint("use the output of the last run; to start over, remove the state or checkpoint"));
             }
             file.set_len(bytes).doing(&doing)?;
             file.seek(SeekFrom::Start(bytes)).doing(&doing)?;

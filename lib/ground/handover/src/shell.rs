@@ -70,7 +70,7 @@ impl Shell {
             let copy = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut made)));
             let ended = self.wait(&mut child);
             let copied = copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            judge(ended?, batch, "what stands before it")?;
+            judge(ended?, batch, "an earlier command of the pipe")?;
             copied.doing(doing)
         })?;
         made.rewind().doing(doing)?;
