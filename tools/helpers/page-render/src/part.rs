@@ -139,8 +139,12 @@ impl Part {
         });
     }
 
-    /// Leaves room for reason and fix: of a package its name, and nothing that only programs read.
+    /// Leaves room for reason and fix in the findings of a scan: of a package its name, and nothing that
+    /// only programs read.
     fn without_details(&mut self) {
+        if !self.columns.iter().any(|column| column.name == "package") {
+            return;
+        }
         let mut left_out = Vec::new();
         for at in (0..self.columns.len()).rev() {
             if !REVIEWED.split(' ').any(|name| name == self.columns[at].name) {
