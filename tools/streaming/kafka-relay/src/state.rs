@@ -15,14 +15,14 @@ const LIMIT_BYTES: u64 = 4 << 20;
 /// The newest form of a state.
 const VERSION: u64 = 1;
 
-/// What the file holds.
+/// What the file holds beside the batches of `--into`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Kept {
     version: u64,
     pub(crate) next: Next,
 }
 
-/// Files of before there were versions hold the offsets alone.
+/// Without `--into` the file holds the offsets alone, which every release reads.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Found {
@@ -47,7 +47,7 @@ impl State {
 
     pub(crate) fn write(&self) -> cli::Result<()> {
         let doing = format!("writing {}", self.path.display());
-        let text = serde_json::to_vec(&self.kept).invalid(&doing)?;
+        let text = serde_json::to_vec(&self.kept.next).invalid(&doing)?;
         files::replace(&self.path, &text, &Attributes::mode(0o600)).doing(doing)
     }
 }
@@ -63,6 +63,15 @@ fn read(path: &Path) -> cli::Result<Kept> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn without_batches_it_is_written_as_the_first_release_reads_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("state");
+        std::fs::write(&path, r#"{"version":1,"next":{"V/0":7}}"#).unwrap();
+        State::open(&path).unwrap().write().unwrap();
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), r#"{"V/0":7}"#);
+    }
 
     #[test]
     fn a_state_of_the_first_release_is_read_and_one_of_a_release_to_come_refused() {
