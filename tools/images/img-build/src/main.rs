@@ -61,7 +61,7 @@ use crate::recipe::{Driver, Pair, Recipe, Secret};
 #[derive(Parser)]
 #[command(version)]
 struct Args {
-    /// Build context: the folder with the files for the build [default: the current folder]
+    /// Build context: the folder with the files for the build [default: .]
     #[arg(default_value = ".", hide_default_value = true)]
     context: PathBuf,
     /// Build file [default: Containerfile or Dockerfile in the build context]

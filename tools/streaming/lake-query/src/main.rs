@@ -157,7 +157,7 @@ struct Ask {
     /// Draw a chart of this type
     #[arg(long, value_name = "SHAPE")]
     plot: Option<Plot>,
-    /// Title of the chart
+    /// Title of the chart [default: ""]
     #[arg(long, value_name = "TEXT", requires = "plot", default_value = "", hide_default_value = true)]
     title: String,
     /// Memory limit for sorting, joins and grouping
