@@ -26,7 +26,8 @@ within 60 grep -q "accepts nothing" "$ERR"
 elastic_start "$WORK" 3>&- || fail "Elasticsearch does not come back"
 exec 3>&-
 wait "$shipping" || fail "status $?: $(tail -3 "$ERR")"
-complains "60000 in = 60000 put"
+# A server that is just starting may write a batch and not answer in time: then it is there already.
+complains "60000 in = .* + 0 rejected + 0 not sent"
 holds logs-killed-x 60000 || fail "$(count logs-killed-x) documents"
 proved "the server was killed and came back: each of 60,000 documents is there once"
 
