@@ -332,3 +332,13 @@ fn a_check_that_only_connects_awaits_no_answer() {
     assert!(!has(&[("h", &slow)], "check-slow"));
     assert!(has(&[("h", &slow.replace("500ms", "4s"))], "check-slow"));
 }
+
+#[test]
+fn a_handshake_that_has_only_the_time_to_connect_is_hasty() {
+    let quick = DEFAULTS.replace("connect 1s", "connect 100ms");
+    assert!(has(&[("h", &format!("{quick} timeout check 1s\n{API}"))], "check-hasty"));
+    assert!(!has(&[("h", &format!("{quick}{API}"))], "check-hasty"));
+    assert!(!has(&[("h", &format!("{DEFAULTS} timeout check 1s\n{API}"))], "check-hasty"));
+    let plain = API.replace("check-ssl verify none ", "");
+    assert!(!has(&[("h", &format!("{quick} timeout check 1s\n{plain}"))], "check-hasty"));
+}

@@ -173,6 +173,10 @@ fn detection(proxy: &Proxy, for_itself: bool, report: &mut Report) {
     let asks = proxy.lines().any(|line| line.keyword() == "option" && CHECKS.contains(&line.word(1)))
         || proxy.has(server, "check-ssl");
     let answer = proxy.timeout("check");
+    let shakes_hands = proxy.has(server, "check-ssl") || proxy.has(server, "ssl");
+    if let Some((line, _)) = answer.filter(|_| shakes_hands && connect < inter.min(500.0)) {
+        report.say(&rules::CHECK_HASTY, Some(line.number), format!("{connect} ms"));
+    }
     let one = answer.map_or(inter, |(_, check)| if asks { connect + check } else { connect });
     let pauses = inter + (fall - 1.0).max(0.0) * fast;
     let all = pauses + fall * one;

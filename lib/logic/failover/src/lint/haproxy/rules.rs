@@ -71,12 +71,22 @@ pub(super) const CHECK_SLOW: Rule = fail(
     [
         "5 s at most from silence to down",
         "a server that stops answering keeps its share of new connections for this long",
-        "set `inter 1s fastinter 200ms fall 2` and `timeout check 1s`",
+        "set `inter 1s fastinter 200ms fall 2`, and remove `timeout check`",
         "haproxy configuration manual, inter",
     ],
 );
 /// The same where it is survived: controllers keep their leases for 15 s.
 pub(super) const CHECK_SLOWISH: Rule = Rule { status: Status::Warn, ..CHECK_SLOW };
+pub(super) const CHECK_HASTY: Rule = warn(
+    "check-hasty",
+    High,
+    [
+        "500 ms or more for the TLS handshake of a check",
+        "with `timeout check`, the handshake has only `timeout connect`: a busy server is taken out although it serves",
+        "remove `timeout check`: then a whole check may take `inter`",
+        "haproxy configuration manual, timeout check",
+    ],
+);
 pub(super) const TIMEOUT_SHORT: Rule = warn(
     "timeout-short",
     High,

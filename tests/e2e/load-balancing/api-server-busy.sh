@@ -1,0 +1,29 @@
+#!/bin/bash
+# API servers that are busy for half a second stay in rotation, and their clients stay connected.
+. "$(dirname "$0")/../lib.sh"
+lab_ready lb-stats
+node=$(holder)
+# How often this balancer has taken a server out.
+downs() { echo '@1 show stat -1 4 -1' | on "$node" socat - "$MASTER" | awk -F, '/^apiservers/ {n += $23} END {print n + 0}'; }
+# The kernel goes on accepting connections; the handshakes of TLS wait.
+stall() {
+  local server pids
+  read -ra pids < <(for server in cp1 cp2 cp3; do processes "$server" haproxy; done | xargs)
+  kill -STOP "${pids[@]}"
+  sleep "$1"
+  kill -CONT "${pids[@]}"
+}
+
+before=$(downs)
+# Checks come once a second: one of these begins shortly before a check does.
+for _ in $(seq 8); do
+  stall 0.5
+  sleep 0.7
+done
+[ "$(downs)" = "$before" ] || fail "$(($(downs) - before)) times a server was taken out, and its connections were cut"
+proved "eight stalls of half a second took no server out"
+
+stall 5
+within 10 eval '[ "$(downs)" -gt "$before" ]'
+proved "a server that hangs for five seconds is taken out"
+healthy
