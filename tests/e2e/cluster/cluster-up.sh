@@ -59,7 +59,7 @@ settled() {
 killed() {
   # shellcheck disable=SC2016 # for the host's shell
   hosts exec "$1" timeout 300 sh -c 'until [ -e "$0" ]; do sleep 0.02; done; for name; do pkill -KILL -x "$name"; done; true' "${@:2}" ||
-    fail "$1: no $2; cluster-up said: $(tail -n 3 "$WORK/run")"
+    fail "$1: no $2; cluster-up said: $(grep -v '"record":"change"' "$WORK/run" | tail -n 6)"
 }
 
 stamps >"$WORK/bare"
@@ -99,6 +99,13 @@ expect 0 bash "$ROOT/scripts/lib/on-host" "$WORK/told" programs apply /usr/sbin/
 complains '^apt-get install .* nowhere$'
 says 'length == 1 and .[0].path == "/usr/sbin/nowhere"'
 proved "a machine without containerd or haproxy gets them"
+
+# shellcheck disable=SC2016 # for the stand-in's shell
+printf '%s\n' '#!/bin/sh' 'echo "$*" >>"$0.calls"' 'exit "$4"' >"$WORK/told/kubeadm-join"
+chmod +x "$WORK/told/kubeadm-join"
+for status in 0 1 3; do expect "$status" bash "$ROOT/scripts/lib/on-host" "$WORK/told" join apply --host w1 "$status"; done
+[ "$(cut -d' ' -f4 "$WORK/told/kubeadm-join.calls" | xargs)" = "0 1 3 3" ] || fail "joins: $(cat "$WORK/told/kubeadm-join.calls")"
+proved "a join that kubeadm gave up is tried once more, one that was refused is not"
 
 # Nor has any sudo.
 printf '%s\n' '#!/bin/sh' 'jq -nc --arg words "$*" "{\$words}"' 'exit 3' >"$WORK/told/ssh-fan"
