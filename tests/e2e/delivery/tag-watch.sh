@@ -139,6 +139,17 @@ expect 3 tag-watch --timeout 20m "127.0.0.1:$port/a:1.0.0"
 complains 429
 proved "an image in trouble does not stop the others, and a busy registry is left alone"
 
+registry_up "$WORK"
+secure=(tag-watch --auth-file config.json "$REGISTRY/none:1.0.0")
+for nobody in /dev/null ""; do
+  env ${nobody:+SSL_CERT_FILE=$nobody SSL_CERT_DIR=$WORK/none} "${secure[@]}" >"$OUT" 2>"$ERR" && fail "a stranger is believed"
+  complains certificate
+done
+SSL_CERT_FILE=ca.crt expect 1 "${secure[@]}"
+says '.[0].error == "not_found"'
+SSL_CERT_FILE=/dev/null SSL_CERT_DIR=$WORK/none expect 0 tag-watch "$api:1.0.0"
+proved "the machine's authorities are believed, and no others; plain HTTP needs none"
+
 # 5,000 tags in pages, behind a token.
 if need_olareg; then
   mkdir -p modern/shop/api/blobs/sha256

@@ -12,7 +12,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{Error, Header, Identity, Request, Response, Result, Token, Trust, named, stream};
+use crate::{Error, Header, Identity, Request, Response, Result, Token, Trust, named, stream, system};
 
 /// Whom to trust, and who we are.
 #[derive(Clone, Debug, Default)]
@@ -56,11 +56,12 @@ impl Client {
         let mut builder =
             reqwest::Client::builder().no_proxy().redirect(Policy::none()).user_agent("bareplane");
         builder = match &options.trust {
-            Trust::System => builder,
+            Trust::System => builder.tls_backend_preconfigured(system::tls(options.identity.as_ref())?),
             Trust::Ca(pem) => builder.tls_backend_preconfigured(named::only(pem, options.identity.as_ref())?),
             Trust::Anybody => builder.tls_danger_accept_invalid_certs(true),
         };
-        if let Some(identity) = options.identity.as_ref().filter(|_| !matches!(options.trust, Trust::Ca(_))) {
+        if let Some(identity) = options.identity.as_ref().filter(|_| matches!(options.trust, Trust::Anybody))
+        {
             builder = builder.identity(identity.identity()?);
         }
         for (host, address) in &options.resolve {

@@ -32,6 +32,7 @@ mod request;
 mod response;
 mod retry_after;
 mod stream;
+mod system;
 mod trust;
 
 pub use client::{Client, Options};

@@ -33,18 +33,29 @@ pub(crate) fn only(pem: &[u8], identity: Option<&Identity>) -> Result<ClientConf
 }
 
 fn believing(named: Vec<CertificateDer<'static>>, identity: Option<&Identity>) -> Result<ClientConfig> {
-    let wrong = |text: &str| Error::Certificates(text.to_owned());
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(named.iter().cloned());
     let provider = Arc::new(ring::default_provider());
-    let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
+    let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
         .build()
         .map_err(|_| wrong("no certificate in the CA's PEM"))?;
-    let builder = ClientConfig::builder_with_provider(provider)
+    judged_by(Arc::new(Named { authorities, named }), identity)
+}
+
+fn wrong(text: &str) -> Error {
+    Error::Certificates(text.to_owned())
+}
+
+/// TLS in which this one says whom to believe.
+pub(crate) fn judged_by(
+    judge: Arc<dyn ServerCertVerifier>,
+    identity: Option<&Identity>,
+) -> Result<ClientConfig> {
+    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| wrong(&error.to_string()))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Named { authorities, named }));
+        .with_custom_certificate_verifier(judge);
     let Some(identity) = identity else { return Ok(builder.with_no_client_auth()) };
     let chain = CertificateDer::pem_slice_iter(&identity.pem).filter_map(std::result::Result::ok).collect();
     let key = PrivateKeyDer::from_pem_slice(&identity.pem).ok();

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::iter::successors;
 use std::str::FromStr;
 
 use crate::Invalid;
@@ -35,14 +36,14 @@ impl Triple {
     fn read(text: &str, is_any: impl Fn(&str) -> bool) -> Result<Self, Invalid> {
         let wrong = |why| Invalid::new(text, why);
         let bare = text.strip_prefix(['v', 'V']).unwrap_or(text);
-        let (bare, build) = bare.split_once('+').map_or((bare, None), |(bare, build)| (bare, Some(build)));
-        let (parts, prerelease) =
-            bare.split_once('-').map_or((bare, None), |(parts, behind)| (parts, Some(behind)));
+        let (bare, build) = cut(bare, b'+');
+        let (parts, prerelease) = cut(bare, b'-');
         if !prerelease.into_iter().chain(build).all(is_words) {
             return Err(wrong("only letters, digits, dashes and dots may follow the numbers"));
         }
         let (mut numbers, mut written, mut is_open) = ([0; 3], 0, false);
-        for (place, part) in parts.split('.').enumerate() {
+        let parts = successors(Some(cut(parts, b'.')), |(_, rest)| rest.map(|rest| cut(rest, b'.')));
+        for (place, (part, _)) in parts.enumerate() {
             let number =
                 numbers.get_mut(place).ok_or_else(|| wrong("a version has at most three numbers"))?;
             if is_any(part) {
@@ -56,6 +57,11 @@ impl Triple {
         }
         Ok(Self { numbers, prerelease: prerelease.unwrap_or_default().to_owned(), written })
     }
+}
+
+/// What is before a sign, and behind it if it is there. For so few bytes it is quicker than `split_once`.
+fn cut(text: &str, sign: u8) -> (&str, Option<&str>) {
+    text.bytes().position(|byte| byte == sign).map_or((text, None), |at| (&text[..at], Some(&text[at + 1..])))
 }
 
 /// Whether this is what may follow the numbers: `rc.1`, `0-alpha`.

@@ -208,8 +208,8 @@ impl Job<'_> {
     }
 
     /// The tags that come into question.
-    fn candidates(&mut self, tags: impl IntoIterator<Item = String>) -> Vec<Candidate> {
-        let mut found = Vec::new();
+    fn candidates(&mut self, tags: Vec<String>) -> Vec<Candidate> {
+        let mut found = Vec::with_capacity(tags.len());
         for tag in tags {
             match self.wishes.rules.weigh(&tag) {
                 Ok(weight) => {

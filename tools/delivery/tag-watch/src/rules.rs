@@ -1,5 +1,6 @@
 //! Which tags match, and which of two is the better one.
 
+use std::borrow::Cow;
 use std::time::SystemTime;
 
 use regex::Regex;
@@ -71,12 +72,12 @@ impl Rules {
                 return Err(if is_early { "prerelease" } else { "constraint" });
             }
         }
-        self.compared(text)
+        self.compared(&text)
     }
 
     /// What the tag that runs weighs, be it in question or not; `None` if it cannot be compared.
     pub(crate) fn weigh_current(&self, tag: &str) -> Option<Weight> {
-        self.compared(self.extracted(tag).unwrap_or_else(|| tag.to_owned())).ok()
+        self.compared(self.extracted(tag).as_deref().unwrap_or(tag)).ok()
     }
 
     /// The line of images that a tag belongs to, such as `-alpine` of 1.25.3-alpine: by version it comes before
@@ -94,20 +95,20 @@ impl Rules {
             .then_some(line)
     }
 
-    fn compared(&self, text: String) -> Result<Weight, &'static str> {
+    fn compared(&self, text: &str) -> Result<Weight, &'static str> {
         match self.strategy {
-            Strategy::Semver => version(&text).map(Weight::Version).ok_or("no_version"),
-            Strategy::Numeric => numbers(&text).map(Weight::Numbers).ok_or("no_number"),
-            Strategy::Lexical | Strategy::Newest | Strategy::Digest => Ok(Weight::Text(text)),
+            Strategy::Semver => version(text).map(Weight::Version).ok_or("no_version"),
+            Strategy::Numeric => numbers(text).map(Weight::Numbers).ok_or("no_number"),
+            Strategy::Lexical | Strategy::Newest | Strategy::Digest => Ok(Weight::Text(text.to_owned())),
         }
     }
 
     /// The part of a tag that is compared: what the groups of `--extract` find, with dots between.
-    fn extracted(&self, tag: &str) -> Option<String> {
-        let Some(rule) = &self.extract else { return Some(tag.to_owned()) };
+    fn extracted<'t>(&self, tag: &'t str) -> Option<Cow<'t, str>> {
+        let Some(rule) = &self.extract else { return Some(tag.into()) };
         let found = rule.captures(tag)?;
         let groups: Vec<_> = found.iter().skip(1).flatten().map(|group| group.as_str()).collect();
-        Some(if groups.is_empty() { found[0].to_owned() } else { groups.join(".") })
+        Some(if groups.is_empty() { found.get(0)?.as_str().into() } else { groups.join(".").into() })
     }
 }
 
