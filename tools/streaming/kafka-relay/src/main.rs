@@ -105,6 +105,9 @@ use crate::print::Print;
 use crate::progress::Ended;
 use crate::state::State;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 struct Args {
     /// Source: topic:NAME, or - for standard input

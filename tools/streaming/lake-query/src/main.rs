@@ -122,6 +122,9 @@ use process::Stop;
 use crate::answer::{Format, Plot, Printed};
 use crate::sql::{Question, READING};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {

@@ -94,6 +94,9 @@ use cli::{Context, Out};
 use pipeline::{Partition, Size, Span};
 use process::Stop;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "options")]
 struct Args {

@@ -151,6 +151,9 @@ use clap::{Parser, ValueEnum};
 use cli::{Answer, Out};
 use pipeline::{Size, Span};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 #[command(group(clap::ArgGroup::new("topics").multiple(true)))]
 struct Args {
