@@ -18,6 +18,15 @@ copy=(--from topic:V --to topic:Z --group zombies --eos --txn-id zombie)
 kafka-relay --brokers "$KAFKA" "${copy[@]}" --commit-every 200ms -v 2>zombie.log &
 zombie=$!
 within 60 eval '[ "$(seen | wc -l)" = "$MESSAGES" ]'
+
+# A coordinator that dies may leave the group with another id for a member. So does a reader of the same name.
+timeout 100 kcat -b "$KAFKA" -G zombies -X group.instance.id=zombie -X enable.auto.commit=false -X enable.auto.offset.store=false V >/dev/null 2>&1 &
+within 60 grep -q 'joining again' zombie.log
+echo '{"id":"after"}' | relay --raw --key id --to topic:V
+within 60 eval '[ "$(seen | grep -c after)" = 1 ]'
+[ "$(seen | wc -l)" = $((MESSAGES + 1)) ] || fail "messages were copied twice"
+proved "a relay that its group fences goes on if no other run has its transactional id"
+
 kill -STOP "$zombie"
 echo '{"id":0}' | relay --raw --key id --to topic:V
 expect 0 relay "${copy[@]}" --until end -v
@@ -25,7 +34,7 @@ complains "1 in = 1 out"
 kill -CONT "$zombie"
 # The second run has left the group in order: what tells the zombie is its next message.
 echo '{"id":-1}' | relay --raw --key id --to topic:V
-within 60 eval '! kill -0 "$zombie"'
+wait_for 60 eval '! kill -0 "$zombie"' || fail "the zombie lives on: $(cat zombie.log)"
 status=0
 wait "$zombie" || status=$?
 [ "$status" = 1 ] || fail "status $status, not 1, of the zombie: $(cat zombie.log)"

@@ -169,6 +169,9 @@ twin() {
 EXEC="exec" twin --group twin1 >"$WORK/twin.out" 2>"$WORK/twin.err" &
 PIDS=($!)
 within 60 eval '[ "$(read_topic twins.late | wc -l)" -gt 0 ]'
+# The group fences it for a reader of its name, as it may when a coordinator dies.
+timeout 100 kcat -b "$KAFKA" -G twin1 -X group.instance.id=twin -X enable.auto.commit=false -X enable.auto.offset.store=false V >/dev/null 2>&1 &
+within 60 grep -q 'joining again' "$WORK/twin.err"
 expect 0 twin --group twin2 --until end
 grep -m1 '"seven": 1,' rows | kcat -b "$KAFKA" -P -t V -p 1
 status=0
@@ -176,7 +179,7 @@ wait "${PIDS[0]}" || status=$?
 PIDS=()
 [ "$status" = 1 ] || fail "status $status, not 1, of one that was fenced"
 grep -q 'fenced' "$WORK/twin.err" || fail "it does not say that it was fenced: $(cat "$WORK/twin.err")"
-proved "one with the same transactional id is fenced: status 1"
+proved "one that only its group fences goes on; one with the same transactional id is fenced: status 1"
 
 expect 2 aggregate once
 complains 'came after its windows were closed'

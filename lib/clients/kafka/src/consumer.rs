@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerGroupMetadata};
@@ -19,11 +21,29 @@ use crate::{Committed, Connection, Error, Isolation, Message, Place, Result};
 /// because an offset is gone. Nothing is committed by itself.
 pub struct Consumer {
     queue: Queue,
-    client: BaseConsumer<Hearing>,
+    client: Arc<BaseConsumer<Hearing>>,
+    /// Dropped after `queue` and `client`.
+    _last: Last,
     connection: Connection,
     hastened: Cell<bool>,
     /// Whether the group is one somebody named.
     grouped: bool,
+}
+
+/// The last owner of a client. Closing one never ends if its group is left before a rebalance that
+/// was announced is answered, as happens to a member that is fenced. So somebody else waits for it.
+struct Last(Option<Arc<BaseConsumer<Hearing>>>);
+
+/// So long a client may take to close.
+const CLOSING: Duration = Duration::from_secs(5);
+
+impl Drop for Last {
+    fn drop(&mut self) {
+        let (tell, told) = mpsc::channel::<()>();
+        let client = self.0.take();
+        thread::spawn(move || drop((client, tell)));
+        let _ = told.recv_timeout(CLOSING);
+    }
 }
 
 /// What a consumer has to tell.
@@ -41,6 +61,10 @@ pub enum Event<'a> {
     /// Nothing in that time.
     Nothing,
 }
+
+/// What a member says that was fenced by its group, but not [replaced](crate::Producer::is_replaced).
+pub const JOINING_AGAIN: &str =
+    "the group dropped this member, but nobody took over its --txn-id: joining again";
 
 /// Who we are in the group, for a transaction that commits its offsets.
 pub struct GroupMetadata(pub(crate) ConsumerGroupMetadata);
@@ -96,11 +120,18 @@ impl Consumer {
         instance: Option<&str>,
         isolation: Isolation,
     ) -> Result<Self> {
-        let client = client(connection, Some(group), instance, isolation)?;
+        let client = Arc::new(client(connection, Some(group), instance, isolation)?);
         let queue = Queue::consumer(client.client().native_client())
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         let (connection, hastened) = (connection.clone(), Cell::new(false));
-        Ok(Self { queue, client, connection, hastened, grouped: true })
+        Ok(Self {
+            queue,
+            _last: Last(Some(Arc::clone(&client))),
+            client,
+            connection,
+            hastened,
+            grouped: true,
+        })
     }
 
     /// The next thing there is to tell. Must be asked again before the group loses
@@ -277,8 +308,6 @@ fn named(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::thread;
-
     use rdkafka::mocking::MockCluster;
     use rdkafka::producer::DefaultProducerContext;
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};

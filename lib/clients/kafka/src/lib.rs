@@ -27,7 +27,7 @@ mod producer;
 pub use admin::{Admin, NewTopic, Setting, Source};
 pub use cluster::{Cluster, Committed, Group, Partition, Topic};
 pub use connection::{Connection, Isolation};
-pub use consumer::{Consumer, Event, GroupMetadata};
+pub use consumer::{Consumer, Event, GroupMetadata, JOINING_AGAIN};
 pub use error::{Error, Result};
 pub use native::{Headers, Message};
 pub use producer::{Delivered, Outgoing, Partitioner, Producer, Run};

@@ -387,6 +387,25 @@ impl Producer {
         }
     }
 
+    /// Whether a later writer has this transactional id. No transaction may be open.
+    ///
+    /// A group also fences a member that has no rival: when its coordinator dies before it has stored
+    /// the member's new id. The coordinator of transactions knows better. It is asked by a transaction
+    /// that names a partition of the group, and is broken off.
+    ///
+    /// # Errors
+    /// Fails if nobody answers in time. After [`Error::Stuck`] only a new writer helps.
+    pub fn is_replaced(&self, place: &Place, group: GroupMetadata) -> Result<bool> {
+        let asked = self.begin().and_then(|()| match self.make_part(listed([(place, 0)])?, group) {
+            Ok(()) | Err(Error::Fenced | Error::Rebalanced) => self.abort(),
+            Err(error) => Err(error),
+        });
+        match asked {
+            Err(Error::Fenced) => Ok(true),
+            asked => asked.map(|()| false),
+        }
+    }
+
     /// What the brokers had when the transaction began.
     pub fn committed(&self) -> Delivered {
         self.before.borrow().clone()

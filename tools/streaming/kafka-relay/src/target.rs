@@ -118,6 +118,14 @@ impl Target {
         self.producer.abort()
     }
 
+    /// Breaks the open transaction off, and asks whether a later run has this transactional id.
+    pub(crate) fn is_replaced(&mut self, job: &Job, place: &Place, group: GroupMetadata) -> Result<bool> {
+        match self.abort().and_then(|()| self.producer.is_replaced(place, group)) {
+            Err(kafka::Error::Stuck) => self.again(job).map(|()| false),
+            asked => asked.map_err(told(&self.doing)),
+        }
+    }
+
     /// Begins with a new writer, which breaks off what this one has begun.
     pub(crate) fn again(&mut self, job: &Job) -> Result<()> {
         let earlier = self.all(&self.producer.committed());

@@ -34,14 +34,7 @@ pub(crate) fn relay(
         Place::Topic(name) => Some(Target::open(job, name)?),
     };
     let rejects = Rejects::open(job.reject.as_ref())?;
-    let consumer = match &job.group {
-        Some(group) => {
-            let instance = job.txn_id.as_deref();
-            Consumer::subscribed(&job.connection, group, instance, Isolation::Committed, &[topic])
-        }
-        None => Consumer::assigned(&job.connection, None, Isolation::Committed, &BTreeMap::new()),
-    }
-    .map_err(told(&doing))?;
+    let consumer = reader(job, topic).map_err(told(&doing))?;
     let there = places.len();
     let parts = places.into_iter().map(|place| {
         let end = ends.as_ref().and_then(|ends| ends.get(&place).copied());
@@ -75,7 +68,7 @@ pub(crate) fn relay(
         let all: Vec<_> = relay.parts.iter().map(|part| part.place.clone()).collect();
         relay.take(&all)?;
     }
-    let went = relay.through();
+    let went = relay.until_replaced(topic);
     let ended = relay.finish(went);
     if let Some(target) = &relay.target {
         relay.progress.to = target.delivered();
@@ -85,6 +78,16 @@ pub(crate) fn relay(
         relay.consumer.leave();
     }
     ended
+}
+
+fn reader(job: &Job, topic: &str) -> kafka::Result<Consumer> {
+    match &job.group {
+        Some(group) => {
+            let instance = job.txn_id.as_deref();
+            Consumer::subscribed(&job.connection, group, instance, Isolation::Committed, &[topic])
+        }
+        None => Consumer::assigned(&job.connection, None, Isolation::Committed, &BTreeMap::new()),
+    }
 }
 
 /// A partition that is read.
@@ -177,6 +180,22 @@ const LOOK: Duration = Duration::from_secs(10);
 const STRIDE: u32 = 1000;
 
 impl Relay<'_, '_> {
+    /// Relays, and joins the group again if that fences us although no other run has taken over.
+    fn until_replaced(&mut self, topic: &str) -> Result<()> {
+        loop {
+            let went = self.through();
+            let (Err(Ended::Fenced(_)), Some(target)) = (&went, &mut self.target) else { return went };
+            let group = self.consumer.group_metadata().map_err(told(&self.doing))?;
+            if target.is_replaced(self.job, &kafka::Place::new(topic, 0), group)? {
+                return went;
+            }
+            cli::warn(format!("{}: {}", self.doing, kafka::JOINING_AGAIN));
+            self.let_fall();
+            (self.taken, self.came) = (false, Instant::now());
+            self.consumer = reader(self.job, topic).map_err(told(&self.doing))?;
+        }
+    }
+
     fn through(&mut self) -> Result<()> {
         loop {
             if self.is_done()? || self.print.is_closed() {

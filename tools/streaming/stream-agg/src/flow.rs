@@ -92,8 +92,11 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     names.push(&parts);
     // Who comes back under a name gets its partitions back at once.
     let instance = topics.is_named.then_some(&*topics.transactional_id);
-    let reader = Consumer::subscribed(connection, &topics.group, instance, Isolation::Committed, &names)
-        .doing("joining the group")?;
+    let join = || {
+        Consumer::subscribed(connection, &topics.group, instance, Isolation::Committed, &names)
+            .doing("joining the group")
+    };
+    let mut reader = join()?;
     let mut flow = Flow {
         job,
         topics,
@@ -120,7 +123,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         asked: Instant::now(),
         began: Some(Instant::now()),
     };
-    let went = flow.go(&reader, &stop);
+    let went = flow.go(&mut reader, join, &stop);
     *counts = flow.committed;
     cli::warn_of_missing(&flow.named);
     if topics.until_end && matches!(went, Ok(Answer::Yes)) {
@@ -134,13 +137,22 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
 }
 
 impl Flow<'_> {
-    fn go(&mut self, reader: &Consumer, stop: &Stop) -> cli::Result<Answer> {
+    fn go(
+        &mut self,
+        reader: &mut Consumer,
+        join: impl Fn() -> cli::Result<Consumer>,
+        stop: &Stop,
+    ) -> cli::Result<Answer> {
         loop {
             match self.step(reader, stop) {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
+                Err(Failure::Kafka(kafka::Error::Fenced)) if !self.is_replaced(reader)? => {
+                    cli::warn(format!("reading: {}", kafka::JOINING_AGAIN));
+                    self.give_up()?;
+                    *reader = join()?;
+                }
                 Err(Failure::Kafka(kafka::Error::Fenced)) => {
-                    self.sender.begun = false;
                     cli::warn_hint(
                         format!("fenced: another process writes as {}", self.topics.transactional_id),
                         "each process needs its own --txn-id; a retry would stop the other process",
@@ -323,6 +335,21 @@ impl Flow<'_> {
             self.sender.producer.abort().doing("aborting a transaction")?;
         }
         Ok(())
+    }
+
+    /// Breaks the open transaction off, and asks whether a later process has our transactional id.
+    fn is_replaced(&mut self, reader: &Consumer) -> cli::Result<bool> {
+        let producer = &self.sender.producer;
+        let aborted = if std::mem::take(&mut self.sender.begun) { producer.abort() } else { Ok(()) };
+        let place = Place::new(&self.parts, 0);
+        match aborted.and_then(|()| producer.is_replaced(&place, reader.group_metadata()?)) {
+            Err(kafka::Error::Fenced) => Ok(true),
+            Err(kafka::Error::Stuck) => {
+                self.sender.producer = sender::writer(self.connection, self.topics)?;
+                Ok(false)
+            }
+            asked => asked.doing("writing"),
+        }
     }
 
     /// The transaction has no end: a new writer breaks it off, and what was in it is read again.
