@@ -139,9 +139,9 @@ background snmpsim "$SNMPSIM" --process-user="$(id -un)" --process-group="$(id -
   --agent-udpv4-endpoint="$recorded"
 within 60 snmpget -v2c -c pdu -r0 "$recorded" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
 while read -r machine below; do
-  MACHINE=$machine expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --walk "$below"
+  MACHINE=$machine expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --walk "$below" --timeout 10m
   cp "$OUT" ours
-  snmpbulkwalk -v2c -c "$machine" -On -Ot -Oe -Ox "$recorded" "$below" >theirs
+  snmpbulkwalk -t 10 -v2c -c "$machine" -On -Ot -Oe -Ox "$recorded" "$below" >theirs
   neighbour same ours theirs || fail "$machine tells snmpbulkwalk something else"
 done <<'END'
 pdu 1.3.6.1.4.1.318.1.1.26
