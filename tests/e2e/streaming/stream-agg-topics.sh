@@ -166,7 +166,8 @@ twin() {
   ${EXEC:-} stream-agg "${WORDS[@]}" --brokers "$KAFKA" --from topic:V --to topic:twins --late topic:twins.late --reject topic:twins.reject \
     --txn-id twin --commit-every 100ms "$@"
 }
-EXEC="exec" twin --group twin1 >"$WORK/twin.out" 2>"$WORK/twin.err" &
+# On a busy machine its transaction must not run out first: that is status 3.
+EXEC="exec" twin --group twin1 --kafka-config transaction.timeout.ms=120000 >"$WORK/twin.out" 2>"$WORK/twin.err" &
 PIDS=($!)
 within 60 eval '[ "$(read_topic twins.late | wc -l)" -gt 0 ]'
 # The group fences it for a reader of its name, as it may when a coordinator dies.
@@ -177,7 +178,7 @@ grep -m1 '"seven": 1,' rows | kcat -b "$KAFKA" -P -t V -p 1
 status=0
 wait "${PIDS[0]}" || status=$?
 PIDS=()
-[ "$status" = 1 ] || fail "status $status, not 1, of one that was fenced"
+[ "$status" = 1 ] || fail "status $status, not 1, of one that was fenced: $(cat "$WORK/twin.err")"
 grep -q 'fenced' "$WORK/twin.err" || fail "it does not say that it was fenced: $(cat "$WORK/twin.err")"
 proved "one that only its group fences goes on; one with the same transactional id is fenced: status 1"
 

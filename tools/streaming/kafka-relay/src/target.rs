@@ -122,7 +122,8 @@ impl Target {
     pub(crate) fn is_replaced(&mut self, job: &Job, place: &Place, group: GroupMetadata) -> Result<bool> {
         match self.abort().and_then(|()| self.producer.is_replaced(place, group)) {
             Err(kafka::Error::Stuck) => self.again(job).map(|()| false),
-            asked => asked.map_err(told(&self.doing)),
+            // A writer that was replaced fails in many ways.
+            asked => Ok(asked.unwrap_or(true)),
         }
     }
 

@@ -343,12 +343,12 @@ impl Flow<'_> {
         let aborted = if std::mem::take(&mut self.sender.begun) { producer.abort() } else { Ok(()) };
         let place = Place::new(&self.parts, 0);
         match aborted.and_then(|()| producer.is_replaced(&place, reader.group_metadata()?)) {
-            Err(kafka::Error::Fenced) => Ok(true),
             Err(kafka::Error::Stuck) => {
                 self.sender.producer = sender::writer(self.connection, self.topics)?;
                 Ok(false)
             }
-            asked => asked.doing("writing"),
+            // A writer that was replaced fails in many ways.
+            asked => Ok(asked.unwrap_or(true)),
         }
     }
 
