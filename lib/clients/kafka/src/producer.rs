@@ -14,7 +14,7 @@ use crate::cluster::{after_a_while, patiently};
 use crate::connection::SOON;
 use crate::consumer::listed;
 use crate::hearing::Hearing;
-use crate::native::{Queue, Target, Told, hurry};
+use crate::native::{Delivery, Queue, Target, Told, hurry};
 use crate::{Committed, Connection, Error, GroupMetadata, Place, Result};
 
 /// Writes messages: each once, in order within its partition, to all replicas in sync.
@@ -37,6 +37,9 @@ pub struct Producer {
 
 /// Longer than it takes until brokers agree on who is gone (`broker.session.timeout.ms`, 9 s).
 const STUCK: Duration = Duration::from_secs(10);
+
+/// So long the cause of a failure may be told after its effects.
+const CAUSE: Duration = Duration::from_secs(3);
 
 /// A message to be written.
 #[derive(Clone, Copy, Debug, Default)]
@@ -235,6 +238,9 @@ impl Producer {
                         return Err(self.explain(Error::Timeout));
                     }
                 }
+                Err(code) if Code::from(code) == Code::State => {
+                    return Err(self.explain(self.await_cause(Code::State)));
+                }
                 Err(code) => return Err(self.failure(code.into(), message.topic)),
             }
         }
@@ -285,14 +291,9 @@ impl Producer {
         let hearing = self.client.context();
         match self.queue.poll(timeout) {
             Some(Told::Delivered(delivery)) => {
-                let mut delivered = self.delivered.borrow_mut();
-                delivery.each(|topic, partition, result| match result {
-                    Ok(offset) => delivered.add(topic, partition, offset),
-                    Err(code) => {
-                        let error = self.failure(code.into(), topic);
-                        self.failed.borrow_mut().get_or_insert(error);
-                    }
-                });
+                if self.note(&delivery) {
+                    self.await_cause(Code::PurgeQueue);
+                }
                 some = true;
             }
             Some(Told::Error(code, text)) => hearing.note(code.into(), &text),
@@ -311,10 +312,36 @@ impl Producer {
         }
     }
 
+    /// Keeps what became of messages; true if some were dropped for another one's failure.
+    fn note(&self, delivery: &Delivery) -> bool {
+        let (mut delivered, mut dropped) = (self.delivered.borrow_mut(), false);
+        delivery.each(|topic, partition, result| match result.map_err(Code::from) {
+            Ok(offset) => delivered.add(topic, partition, offset),
+            Err(Code::PurgeQueue) => dropped = true,
+            Err(code) => {
+                let error = self.failure(code, topic);
+                self.failed.borrow_mut().get_or_insert(error);
+            }
+        });
+        dropped
+    }
+
+    /// When a transaction fails, librdkafka first drops or refuses the other messages, and then tells why.
+    fn await_cause(&self, effect: Code) -> Error {
+        let since = Instant::now();
+        let is_told = || self.failed.borrow().is_some() || self.client.client().fatal_error().is_some();
+        while !is_told() && since.elapsed() < CAUSE {
+            if let Some(Told::Delivered(delivery)) = self.queue.poll(Duration::from_millis(50)) {
+                self.note(&delivery);
+            }
+        }
+        self.failed.borrow_mut().get_or_insert_with(|| self.failure(effect, "")).clone()
+    }
+
     /// What a code says; of one that ends everything, its cause.
     fn failure(&self, code: Code, name: &str) -> Error {
         match self.client.client().fatal_error() {
-            Some((cause, text)) if code == Code::Fatal || code == Code::PurgeQueue => {
+            Some((cause, text)) if matches!(code, Code::Fatal | Code::PurgeQueue | Code::State) => {
                 match Error::of_code(cause, name) {
                     Error::Other(_) => Error::Other(text),
                     error => error,
