@@ -59,7 +59,7 @@ impl Triple {
     }
 }
 
-/// What is before a sign, and behind it if it is there. For so few bytes it is quicker than `split_once`.
+/// What is before a sign, and behind it if it is there.
 fn cut(text: &str, sign: u8) -> (&str, Option<&str>) {
     text.bytes().position(|byte| byte == sign).map_or((text, None), |at| (&text[..at], Some(&text[at + 1..])))
 }
