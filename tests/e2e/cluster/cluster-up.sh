@@ -43,6 +43,11 @@ stamps() {
   done
 }
 kubectl() { hosts exec cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf "$@"; }
+# Control planes that have just joined make the API stumble: it is asked until it says so.
+nodes_are() { [ "$(kubectl get nodes --no-headers "${@:2}" | awk '$2 == "Ready"' | wc -l)" = "$1" ]; }
+voters_are() {
+  [ "$(hosts exec cp3 sh -c 'cd /etc/kubernetes/pki/etcd && ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --cacert ca.crt --cert server.crt --key server.key member list' | grep -c 'started.*false$')" = "$1" ]
+}
 # settles WHY [OPTION…]: nothing is changed any more, and in the end cluster-verify is content: an API
 # server that has just started, or a busy machine, takes a moment.
 settles() {
@@ -55,11 +60,14 @@ settled() {
   grep -E '"record":"(change|step)"' "$OUT" >>"$WORK/changed"
   return 1
 }
-# killed HOST FILE PROGRAM…: kills these there as soon as the file is there.
+# killed HOST FILE PROGRAM…: a run in which these are killed there as soon as the file is there.
 killed() {
   # shellcheck disable=SC2016 # for the host's shell
-  hosts exec "$1" timeout 300 sh -c 'until [ -e "$0" ]; do sleep 0.02; done; for name; do pkill -KILL -x "$name"; done; true' "${@:2}" ||
-    fail "$1: no $2; cluster-up said: $(grep -v '"record":"change"' "$WORK/run" | tail -n 6)"
+  hosts exec "$1" sh -c 'until [ -e "$0" ]; do sleep 0.02; done; for name; do pkill -KILL -x "$name"; done; true' "${@:2}" &
+  # shellcheck disable=SC2119
+  ! up >"$WORK/run" 2>&1 || fail "a run whose $3 was killed is no success"
+  hosts exec "$1" test -e "$2" || fail "$1: no $2; cluster-up said: $(grep -v '"record":"change"' "$WORK/run" | tail -n 6)"
+  wait $!
 }
 
 stamps >"$WORK/bare"
@@ -131,34 +139,20 @@ mistaken 2 'name' 'name: w1' 'name: W_1'
 [ "$(stamps)" = "$(cat "$WORK/bare")" ] || fail "a mistaken document changed something"
 proved "mistakes of the document are found before anything changes"
 
-# shellcheck disable=SC2119
-up >"$WORK/run" 2>&1 &
-job=$!
 killed cp1 /etc/kubernetes/manifests/etcd.yaml kubeadm-init kubeadm
-wait "$job" && fail "an init that was killed is no success"
 kubectl get nodes cp2 >/dev/null 2>&1 && fail "it went on"
-# shellcheck disable=SC2119
-up >"$WORK/run" 2>&1 &
-job=$!
 killed cp2 /etc/kubernetes/kubelet.conf kubeadm-join kubeadm
-wait "$job" && fail "a join that was killed is no success"
 grep -q '"step":"kubeadm-init","ok":true' "$WORK/run" || fail "the init was not taken up: $(tail -3 "$WORK/run")"
-# shellcheck disable=SC2119
-up >"$WORK/run" 2>&1 &
-job=$!
 killed cp3 /etc/kubernetes/manifests/etcd.yaml kubeadm-join kubeadm
-wait "$job" && fail "a join that was killed is no success"
 grep -q '"host":"cp2","step":"kubeadm-join","ok":true' "$WORK/run" || fail "the join was not taken up: $(tail -3 "$WORK/run")"
 expect 0 up
 says 'any(.[]; .step == "kubeadm-join" and .host == "cp3" and .ok) and any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
 proved "kill -9 in the middle of init, of a join before and after its etcd: the next run takes it up"
 
-ready() { [ "$(kubectl get nodes --no-headers | awk '$2 == "Ready"' | wc -l)" = 4 ]; }
-within 120 ready
-[ "$(kubectl get nodes -l node-role.kubernetes.io/control-plane --no-headers | wc -l)" = 3 ] || fail "not three control planes"
+within 120 nodes_are 4
+within 60 nodes_are 3 -l node-role.kubernetes.io/control-plane
 for name in cp1 cp2 cp3; do hosts exec "$name" test ! -e /run/bareplane/credentials.json || fail "credentials were left on $name"; done
-members=$(hosts exec cp3 sh -c 'cd /etc/kubernetes/pki/etcd && ETCDCTL_API=3 etcdctl --endpoints https://127.0.0.1:2379 --cacert ca.crt --cert server.crt --key server.key member list' | grep -c 'started.*false$')
-[ "$members" = 3 ] || fail "$members members of etcd vote, not 3"
+within 60 voters_are 3
 [ "$(hosts exec lb1 cat /proc/sys/net/ipv4/conf/eth0/arp_ignore)" = 1 ] || fail "lb1's kernel parameters wait for a boot"
 proved "three control planes, a worker, three members of etcd that vote"
 
@@ -200,14 +194,17 @@ proved "another check of haproxy is in force at once"
 
 hosts reboot w1
 hosts reboot cp3
-within 120 ready
+within 120 nodes_are 4
 settles "a reboot undid something"
 proved "a worker and a control plane were rebooted: everything holds"
 
 # What two hours do to a control plane's credentials, and what mends it.
 hosts exec cp1 rm /var/lib/bareplane/kubeadm/credentials.json
 hosts exec w1 sh -c 'systemctl stop kubelet && rm -rf /etc/kubernetes/kubelet.conf /etc/kubernetes/pki /var/lib/kubelet/pki /var/lib/kubelet/config.yaml'
-kubectl delete node w1 >/dev/null
+within 60 kubectl delete node w1 --ignore-not-found
+hosts exec w1 ip route add unreachable 10.79.2.100
+hosts exec w1 timeout 600 sh -c 'until pgrep -f "^kubeadm-join apply"; do sleep 0.2; done; sleep 12; ip route del unreachable 10.79.2.100' >/dev/null &
 expect 0 up
+wait $! || fail "the address was not away while w1 joined"
 says 'any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
-proved "a worker that was wiped joins again with new credentials"
+proved "a worker that was wiped joins again with new credentials, though the cluster's address is away at first"

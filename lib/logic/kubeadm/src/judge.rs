@@ -15,6 +15,8 @@ use crate::document::address;
 
 /// So long a program may take to tell its version.
 const VERSION: Duration = Duration::from_secs(10);
+/// So long one try to connect may take: the kernel waits longer and longer between its own.
+const TRY: Duration = Duration::from_secs(3);
 /// Between two tries to connect.
 const PAUSE: Duration = Duration::from_millis(100);
 
@@ -182,14 +184,17 @@ impl<'a> Judge<'a> {
 }
 
 /// Whether a connection can be made before the time is up (an address may be
-/// on its way from one balancer to the other); otherwise why not.
-fn connects(endpoint: &str, within: Duration) -> Result<(), String> {
+/// on its way from one balancer to the other).
+///
+/// # Errors
+/// Says why not.
+pub fn connects(endpoint: &str, within: Duration) -> Result<(), String> {
     let deadline = Instant::now() + within;
     let addresses: Vec<_> = endpoint.to_socket_addrs().map_err(|error| error.to_string())?.collect();
     let mut why = "no address".to_owned();
     loop {
         for address in &addresses {
-            let left = deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+            let left = deadline.saturating_duration_since(Instant::now()).clamp(PAUSE, TRY);
             match TcpStream::connect_timeout(address, left) {
                 Ok(_) => return Ok(()),
                 Err(error) => why = error.to_string(),

@@ -28,6 +28,6 @@ pub use error::{Error, Result};
 pub use extra::Extra;
 pub use init::{Etcd, Init, endpoint, init};
 pub use join::{Join, join};
-pub use judge::Judge;
+pub use judge::{Judge, connects};
 pub use secret::{CertificateKey, Token, token_secret};
 pub use site::{Site, Stage, Verb};

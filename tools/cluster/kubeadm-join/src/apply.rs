@@ -12,14 +12,39 @@ use crate::options::Looked;
 
 /// So long the cluster may take to answer.
 pub(crate) const ANSWER: Duration = Duration::from_secs(5);
-/// So long the cluster may take to sign with a new token: its controllers may have to elect a
-/// leader first, which takes them 15 s and more where machines are busy.
-const SIGNED: Duration = Duration::from_secs(90);
+/// So long the cluster may stumble. While a control plane joins, its only API server may not be
+/// ready, and then no balancer holds its address. And before its controllers sign with a new
+/// token they may have to elect a leader, which takes them 15 s and more where machines are busy.
+const STUMBLE: Duration = Duration::from_secs(90);
 /// Between two questions.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Everything that can be told before anything is changed.
 pub(crate) fn judge(looked: &Looked, stage: Stage) -> Judge<'_> {
+    let mut judge = machine(looked, stage);
+    if let Some(known) = looked.known().filter(|_| looked.live) {
+        cluster(known, &mut judge);
+    }
+    judge
+}
+
+/// The same for somebody who is going to join: a cluster's address is waited for.
+fn judge_patiently(looked: &Looked, stage: Stage) -> Judge<'_> {
+    let mut judge = machine(looked, stage);
+    if let Some(known) = looked.known().filter(|_| looked.live) {
+        let endpoint = &known.endpoint;
+        if !judge.refuses() && kubeadm::connects(endpoint, ANSWER).is_err() {
+            cli::note(format!("no service listens at {endpoint}: waiting up to {} s", STUMBLE.as_secs()));
+            // The finding says what came of it.
+            kubeadm::connects(endpoint, STUMBLE).ok();
+        }
+        cluster(known, &mut judge);
+    }
+    judge
+}
+
+/// What can be told without the cluster.
+fn machine(looked: &Looked, stage: Stage) -> Judge<'_> {
     let mut judge = Judge::new("kubeadm-join", &looked.platform, looked.host());
     let (status, why) = match (stage, looked.control_plane) {
         (Stage::Bare, _) => (Status::Pass, "no kubeadm files yet"),
@@ -59,10 +84,6 @@ pub(crate) fn judge(looked: &Looked, stage: Stage) -> Judge<'_> {
     judge.address();
     judge.versions(&looked.kubeadm);
     judge.runtime(&looked.socket);
-    if let Some(known) = looked.known() {
-        judge.endpoint(&known.endpoint, ANSWER);
-        cluster(known, &mut judge);
-    }
     judge
 }
 
@@ -93,9 +114,10 @@ fn credentials(known: &Credentials, control_plane: bool, judge: &mut Judge) {
 /// its controllers a moment to sign with, and so does an address on its way
 /// from one balancer to the other.
 fn cluster(known: &Credentials, judge: &mut Judge) {
+    judge.endpoint(&known.endpoint, ANSWER);
     let Some(token) = &known.token else { return };
     // What is refused anyway is not waited for.
-    let deadline = Instant::now() + if judge.refuses() { ANSWER } else { SIGNED };
+    let deadline = Instant::now() + if judge.refuses() { ANSWER } else { STUMBLE };
     let verdict = loop {
         let verdict = cluster_info::fetch(&known.endpoint, Instant::now() + ANSWER)
             .map(|info| cluster_info::judge(&info, token, Some(&known.ca_cert_hash)));
@@ -137,7 +159,7 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
     let is_done =
         !looked.control_plane && matches!(stage, Stage::Begun { verb: Verb::Join, registered: true });
     if !is_done {
-        let judge = judge(looked, stage);
+        let judge = if force { judge(looked, stage) } else { judge_patiently(looked, stage) };
         if judge.refuses() && !force {
             judge.reasons().try_for_each(|one| out.emit(one))?;
             Steps::new(out).failed("check", "guard")?;

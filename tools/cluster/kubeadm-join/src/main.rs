@@ -61,6 +61,9 @@
 //! ECDSA keys alike. `sha256:e3b0c442…` is refused: it is the hash of empty input,
 //! which the usual `openssl rsa` command prints for an ECDSA key.
 //!
+//! `apply` waits up to 90 s for the cluster's address: balancers give it up while
+//! no API server is ready, as can happen while another control plane joins.
+//!
 //! If `apply` is interrupted, run it again. To undo a join, use `kubeadm reset`.
 
 mod apply;
