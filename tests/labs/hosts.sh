@@ -176,7 +176,8 @@ host_run() {
 # Control groups of its own: with --keep-unit, systemd-nspawn makes a host's
 # below the caller's, and two hosts with one tree end each other's services.
 host_cgroups() {
-  local root group name
+  local root group name hosts
+  hosts=$(host_names | wc -l)
   for root in $(cgroup_roots); do
     for group in "$root/$LAB" "$root/$LAB/$1"; do
       mkdir -p "$group"
@@ -185,6 +186,9 @@ host_cgroups() {
         [ "$(stat -f -c %T "$root")" = cgroup2fs ] || [ ! -e "$group/$name" ] || cat "$group/../$name" >"$group/$name"
       done
     done
+    # Each host has a claim to the processors: as one group, six would get what one busy loop beside them gets.
+    [ ! -e "$root/$LAB/cpu.shares" ] || echo $((1024 * hosts)) >"$root/$LAB/cpu.shares"
+    [ ! -e "$root/$LAB/cpu.weight" ] || echo $((100 * hosts)) >"$root/$LAB/cpu.weight"
     echo $$ >"$root/$LAB/$1/cgroup.procs"
   done
 }

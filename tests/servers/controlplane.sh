@@ -34,7 +34,7 @@ control_plane_up() {
   control_plane_files "$dir" "$port" || return 1
   control_plane_etcd "$dir" "$port"
   control_plane_api "$dir" "$port"
-  wait_for 60 control_plane_get "$dir" "$port" /readyz || control_plane_failed "$dir" kube-apiserver || return 1
+  control_plane_serves "$dir" "$port" || return 1
   control_plane_manager "$dir" "$port"
   control_plane_publish "$dir" >"$dir/kubeadm.out" 2>&1 || control_plane_failed "$dir" kubeadm || return 1
   wait_for 30 control_plane_signed "$dir" "$port" || control_plane_failed "$dir" kube-controller-manager || return 1
@@ -65,8 +65,8 @@ end_pid() {
   wait_for 10 pid_gone "$1" || kill -KILL "$1" 2>/dev/null || true
 }
 
-# A zombie that nobody has waited for is gone as well.
-pid_gone() { ! grep -qE '^State:\s+[^Z]' "/proc/$1/status" 2>/dev/null; }
+# A zombie that nobody has waited for is gone as well, once all its threads are: the last one holds its ports.
+pid_gone() { ! grep -qE '^State:\s+[^Z]' "/proc/$1"/task/*/status 2>/dev/null; }
 
 control_plane_failed() {
   say "$2 did not come up; it said last: $(tail -n 1 "$1/$2.log" 2>/dev/null || tail -n 1 "$1/kubeadm.out")"
@@ -75,6 +75,7 @@ control_plane_failed() {
 }
 
 control_plane_get() { curl -fsS --max-time 3 --cacert "$1/pki/ca.crt" "https://127.0.0.1:$2$3"; }
+control_plane_serves() { wait_for 60 control_plane_get "$1" "$2" /readyz || control_plane_failed "$1" kube-apiserver; }
 control_plane_signed() {
   control_plane_get "$1" "$2" /api/v1/namespaces/kube-public/configmaps/cluster-info |
     jq -e '.data | keys | any(startswith("jws-kubeconfig-"))'

@@ -68,7 +68,7 @@ status out-of-sync .
 within 20 told 'last.sync == "out-of-sync"'
 control_plane_kill "$API_DIR" kube-apiserver
 control_plane_api "$API_DIR" "$API_PORT"
-within 60 control_plane_get "$API_DIR" "$API_PORT" /readyz
+control_plane_serves "$API_DIR" "$API_PORT" || fail "the API server does not come back"
 within 30 status synced .
 wait $waits || fail "it does not see the change: $(cat later "$ERR")"
 told 'last | .sync == "synced" and .health == "healthy"' || fail "it ended too early: $(cat later)"
