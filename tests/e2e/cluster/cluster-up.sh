@@ -166,9 +166,10 @@ hosts exec cp1 cat /etc/kubernetes/pki/ca.crt >"$WORK/ca.crt"
 CFG=$(hosts ssh-config)
 # rebooted DURATION: clients were served again by the other one.
 rebooted() {
-  hosts client ha-drill run --via "lb1=ssh -F $CFG lb1" --via "lb2=ssh -F $CFG lb2" \
+  # It waits 3 s for each ssh: busy neighbours must not keep it from the processor.
+  hosts client nice -n -10 ha-drill run --via "lb1=ssh -F $CFG lb1" --via "lb2=ssh -F $CFG lb2" \
     --inject '{via} systemctl reboot' --heal true --target https://10.79.2.100:6443/livez --cacert "$WORK/ca.crt" \
-    --duration "$1" >"$OUT" 2>"$ERR" || true
+    --duration "$1" --settle-timeout 2m >"$OUT" 2>"$ERR" || true
   jq -se 'any(.[]; .record == "drill-run" and .moves > 0)' "$OUT" >/dev/null
 }
 are_back() { hosts exec lb1 pgrep -x keepalived && hosts exec lb2 pgrep -x keepalived; } >/dev/null

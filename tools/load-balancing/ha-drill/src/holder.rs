@@ -126,8 +126,15 @@ pub(crate) fn duplicate(nodes: &[Vec<Sighting>]) -> Duration {
     total
 }
 
-/// How often the address went from one sole holder to another.
-pub(crate) fn moves(nodes: &[Vec<Sighting>]) -> u32 {
+/// Which of the nodes is the only one of these holders.
+pub(crate) fn sole(nodes: &[Node], holders: Option<&[String]>) -> Option<usize> {
+    let [holder] = holders? else { return None };
+    nodes.iter().position(|node| node.name == *holder)
+}
+
+/// How often the address went from one sole holder to another. Those `before` and `after` the
+/// watch count too: a node may have given no answer during it.
+pub(crate) fn moves(before: Option<usize>, nodes: &[Vec<Sighting>], after: Option<usize>) -> u32 {
     let mut all: Vec<_> = nodes
         .iter()
         .enumerate()
@@ -135,7 +142,7 @@ pub(crate) fn moves(nodes: &[Vec<Sighting>]) -> u32 {
         .collect();
     all.sort_unstable();
     let mut holds = vec![None; nodes.len()];
-    let (mut last, mut count) = (None, 0);
+    let (mut last, mut count) = (before, 0);
     for (_, node, held) in all {
         holds[node] = held;
         let mut holding = holds.iter().enumerate().filter(|(_, held)| **held == Some(true));
@@ -144,7 +151,7 @@ pub(crate) fn moves(nodes: &[Vec<Sighting>]) -> u32 {
             last = Some(sole);
         }
     }
-    count
+    count + u32::from(last.zip(after).is_some_and(|(last, after)| last != after))
 }
 
 #[cfg(test)]
@@ -182,7 +189,7 @@ mod tests {
     fn a_handover_between_two_sightings_is_no_duplicate() {
         let handover = [seen(0, "1111000"), seen(50, "0001111")];
         assert_eq!(duplicate(&handover), Duration::ZERO);
-        assert_eq!(moves(&handover), 1);
+        assert_eq!(moves(Some(0), &handover, Some(1)), 1);
     }
 
     #[test]
@@ -192,8 +199,17 @@ mod tests {
 
     #[test]
     fn a_spell_without_any_holder_is_part_of_one_move() {
-        assert_eq!(moves(&[seen(0, "110000"), seen(0, "000011")]), 1);
-        assert_eq!(moves(&[seen(0, "110011"), seen(0, "000000")]), 0);
-        assert_eq!(moves(&[seen(0, "110011"), seen(0, "001100")]), 2);
+        assert_eq!(moves(None, &[seen(0, "110000"), seen(0, "000011")], None), 1);
+        assert_eq!(moves(None, &[seen(0, "110011"), seen(0, "000000")], None), 0);
+        assert_eq!(moves(None, &[seen(0, "110011"), seen(0, "001100")], None), 2);
+    }
+
+    #[test]
+    fn a_holder_that_gave_no_answer_during_the_watch_is_known_from_before_and_after() {
+        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0011")], None), 1);
+        assert_eq!(moves(Some(0), &[seen(0, "1100"), seen(0, "????")], Some(1)), 1);
+        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "????")], Some(1)), 1);
+        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0110")], Some(0)), 2);
+        assert_eq!(moves(Some(0), &[seen(0, "????"), seen(0, "0000")], Some(0)), 0);
     }
 }

@@ -10,7 +10,7 @@ use records::{DrillRun, LongLived};
 
 use crate::guard::Guard;
 use crate::health::{Curfew, Health, command};
-use crate::holder::{Watch, duplicate, moves};
+use crate::holder::{Watch, duplicate, moves, sole};
 use crate::lab::{Lab, names_a_node};
 use crate::measure::{judge, ms, ms_since};
 use crate::scenario::Commands;
@@ -164,15 +164,18 @@ impl Drill {
         if ended {
             return Err(Trouble::Interrupted);
         }
+        let holders_after = self.health.holders();
+        let [before, after] =
+            [&holders_before, &holders_after].map(|holders| sole(&self.health.nodes, holders.as_deref()));
         Ok(Figures {
             samples,
             fault: fault.saturating_duration_since(started),
             inject,
-            moves: moves(&seen),
+            moves: moves(before, &seen, after),
             duplicate: duplicate(&seen),
             long_lived,
             holders_before,
-            holders_after: self.health.holders(),
+            holders_after,
         })
     }
 
