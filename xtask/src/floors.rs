@@ -51,7 +51,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("rawzip", &["image-packages"]),
     ("parquet", &["lake"]),
     ("regex", &["pipeline", "record-clean", "log-lines", "log-parse", "ssm-params", "tag-watch"]),
-    ("foldhash", &["event-windows"]),
+    ("foldhash", &["event-windows", "lake-query"]),
     ("jaq-core", &["jq"]),
     ("jaq-json", &["jq"]),
     ("jaq-std", &["jq"]),

@@ -28,7 +28,7 @@ use tokio::sync::mpsc::{Sender, channel};
 use crate::sql::{Question, READING, lower};
 use crate::store::{Failed, Files};
 use crate::tables::Table;
-use crate::{exact, parameter};
+use crate::{exact, parameter, tally};
 
 /// What is asked, and how much it may take.
 pub(crate) struct Ask {
@@ -162,6 +162,7 @@ fn session(ask: &Ask, threads: usize, spill: Option<&Path>) -> datafusion::commo
         .with_config(config)
         .with_runtime_env(runtime.build_arc()?)
         .with_default_features()
+        .with_physical_optimizer_rule(Arc::new(tally::Rule))
         .build();
     let mut session = SessionContext::new_with_state(state);
     exact::make(&mut session)?;

@@ -108,6 +108,8 @@ mod row;
 mod sql;
 mod store;
 mod tables;
+mod tally;
+mod texts;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
