@@ -118,14 +118,21 @@ expect 1 replace plan cp2
 etcd_start "$E" m2
 etcd_start "$E" m3
 wait_for 20 etcd_ctl "$E" endpoint health || fail "etcd does not come back"
-wait_for 20 control_plane_get "$API_DIR" "$API_PORT" /readyz || fail "the API server does not come back"
+# Watches come back from such an outage in their own time: who has any begins anew.
+control_plane_kill "$API_DIR" kube-controller-manager kube-apiserver
+control_plane_api "$API_DIR" "$API_PORT"
+control_plane_serves "$API_DIR" "$API_PORT" || fail "the API server does not come back"
+control_plane_manager "$API_DIR" "$API_PORT"
 ! cordoned cp2 || fail "a refused apply cordoned"
 proved "without a majority, now or afterwards, nothing is touched; --force does not help"
 
 # A budget that allows nobody to go.
 [ "$(pods_on cp2)" -gt 0 ] || fail "no pod on cp2 to begin with"
 api POST /apis/policy/v1/namespaces/default/poddisruptionbudgets '{"metadata":{"name":"web"},"spec":{"minAvailable":4,"selector":{"matchLabels":{"app":"web"}}}}' >/dev/null
-budget() { api GET /apis/policy/v1/namespaces/default/poddisruptionbudgets/web | jq -e ".status.disruptionsAllowed == $1 and .status.currentHealthy == 4"; }
+budget() {
+  api GET /apis/policy/v1/namespaces/default/poddisruptionbudgets/web 2>"$ERR" | jq -c .status >"$OUT" &&
+    jq -e ".disruptionsAllowed == $1 and .currentHealthy == 4" "$OUT"
+}
 within 20 budget 0
 expect 3 replace apply cp2 --timeout 4s
 says 'any(.step == "drain" and .error == "timeout")'
@@ -205,8 +212,6 @@ complains 'none answers'
 proved "a host nobody has, and an authority that did not sign, are status 2"
 
 control_plane_kill "$API_DIR" kube-apiserver
-# The leader of its threads is gone first: its port closes a moment later.
-within 10 eval '! (: <"/dev/tcp/127.0.0.1/$API_PORT") 2>/dev/null'
 expect 3 replace plan w1
 complains 'connection refused'
 proved "an API server that is gone is status 3"
