@@ -113,6 +113,8 @@ printf '%s\n' '#!/bin/sh' 'echo "$*" >>"$0.calls"' 'exit "$4"' >"$WORK/told/kube
 chmod +x "$WORK/told/kubeadm-join"
 for status in 0 1 3; do expect "$status" bash "$ROOT/scripts/lib/on-host" "$WORK/told" join apply --host w1 "$status"; done
 [ "$(cut -d' ' -f4 "$WORK/told/kubeadm-join.calls" | xargs)" = "0 1 3 3" ] || fail "joins: $(cat "$WORK/told/kubeadm-join.calls")"
+expect 3 bash "$ROOT/scripts/lib/on-host" "$WORK/told" renew apply --host cp1 3
+[ "$(grep -c '^renew --host cp1' "$WORK/told/kubeadm-join.calls")" = 2 ] || fail "renewals: $(cat "$WORK/told/kubeadm-join.calls")"
 proved "a join that kubeadm gave up is tried once more, one that was refused is not"
 
 # Nor has any sudo.
