@@ -153,13 +153,34 @@ printf '{"ts":"2026-01-01T00:%s:00Z"}\n' 01 09 | kcat -b "$KAFKA" -P -t I -p 0
 expect 0 idle
 sleep 3
 expect 0 idle
-# What was committed can be read a moment later.
-has_window() { [ "$(read_topic idle | wc -l)" = 1 ]; }
-wait_for 60 has_window || fail "an empty partition holds windows up: $(read_topic idle)"
+has_windows() { [ "$(read_topic "$1" | wc -l)" = "$2" ]; }
+has_windows idle 1 || fail "an empty partition holds windows up: $(read_topic idle)"
 printf '{"ts":"2026-01-01T00:01:30Z"}\n' | kcat -b "$KAFKA" -P -t I -p 1
 expect 0 idle
 complains "1 more rows came from a partition that windows had not waited"
 proved "a partition that was silent between two runs is idle in the second; what comes from it too late is told"
+
+# minutes NAME [FLAG…]: counts by the minute, from the topic NAME.in.
+minutes() {
+  local name=$1
+  shift
+  ${EXEC:-} stream-agg --window tumbling:1m --time ts --watermark 5s --agg n=count --brokers "$KAFKA" --from "topic:$name.in" \
+    --to "topic:$name" --group "$name" --txn-id "$name" "$@"
+}
+for topic in brief brief.in eager eager.in; do kafka_topic "$topic" 1; done
+printf '{"ts":"2026-01-01T00:%s:00Z"}\n' 01 09 | kcat -b "$KAFKA" -P -t brief.in -p 0
+EXEC="exec" minutes brief --idle 100ms --commit-every 3s >"$OUT" 2>"$ERR" &
+PIDS=($!)
+wait_for 60 has_windows brief 1 || fail "rows that came just before the silence have closed no window"
+kill "${PIDS[0]}" && wait "${PIDS[0]}"
+proved "a partition that speaks and falls silent between two commits closes its windows"
+
+for minute in 10 12 14 16; do
+  printf '{"ts":"2026-01-01T00:%s:30Z"}\n' "$minute" $((minute + 1)) | kcat -b "$KAFKA" -P -t eager.in -p 0
+  expect 0 minutes eager --until end --commit-rows 1
+  has_windows eager $((minute - 9)) || fail "a run has ended before its windows were written: $(read_topic eager)"
+done
+proved "a run that commits at every row ends only when it has written the windows that its rows close"
 
 topics_of twins
 twin() {

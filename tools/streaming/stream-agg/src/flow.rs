@@ -387,19 +387,12 @@ impl Flow<'_> {
                 if flush && everything_read {
                     source.over = true;
                 }
-                let quiet = source.at_end && source.is_silent(self.topics.idle);
-                let tell = match latest_us {
-                    _ if source.over => Some(Told::Saw(source.number, i64::MAX)),
-                    _ if quiet => Some(Told::Idle(source.number)),
-                    Some(latest_us) => Some(Told::Saw(source.number, latest_us)),
-                    None => None,
-                };
-                if tell != source.told
-                    && let Some(told) = &tell
-                {
-                    for partition in 0..self.parts_count {
-                        self.sender.send(&self.parts, Some(partition), None, &told.bytes());
-                        self.at_end.remove(&partition);
+                let tell = source.standing(latest_us, self.topics.idle);
+                if tell != source.told {
+                    for told in &tell {
+                        for partition in 0..self.parts_count {
+                            self.sender.send(&self.parts, Some(partition), None, &told.bytes());
+                        }
                     }
                 } else if source.next == source.committed {
                     continue;

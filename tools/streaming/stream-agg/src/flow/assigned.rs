@@ -163,7 +163,7 @@ impl Flow<'_> {
             at_end: false,
             heard_ms: if progress.heard_ms > 0 { progress.heard_ms } else { now_ms() },
             speaks: false,
-            told: None,
+            told: Vec::new(),
             over: progress.over,
             history: VecDeque::new(),
         };

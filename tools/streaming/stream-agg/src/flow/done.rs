@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::{Consumer, Place};
+use kafka::{Consumer, Place, Run};
 
 use super::source::Source;
 use super::{Flow, Lane};
@@ -12,11 +12,17 @@ use super::{Flow, Lane};
 impl Flow<'_> {
     /// Whether there is an end, and everything up to it was read here.
     pub(super) fn has_ended(&self) -> bool {
-        self.topics.until_end
-            && self.all_read()
-            && self.at_end.len() == self.ends.len()
-            && !self.is_waiting()
-            && !self.lacks
+        self.topics.until_end && self.all_read() && self.are_parts_read() && !self.is_waiting() && !self.lacks
+    }
+
+    /// Whether our partitions of parts were read to their ends, with all that we wrote there. Word of
+    /// an end may be older than our last commit.
+    fn are_parts_read(&self) -> bool {
+        let is_unread = |(place, run): (Place, Run)| {
+            place.topic == self.parts
+                && self.ends.get(&place.partition).is_some_and(|end| end.next <= run.last)
+        };
+        self.at_end.len() == self.ends.len() && !self.sender.producer.delivered().runs().any(is_unread)
     }
 
     /// Partitions from which nothing comes while others are far ahead: no window closes before it does.
@@ -62,9 +68,8 @@ impl Flow<'_> {
 
     /// Whether, after a commit, nothing is left to do.
     pub(super) fn is_done(&self) -> bool {
-        let nothing_new = self.at_end.len() == self.ends.len();
         let closed = || self.ends.values().all(|end| end.is_over(&self.job.plan));
-        nothing_new && (!self.topics.flush || closed())
+        self.are_parts_read() && (!self.topics.flush || closed())
     }
 
     /// Whether the other members have read what they have, and we what they made of it. What a

@@ -42,7 +42,7 @@ pub(super) struct Source {
     /// A message came since.
     pub(super) speaks: bool,
     /// What the ends were told of it.
-    pub(super) told: Option<Told<'static>>,
+    pub(super) told: Vec<Told<'static>>,
     pub(super) over: bool,
     /// Offsets that were committed, the latest time before each, the newest time after it.
     pub(super) history: VecDeque<(i64, Option<i64>, i64)>,
@@ -59,6 +59,17 @@ impl Source {
     /// Whether nothing has come from it for so long, be it in earlier runs.
     pub(super) fn is_silent(&self, idle: Option<Duration>) -> bool {
         idle.is_some_and(|idle| u128::from(now_ms().saturating_sub(self.heard_ms)) >= idle.as_millis())
+    }
+
+    /// What the ends have to know of it. A silent one tells its latest time as well: it may have
+    /// spoken and fallen silent between two commits.
+    pub(super) fn standing(&self, latest_us: Option<i64>, idle: Option<Duration>) -> Vec<Told<'static>> {
+        if self.over {
+            return vec![Told::Saw(self.number, i64::MAX)];
+        }
+        let saw = latest_us.map(|latest_us| Told::Saw(self.number, latest_us));
+        let rests = (self.at_end && self.is_silent(idle)).then_some(Told::Idle(self.number));
+        saw.into_iter().chain(rests).collect()
     }
 
     pub(super) fn progress(&mut self, plan: &str, latest_us: Option<i64>, stage: &Stage) -> Progress {
@@ -107,7 +118,7 @@ mod tests {
             at_end: true,
             heard_ms: now_ms(),
             speaks: false,
-            told: None,
+            told: Vec::new(),
             over: false,
             history: VecDeque::new(),
         }
@@ -126,5 +137,15 @@ mod tests {
         assert!(silent.is_silent(idle) && silent.is_read(Some(&100), idle));
         assert!(!source(100).is_silent(idle) && !silent.is_silent(None));
         assert!(!Source { at_end: false, ..silent }.is_read(Some(&100), idle));
+    }
+
+    #[test]
+    fn a_silent_one_tells_its_latest_time_before_it_is_idle() {
+        let idle = Some(Duration::from_secs(30));
+        let silent = Source { heard_ms: now_ms() - 60_000, ..source(100) };
+        assert_eq!(silent.standing(Some(9), idle), [Told::Saw(0, 9), Told::Idle(0)]);
+        assert_eq!(silent.standing(None, idle), [Told::Idle(0)]);
+        assert_eq!(source(100).standing(Some(9), idle), [Told::Saw(0, 9)]);
+        assert_eq!(Source { over: true, ..silent }.standing(Some(9), idle), [Told::Saw(0, i64::MAX)]);
     }
 }
