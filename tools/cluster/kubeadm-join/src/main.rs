@@ -44,10 +44,11 @@
 //!
 //! # Exit status
 //!
-//! 0 joined, now or before, or credentials valid; 1 problems found, changes pending
-//! (`plan`), refused by kubeadm's preflight checks, or credentials that expire
-//! within `--min-ttl`; 2 invalid arguments, document or file; 3 the cluster does
-//! not answer, kubeadm failed, or the time limit is reached: try again.
+//! 0 joined, now or before, or credentials valid; 1 a check failed (`endpoint` does
+//! if the cluster does not answer), changes pending (`plan`), refused by kubeadm's
+//! preflight checks, or credentials that expire within `--min-ttl`; 2 invalid
+//! arguments, document or file; 3 kubeadm failed or lost the cluster, or the time
+//! limit is reached: try again.
 //!
 //! # Notes
 //!
