@@ -73,7 +73,11 @@ heal_node() {
   esac
 }
 
-ask_vip() { on cl curl -fsS -o /dev/null --max-time 0.5 --cacert "$STATE/pki/ca.crt" "https://$VIP4:6443/readyz"; }
+ask_vip_for() { on cl curl -fsS -o /dev/null --max-time "$1" --cacert "$STATE/pki/ca.crt" "https://$VIP4:6443/readyz"; }
+# For who asks again and again.
+ask_vip() { ask_vip_for 0.5; }
+# For who asks once: a busy machine may take long, but must not refuse.
+vip_answers() { ask_vip_for 30; }
 
 # Every server as both balancers see it; a server without a check has nothing to say.
 servers_up() {

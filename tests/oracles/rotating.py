@@ -5,9 +5,10 @@
 Lines are the kubelet's, each with its number, from 1. The file is rotated whenever it has so many
 BYTES; KEEP older ones stay. Ways: `rename` (app.log.1, .2, …; the writer goes on in the renamed file
 for a while), `kubelet` (a time behind the name, older ones compressed), `recreate` (deleted, made
-anew), `copytruncate`. Prints how often it rotated.
+anew, once the process READER has it open), `copytruncate`. Prints how often it rotated.
 """
 
+import glob
 import gzip
 import os
 import shutil
@@ -28,6 +29,11 @@ def rename_all() -> None:
         os.unlink(f"{path}.{keep + 1}")
 
 
+def is_open() -> bool:
+    links = glob.glob(f"/proc/{os.environ['READER']}/fd/*")
+    return os.path.realpath(path) in map(os.path.realpath, links)
+
+
 def rotate() -> None:
     global rotations
     rotations += 1
@@ -39,6 +45,9 @@ def rotate() -> None:
         shutil.copy(path, f"{path}.1")
         os.truncate(path, 0)
     elif way == "recreate":
+        until = time.monotonic() + 60
+        while not is_open() and time.monotonic() < until:
+            time.sleep(0.01)
         os.unlink(path)
     elif way == "kubelet":
         if older and not older[-1].endswith(".gz"):

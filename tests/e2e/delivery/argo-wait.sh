@@ -84,7 +84,7 @@ complains "no commit $new in the repository"
 proved "a clone tells which other commit will do, and which one has replaced what was waited for"
 
 now synced .
-expect 3 wait_for_shop --revision $new --timeout 2s
+expect 3 wait_for_shop --revision $new --timeout 5s
 says 'last.error == "timeout"'
 complains "it is synced with $old"
 expect 2 wait_for_shop --revision main

@@ -68,7 +68,7 @@ kubelets_say() {
 runs() { kubelets_say "{ready: true, imageID: \"$1\", state: {running: {}}}"; }
 check() { rollout-check --kubeconfig "$KUBECONFIG" --deployment "${DEPLOYMENT:-api}" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@${WANTED:-$DIGEST}" "$@"; }
 
-expect 3 check --timeout 2s
+expect 3 check --timeout 5s
 says 'last | .error == "timeout" and .running == false and .pass == false'
 complains 'of 2 new pods are ready'
 kubelets_say '{ready: false, imageID: "", state: {waiting: {reason: "ImagePullBackOff", message: "no such host"}}}'
@@ -151,7 +151,7 @@ phase() {
     \"updatedReplicas\": 2, \"availableReplicas\": 2, \"phase\": \"$1\", \"message\": \"$2\"}}" >/dev/null
 }
 phase Paused CanaryPauseStep
-expect 3 check_set --rollout queue --timeout 2s
+expect 3 check_set --rollout queue --timeout 5s
 complains 'it is paused: CanaryPauseStep'
 phase Healthy ''
 expect 0 check_set --rollout queue

@@ -38,7 +38,7 @@ expect 0 sonar --none pass --report-task <(submitted unjudged)
 expect 1 sonar --project new
 proved "an analysis that failed or was cancelled is a no, one without a gate what the user says"
 
-expect 3 sonar --timeout 2s --report-task <(submitted endless)
+expect 3 sonar --timeout 5s --report-task <(submitted endless)
 complains "it is still IN_PROGRESS"
 expect 2 sonar-gate --url "http://127.0.0.1:$port" --token env:WRONG --project shop --junit junit.xml
 complains "answered 401"

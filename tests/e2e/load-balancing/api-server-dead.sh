@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 lab break api-killed cp1
-for _ in $(seq 20); do ask_vip || fail "a request failed"; done
+for _ in $(seq 20); do vip_answers || fail "a request failed"; done
 proved "no request of twenty failed while the balancers found out"
 
 down() { on lb1 lb-stats show --socket "$STATS" | jq -es 'map(select(.record == "lb-server" and .server == "cp1"))[0].status == "down"'; }

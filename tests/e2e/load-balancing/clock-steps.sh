@@ -9,7 +9,7 @@ library=$(find /usr/lib -name libfaketime.so.1 2>/dev/null | head -1)
 watcher="$WORK/watch.ndjson"
 echo "+0" >"$WORK/clock"
 LD_PRELOAD=$library FAKETIME_TIMESTAMP_FILE=$WORK/clock FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 \
-  on lb1 ha-vipcheck --watch --interval 100ms --rise 2 --fall 2 --track-file /run/bareplane/stepped.track \
+  on lb1 ha-vipcheck --watch --interval 100ms --timeout 10s --rise 2 --fall 2 --track-file /run/bareplane/stepped.track \
   --url https://127.0.0.1:6443/readyz --cacert "$CA" --server-name kubernetes >"$watcher" 2>"$ERR" &
 pid=$!
 # What runs in the background here is its way there.

@@ -25,7 +25,7 @@ lab break keepalived-stopped lb1
 within 5 held_by lb2
 lab heal lb1
 within 10 held_by lb1
-ask_vip || fail "the API does not answer"
+vip_answers || fail "the API does not answer"
 proved "with preemption a returning lb1 takes it back"
 
 cp "$WORK/before.yaml" "$STATE/platform.yaml"

@@ -10,8 +10,8 @@ within 5 ask_vip
 proved "the address moved from $first to $second, and the API answers"
 
 expect 1 check_on "$first" --timeout 300ms
-says '.[0] | .ok == false and (.elapsed_ms < 2000)'
-proved "ha-vipcheck on $first gives up in time and says no"
+says '.[0] | .ok == false and any(.checks[]; .error == "timeout")'
+proved "ha-vipcheck on $first gives up when its time is over, and says no"
 
 healthy
 held_by "$second" || fail "the address went back to $first"

@@ -6,7 +6,7 @@ first=$(holder) second=$(other "$first")
 
 lab break keepalived-stopped "$first"
 within 5 held_by "$second"
-ask_vip || fail "the API does not answer"
+vip_answers || fail "the API does not answer"
 proved "the address moved from $first to $second, and the API answers"
 
 healthy

@@ -32,15 +32,16 @@ expect 0 on "$spare" lb-apply undo "${daemons[@]}"
 proved "undo refuses where somebody else changed the file since"
 
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 2s <"$WORK/new"
-[ "$(sum)" != "$before" ] || fail "apply changed nothing"
+# The files may be back before they are looked at.
+says 'any(.record == "change")'
 restored() { [ "$(sum)" = "$before" ]; }
 within 10 restored
 within 15 gone "$spare" lb-apply
 proved "not confirmed, the change was taken back by itself"
 
-expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 5s <"$WORK/new"
+expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 10s <"$WORK/new"
 expect 0 on "$spare" lb-apply confirm
-sleep 6
+sleep 11
 [ "$(sum)" != "$before" ] || fail "a confirmed change was taken back"
 proved "confirmed, it stayed"
 expect 0 on "$spare" lb-apply undo "${daemons[@]}"

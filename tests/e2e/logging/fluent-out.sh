@@ -81,7 +81,7 @@ within 20 listens "$OTHER"
 (exec fluent-in --listen "127.0.0.1:$PORT" --state one --roll-age 100ms --into 'cat >>taken') 2>in.err &
 IN=$!
 within 20 listens "$PORT"
-expect 0 fluent-out --to "127.0.0.1:$OTHER,127.0.0.1:$PORT" --attempt 1s -v rows
+expect 0 fluent-out --to "127.0.0.1:$OTHER,127.0.0.1:$PORT" --attempt 5s -v rows
 complains "no answer in time"
 complains "3000 acknowledged + 0 rejected + 0 not sent; 3000 sent again"
 leave

@@ -11,9 +11,12 @@ follow() {
   shift
   exec log-tail --state "$name.state" --roll-bytes 4MiB --roll-age 200ms --into "sed '/^{/d' >>$name.got" "$@" "$WORK/$name.log"
 }
+is_open() { grep -qxF "$WORK/$1.log" <(readlink "/proc/$FOLLOWS"/fd/*); }
 begin() {
+  : >"$1.log"
   (follow "$@") 2>>"$1.err" &
   FOLLOWS=$!
+  within 60 is_open "$1"
 }
 # finish NAME: a signal ends it, and the next run gives what is left.
 finish() {
@@ -32,19 +35,18 @@ whole() {
 way() {
   local rotations
   begin "$1"
-  rotations=$(python3 "$ROOT/tests/oracles/rotating.py" "$1" "$1.log" "${@:2}")
+  rotations=$(READER=$FOLLOWS python3 "$ROOT/tests/oracles/rotating.py" "$1" "$1.log" "${@:2}")
   finish "$1"
   whole "$1" "$2"
   proved "$1: $2 lines over $rotations rotations, each once"
 }
-way rename 200000 1000000 3 20
+way rename 200000 1000000 99 20
 way kubelet 400000 10485760 4 30
-# Who is deleted at once nobody can have seen: these live for half a second.
+# Who is deleted at once nobody can have seen: these live until they are open.
 way recreate 150000 3000000 1 5
 
 # Twice while nobody looks; the one in the middle is found by its name alone.
 begin behind
-: >behind.log
 python3 "$ROOT/tests/oracles/rotating.py" kubelet behind.log 20000 100000000 4 >/dev/null
 kill -STOP "$FOLLOWS"
 python3 "$ROOT/tests/oracles/rotating.py" kubelet behind.log 40000 1000000 9 >/dev/null

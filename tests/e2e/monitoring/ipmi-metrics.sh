@@ -126,7 +126,7 @@ says '.[-1].error == "refused"'
 proved "a wrong password, a dead host, a full, an old and a stuck controller are told apart"
 
 # What hangs is the fifth sensor: those before it are there.
-expect 1 ask "$ODD" --groups sensors --attempt 1h --timeout 3s
+expect 1 ask "$ODD" --groups sensors --attempt 1h --timeout 8s
 says '.[-1] | .error == "deadline" and .metrics == 4'
 [ "$(cat sessions)" = 0 ] || fail "the deadline left a session"
 ask "$ODD" --groups sensors --attempt 1h --timeout 1h >"$OUT" 2>"$ERR" &

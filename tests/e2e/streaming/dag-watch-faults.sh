@@ -50,7 +50,7 @@ expect 0 watch p --timeout 60s
 [ "$(grep -c "the DAG is paused" "$ERR")" = 1 ] || fail "that the DAG is paused is not told once"
 complains "hint: airflow dags unpause shop"
 airflow paused
-expect 3 watch q --timeout 1s
+expect 3 watch q --timeout 5s
 complains "hint: airflow dags unpause shop; run this again"
 proved "a paused DAG is told once, with what to do, and waited for"
 

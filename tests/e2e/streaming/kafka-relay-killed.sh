@@ -133,9 +133,11 @@ proved "asked to end while no broker answers, it does so within ten seconds"
 # A few messages an hour: one that the brokers did not take in time ends the run, however few come after it.
 kafka_start "$WORK" 1
 within 60 eval '[ "$(count Y)" -ge 2000 ]'
+# The first writer waits until the broker has ids to give.
+head -n 1 rows | relay --raw --to topic:Y
 had=$(count Y)
 exec 7<>pipe
-kafka-relay --brokers "$KAFKA" --raw --to topic:Y --kafka-config message.timeout.ms=2000 <pipe >"$OUT" 2>"$ERR" &
+kafka-relay --brokers "$KAFKA" --raw --to topic:Y --kafka-config message.timeout.ms=8000 <pipe >"$OUT" 2>"$ERR" &
 pid=$!
 head -n 1 rows >&7
 within 30 eval '[ "$(count Y)" -gt "$had" ]'

@@ -188,10 +188,10 @@ document '{V: {}, P: {}, L: {}}'
 sed -i "s/^kafka:.*/kafka: {brokers: [127.0.0.1:$KAFKA_PORT], security: file:secrets}/" pipeline.yaml
 secrets() { printf 'security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=ann\nsasl.password=%s\n' "$1" >secrets; }
 secrets wrong
-expect 2 topics plan --timeout 5s
+expect 2 topics plan --timeout 20s
 ! grep -q wrong "$ERR" || fail "the password is in a message"
 secrets annspassword
-expect 2 topics plan --timeout 5s
+expect 2 topics plan --timeout 20s
 complains "authorization failed"
 for topic in __bareplane-topics V P L V.reject shop.m.parts; do
   kafka_tool AclCommand --add --allow-principal User:ann --operation Describe --operation DescribeConfigs --topic "$topic" >/dev/null

@@ -43,7 +43,7 @@ expect 2 ask --sql "SELECT 'denied'"
 complains AccessDeniedException
 expect 2 ask --sql "DROP TABLE p"
 ! grep -q "DROP" asked || fail "Athena was asked to drop a table"
-expect 3 ask --timeout 1s --sql "SELECT 'forever'"
+expect 3 ask --timeout 5s --sql "SELECT 'forever'"
 complains "deadline"
 complains "was asked to stop"
 grep -q '^stopped' asked || fail "it runs on"
