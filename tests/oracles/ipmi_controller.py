@@ -133,7 +133,10 @@ class Controller:
         self.count()
 
     def count(self):
-        self.file.write_text(f"{sum(session.is_open for session in self.sessions.values())}\n")
+        """Whoever reads the file meanwhile finds the old number, never none."""
+        new = self.file.with_suffix(f".{os.getpid()}")
+        new.write_text(f"{sum(session.is_open for session in self.sessions.values())}\n")
+        new.replace(self.file)
 
     def hear(self, datagram):
         self.asked += 1

@@ -25,8 +25,9 @@ ipmi_odd_up() {
   local port
   port=$(ipmi_port)
   ODD=127.0.0.1:$port
-  rm -f "$1/sessions"
-  python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions" "${@:2}" >"$1/odd.log" 2>&1 </dev/null &
+  # Those before it may still count.
+  ln -sfn "sessions-$port" "$1/sessions"
+  python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/odd.log" 2>&1 </dev/null &
   echo $! >"$1/ipmi-$!.pid"
   wait_for 60 test -s "$1/sessions" || die 3 "the controller does not start: $(tail -5 "$1/odd.log")"
 }
