@@ -6,6 +6,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 there() { curl -sS -u "story:$PASSWORD" "$URL/objects/$1"; }
 
+# shellcheck disable=SC2119 # it has no faults
 small_server
 on_server PUT /objects/old '{"size": 1}'
 echo '{"a": {"size": 3}, "old": null}' >wanted.json
@@ -28,5 +29,5 @@ expect 1 {{tool}} undo --url "$URL" "${LOGIN[@]}" --journal undo.json
 complains "a was changed since"
 on_server PUT /objects/a '{"size": 3}'
 expect 0 {{tool}} undo --url "$URL" "${LOGIN[@]}" --journal undo.json
-there a | grep -q "not found" && there old | grep -q '"size": 1' || fail "undo did not bring back what was there"
+{ there a | grep -q "not found" && there old | grep -q '"size": 1'; } || fail "undo did not bring back what was there"
 proved "undo brings back what was there, but not over somebody else's work"

@@ -38,8 +38,9 @@ struct Health {
     disk_percent: Option<u8>,
 }
 
-const DISK: Rule = Rule::new(env!("CARGO_PKG_NAME"), "disk-full", Severity::High, "a full disk takes no writes")
-    .fix("make room, or add a disk");
+const DISK: Rule =
+    Rule::new(env!("CARGO_PKG_NAME"), "disk-full", Severity::High, "a full disk takes no writes")
+        .fix("make room, or add a disk");
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)

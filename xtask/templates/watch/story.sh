@@ -5,6 +5,7 @@
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
+# shellcheck disable=SC2119 # it has no faults
 small_server
 on_server POST /events '{"what": "started"}'
 expect 0 {{tool}} --url "$URL" "${LOGIN[@]}" --state events.state
