@@ -31,7 +31,7 @@ pub struct Producer {
     /// What the brokers had when the transaction began.
     before: RefCell<Delivered>,
     failed: RefCell<Option<Error>>,
-    /// When the transaction began.
+    /// When the open transaction began.
     begun: Cell<Option<Instant>>,
 }
 
@@ -335,7 +335,18 @@ impl Producer {
                 self.note(&delivery);
             }
         }
-        self.failed.borrow_mut().get_or_insert_with(|| self.failure(effect, "")).clone()
+        self.failed
+            .borrow_mut()
+            .get_or_insert_with(|| self.spoiled().unwrap_or_else(|| self.failure(effect, "")))
+            .clone()
+    }
+
+    /// Why the open transaction cannot be committed any more. librdkafka tells who tries to begin another.
+    fn spoiled(&self) -> Option<Error> {
+        self.begun.get()?;
+        let error = self.client.begin_transaction().err()?;
+        matches!(&error, KafkaError::Transaction(why) if why.txn_requires_abort())
+            .then(|| Error::of(&error, ""))
     }
 
     /// What a code says; of one that ends everything, its cause.
@@ -366,14 +377,22 @@ impl Producer {
         self.transaction(self.client.init_transactions(self.connection.patience()))
     }
 
-    /// Begins a transaction.
+    /// Whether a transaction is open.
+    pub fn is_open(&self) -> bool {
+        self.begun.get().is_some()
+    }
+
+    /// Begins a transaction, unless one is open.
     ///
     /// # Errors
     /// Fails if another writer with this id has begun.
     pub fn begin(&self) -> Result<()> {
-        self.before.replace(self.delivered());
-        self.begun.set(Some(Instant::now()));
-        self.transaction(self.client.begin_transaction())
+        if !self.is_open() {
+            self.before.replace(self.delivered());
+            self.transaction(self.client.begin_transaction())?;
+            self.begun.set(Some(Instant::now()));
+        }
+        Ok(())
     }
 
     /// Makes a group's offsets, those of the next messages, part of the transaction.
@@ -403,6 +422,8 @@ impl Producer {
     /// librdkafka does not keep the time it is given here: it waits without an end for a
     /// coordinator that was killed (its issues 5456 and 5511). So somebody else waits for it.
     fn make_part(&self, offsets: TopicPartitionList, group: GroupMetadata) -> Result<()> {
+        // If the group says no, librdkafka drops what waits to be sent: see `settle`.
+        self.flush()?;
         let (tell, told) = mpsc::channel();
         let (client, timeout) = (Arc::clone(&self.client), self.connection.patience());
         thread::spawn(move || {
@@ -414,7 +435,7 @@ impl Producer {
         }
     }
 
-    /// Whether a later writer has this transactional id. No transaction may be open.
+    /// Breaks the open transaction off, and asks whether a later writer has this transactional id.
     ///
     /// A group also fences a member that has no rival: when its coordinator dies before it has stored
     /// the member's new id. The coordinator of transactions knows better. It is asked by a transaction
@@ -423,13 +444,18 @@ impl Producer {
     /// # Errors
     /// Fails if nobody answers in time. After [`Error::Stuck`] only a new writer helps.
     pub fn is_replaced(&self, place: &Place, group: GroupMetadata) -> Result<bool> {
-        let asked = self.begin().and_then(|()| match self.make_part(listed([(place, 0)])?, group) {
+        let begun = self.abort().and_then(|()| self.begin());
+        let asked = begun.and_then(|()| match self.make_part(listed([(place, 0)])?, group) {
             Ok(()) | Err(Error::Fenced | Error::Rebalanced) => self.abort(),
             Err(error) => Err(error),
         });
         match asked {
-            Err(Error::Fenced) => Ok(true),
-            asked => asked.map(|()| false),
+            Ok(()) => Ok(false),
+            Err(silence @ (Error::Network(_) | Error::NoLeader(_) | Error::Timeout | Error::Stuck)) => {
+                Err(silence)
+            }
+            // A writer that was replaced fails in many ways.
+            Err(_) => Ok(true),
         }
     }
 
@@ -450,17 +476,21 @@ impl Producer {
             // What takes longer goes on, and is asked for again.
             let done = self.client.commit_transaction(SOON.min(self.connection.patience()));
             if !is_late(&done) || since.elapsed() > self.connection.patience() {
-                return self.transaction(done);
+                return self.transaction(done).map(|()| self.begun.set(None));
             }
         }
     }
 
-    /// Breaks the transaction off: nobody will see what was sent in it.
+    /// Breaks the open transaction off, if there is one: nobody will see what was sent in it.
     ///
     /// # Errors
     /// Fails if another writer with this id has begun, or nobody answers in time.
     pub fn abort(&self) -> Result<()> {
+        if !self.is_open() {
+            return Ok(());
+        }
         let since = Instant::now();
+        self.settle(self.connection.patience() / 2);
         loop {
             // It waits until the end of all that is under way was told, which we
             // read: so it waits a little at a time.
@@ -469,8 +499,19 @@ impl Producer {
             if !is_late(&done) || since.elapsed() > self.connection.patience() {
                 self.failed.borrow_mut().take();
                 self.delivered.replace(self.before.take());
-                return self.transaction(done);
+                let done = self.transaction(done);
+                self.begun.set(None);
+                return done;
             }
+        }
+    }
+
+    /// Lets what was sent reach the brokers, whatever they say. A request that librdkafka drops unsent
+    /// keeps its sequence numbers, and the brokers refuse the next transaction for the gap.
+    fn settle(&self, most: Duration) {
+        let since = Instant::now();
+        while hurry(self.client.client().native_client()) > 0 && since.elapsed() < most {
+            self.queue.poll(Duration::from_millis(50));
         }
     }
 
@@ -501,9 +542,11 @@ fn is_late(done: &std::result::Result<(), KafkaError>) -> bool {
 #[cfg(test)]
 mod tests {
     use rdkafka::mocking::MockCluster;
+    use rdkafka::producer::DefaultProducerContext;
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
+    use crate::{Consumer, Isolation};
 
     #[test]
     fn a_message_that_was_not_delivered_is_told_although_no_other_is_sent() {
@@ -519,6 +562,81 @@ mod tests {
             assert!(Instant::now() < until, "nobody tells");
             thread::sleep(Duration::from_millis(10));
         }
+    }
+
+    /// A writer to a slow broker, with one request under way and others waiting for it.
+    fn crowded(brokers: &MockCluster<'_, DefaultProducerContext>) -> (Connection, Producer) {
+        brokers.create_topic("V", 8, 1).unwrap();
+        let connection = Connection::new(&[brokers.bootstrap_servers()]).set("max.in.flight", "1").unwrap();
+        let producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
+        producer.init_transactions().unwrap();
+        write_everywhere(&producer);
+        producer.flush().unwrap();
+        brokers.broker_round_trip_time(1, Duration::from_millis(100)).unwrap();
+        write_everywhere(&producer);
+        while !producer.poll(Duration::from_millis(10)).unwrap() {}
+        (connection, producer)
+    }
+
+    fn write_everywhere(producer: &Producer) {
+        producer.begin().unwrap();
+        for partition in (0..8).map(Some) {
+            producer
+                .send(&Outgoing { topic: "V", partition, value: Some(b"x"), ..Outgoing::default() })
+                .unwrap();
+        }
+    }
+
+    fn group(connection: &Connection) -> GroupMetadata {
+        let reader = Consumer::assigned(connection, Some("g"), Isolation::Committed, &BTreeMap::new());
+        reader.unwrap().group_metadata().unwrap()
+    }
+
+    #[test]
+    fn a_writer_goes_on_after_it_has_broken_a_transaction_off() {
+        let brokers = MockCluster::new(1).unwrap();
+        let (_, producer) = crowded(&brokers);
+        producer.abort().unwrap();
+        write_everywhere(&producer);
+        assert_eq!(producer.commit(), Ok(()));
+        assert_eq!(producer.delivered().count(), 8);
+    }
+
+    #[test]
+    fn a_writer_goes_on_after_the_group_has_refused_its_offsets() {
+        let brokers = MockCluster::new(1).unwrap();
+        let (connection, producer) = crowded(&brokers);
+        let refused = RDKafkaRespErr::RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION;
+        brokers.request_errors(RDKafkaApiKey::TxnOffsetCommit, &[refused]);
+        let next = BTreeMap::from([(Place::new("V", 0), 1)]);
+        assert_eq!(producer.send_offsets(&next, group(&connection)), Err(Error::Rebalanced));
+        producer.abort().unwrap();
+        write_everywhere(&producer);
+        assert_eq!(producer.commit(), Ok(()));
+    }
+
+    #[test]
+    fn messages_that_are_dropped_tell_why_their_transaction_failed() {
+        let brokers = MockCluster::new(1).unwrap();
+        brokers.create_topic("V", 1, 1).unwrap();
+        let connection = Connection::new(&[brokers.bootstrap_servers()]);
+        let producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
+        producer.init_transactions().unwrap();
+        let refused = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+        brokers.request_errors(RDKafkaApiKey::AddPartitionsToTxn, &[refused]);
+        producer.begin().unwrap();
+        producer.send(&Outgoing { topic: "V", value: Some(b"x"), ..Outgoing::default() }).unwrap();
+        assert_eq!(producer.commit().unwrap_err().word(), "auth");
+    }
+
+    #[test]
+    fn brokers_that_are_gone_do_not_say_that_a_writer_was_replaced() {
+        let brokers = MockCluster::new(1).unwrap();
+        let (connection, mut producer) = crowded(&brokers);
+        let group = group(&connection);
+        brokers.broker_down(1).unwrap();
+        producer.connection = connection.timeout(Duration::from_secs(1));
+        assert_eq!(producer.is_replaced(&Place::new("V", 0), group).unwrap_err().word(), "network");
     }
 
     #[test]

@@ -15,8 +15,6 @@ pub(crate) struct Target {
     producer: Producer,
     dress: Dress,
     transactions: bool,
-    /// Whether a transaction is open.
-    open: bool,
     /// What writers before this one have written.
     earlier: BTreeMap<Place, Run>,
 }
@@ -41,7 +39,7 @@ impl Target {
         }
         let dress = Dress::of(job, partitions);
         let (topic, earlier) = (topic.to_owned(), BTreeMap::new());
-        Ok(Self { topic, doing, producer, dress, transactions: id.is_some(), open: false, earlier })
+        Ok(Self { topic, doing, producer, dress, transactions: id.is_some(), earlier })
     }
 
     /// Sends a message; `Some` says why it cannot be one.
@@ -80,9 +78,8 @@ impl Target {
 
     /// Begins a transaction, if there are any and none is open.
     pub(crate) fn begin(&mut self) -> Result<()> {
-        if self.transactions && !self.open {
+        if self.transactions {
             self.producer.begin().map_err(told(&self.doing))?;
-            self.open = true;
         }
         Ok(())
     }
@@ -97,33 +94,23 @@ impl Target {
         if !self.transactions {
             return Ok(());
         }
-        if !self.open {
-            self.producer.begin()?;
-            self.open = true;
-        }
+        self.producer.begin()?;
         if let Some((next, group)) = offsets {
             self.producer.send_offsets(next, group)?;
         }
-        self.producer.commit()?;
-        self.open = false;
-        Ok(())
+        self.producer.commit()
     }
 
     /// Breaks the open transaction off.
     pub(crate) fn abort(&mut self) -> std::result::Result<(), kafka::Error> {
-        if !self.open {
-            return Ok(());
-        }
-        self.open = false;
         self.producer.abort()
     }
 
     /// Breaks the open transaction off, and asks whether a later run has this transactional id.
     pub(crate) fn is_replaced(&mut self, job: &Job, place: &Place, group: GroupMetadata) -> Result<bool> {
-        match self.abort().and_then(|()| self.producer.is_replaced(place, group)) {
+        match self.producer.is_replaced(place, group) {
             Err(kafka::Error::Stuck) => self.again(job).map(|()| false),
-            // A writer that was replaced fails in many ways.
-            asked => Ok(asked.unwrap_or(true)),
+            asked => asked.map_err(told(&self.doing)),
         }
     }
 

@@ -129,7 +129,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     if topics.until_end && matches!(went, Ok(Answer::Yes)) {
         flow.settle()?;
     }
-    if went.is_err() && flow.sender.begun {
+    if went.is_err() {
         // What was begun is nobody's to see; a broker that is gone breaks it off itself.
         let _ = flow.sender.producer.abort();
     }
@@ -331,24 +331,18 @@ impl Flow<'_> {
         self.last = None;
         (self.counts, self.sender.rows, self.sender.late_rows) = (self.committed, 0, 0);
         self.sender.failed = None;
-        if std::mem::take(&mut self.sender.begun) {
-            self.sender.producer.abort().doing("aborting a transaction")?;
-        }
-        Ok(())
+        self.sender.producer.abort().doing("aborting a transaction")
     }
 
     /// Breaks the open transaction off, and asks whether a later process has our transactional id.
     fn is_replaced(&mut self, reader: &Consumer) -> cli::Result<bool> {
-        let producer = &self.sender.producer;
-        let aborted = if std::mem::take(&mut self.sender.begun) { producer.abort() } else { Ok(()) };
         let place = Place::new(&self.parts, 0);
-        match aborted.and_then(|()| producer.is_replaced(&place, reader.group_metadata()?)) {
+        match reader.group_metadata().and_then(|group| self.sender.producer.is_replaced(&place, group)) {
             Err(kafka::Error::Stuck) => {
                 self.sender.producer = sender::writer(self.connection, self.topics)?;
                 Ok(false)
             }
-            // A writer that was replaced fails in many ways.
-            asked => Ok(asked.unwrap_or(true)),
+            asked => asked.doing("writing"),
         }
     }
 
@@ -358,7 +352,6 @@ impl Flow<'_> {
         let sources = self.lanes.iter().flat_map(|lane| &lane.sources).map(|source| source.place.clone());
         let parts = self.ends.keys().map(|partition| Place::new(&self.parts, *partition));
         let ours: Vec<_> = sources.chain(parts).collect();
-        self.sender.begun = false;
         self.sender.producer = sender::writer(self.connection, self.topics)?;
         self.give_up()?;
         self.assigned(reader, &ours)
@@ -422,14 +415,13 @@ impl Flow<'_> {
         self.sender.check()?;
         self.counts.rows += std::mem::take(&mut self.sender.rows);
         self.counts.late_rows += std::mem::take(&mut self.sender.late_rows);
-        if next.is_empty() && !self.sender.begun {
+        if next.is_empty() && !self.sender.producer.is_open() {
             return Ok(());
         }
-        self.sender.begin().map_err(Failure::Kafka)?;
+        self.sender.producer.begin().map_err(Failure::Kafka)?;
         let group = reader.group_metadata().map_err(Failure::Kafka)?;
         self.sender.producer.send_progress(&next, group).map_err(Failure::Kafka)?;
         self.sender.producer.commit().map_err(Failure::Kafka)?;
-        self.sender.begun = false;
         self.committed = self.counts;
         if !gone.is_empty() {
             // Nobody reads these again. Where we may not delete they stay.

@@ -17,8 +17,6 @@ pub(crate) struct Sender<'a> {
     pub(crate) producer: Producer,
     job: &'a Job,
     topics: &'a Topics,
-    /// A transaction has begun.
-    pub(crate) begun: bool,
     pub(crate) failed: Option<kafka::Error>,
     row: String,
     key: String,
@@ -56,21 +54,12 @@ impl<'a> Sender<'a> {
             producer: writer(connection, topics)?,
             job,
             topics,
-            begun: false,
             failed: None,
             row: String::new(),
             key: String::new(),
             rows: 0,
             late_rows: 0,
         })
-    }
-
-    pub(crate) fn begin(&mut self) -> kafka::Result<()> {
-        if !self.begun {
-            self.producer.begin()?;
-            self.begun = true;
-        }
-        Ok(())
     }
 
     /// Writes a message; what goes wrong is told by [`Sender::check`].
@@ -81,7 +70,7 @@ impl<'a> Sender<'a> {
 
     pub(crate) fn put(&mut self, message: &Outgoing) {
         if self.failed.is_none() {
-            let sent = self.begin().and_then(|()| self.producer.send(message));
+            let sent = self.producer.begin().and_then(|()| self.producer.send(message));
             self.failed = sent.err();
         }
     }
