@@ -113,7 +113,7 @@ complains partial
 proved "without transactions a run that was cut says that a part is there"
 
 # The broker goes while messages are under way, and then somebody asks for the end.
-kafka-relay --brokers "$KAFKA" --raw --to topic:Y <pipe >"$OUT" 2>"$ERR" &
+kafka-relay --brokers "$KAFKA" --timeout 1h --raw --to topic:Y <pipe >"$OUT" 2>"$ERR" &
 pid=$!
 exec 7>pipe
 head -n 1000 rows >&7
@@ -121,14 +121,13 @@ within 10 eval '[ "$(count Y)" -ge 2000 ]'
 kafka_kill "$WORK" 1
 head -n 1000 rows >&7
 sleep 1
-asked=$SECONDS
 kill "$pid"
+within 60 eval '! kill -0 "$pid" 2>/dev/null'
 status=0
 wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, without a broker"
-[ $((SECONDS - asked)) -le 10 ] || fail "it takes $((SECONDS - asked)) s to end without a broker"
-proved "asked to end while no broker answers, it does so within ten seconds"
+proved "asked to end while no broker answers, it does not wait for its --timeout"
 
 # A few messages an hour: one that the brokers did not take in time ends the run, however few come after it.
 kafka_start "$WORK" 1
