@@ -24,14 +24,23 @@ pub enum Format {
 ///
 /// # Errors
 /// Fails if it is none, or says who we are there.
-pub fn url(text: &str) -> crate::Result<String> {
+pub fn server_url(text: &str) -> Result<String, &'static str> {
     let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
-    let why = match host {
-        Some(host) if host.contains('@') => "the URL contains a user or a password: use the options for them",
-        Some(host) if !host.is_empty() => return Ok(text.trim_end_matches('/').to_owned()),
-        _ => "not a URL such as https://host.lan:8443",
-    };
-    Err(Error::invalid("reading --url", why))
+    match host {
+        Some(host) if host.contains('@') => {
+            Err("the URL contains a user or a password: use the options for them")
+        }
+        Some(host) if !host.is_empty() => Ok(text.trim_end_matches('/').to_owned()),
+        _ => Err("not a URL such as https://host.lan:8443"),
+    }
+}
+
+/// The same as the value of `--url`.
+///
+/// # Errors
+/// As [`server_url`].
+pub fn url(text: &str) -> crate::Result<String> {
+    server_url(text).map_err(|why| Error::invalid("reading --url", why))
 }
 
 /// A host and a port: `10.0.0.11:6443`, `[2001:db8::1]:6443`, `cp1.lan:6443`.

@@ -53,7 +53,7 @@ mod table;
 mod watch;
 
 pub use answer::Answer;
-pub use args::{Duration, Format, HostPort, Timestamp, url};
+pub use args::{Duration, Format, HostPort, Timestamp, server_url, url};
 pub use aside::Aside;
 pub use backoff::Backoff;
 pub use batch::{BATCH, Batch};

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use cli::{Context, Duration, Error, Look, Result, secret};
+use cli::{Context, Duration, Look, Result, secret};
 use fault::Secret;
 use http::{Client, Identity, Options, Token, Trust};
 
@@ -31,7 +31,7 @@ pub use site::Site;
 #[command(next_help_heading = "Server options")]
 pub struct Server {
     /// URL of the server, such as <https://host.lan:8443>
-    #[arg(long, value_name = "URL", value_parser = url)]
+    #[arg(long, value_name = "URL")]
     pub url: Url,
     #[command(flatten)]
     access: Access,
@@ -86,10 +86,10 @@ pub struct Way {
 pub struct Url(String);
 
 impl FromStr for Url {
-    type Err = Error;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self> {
-        cli::url(text).map(Self)
+    fn from_str(text: &str) -> std::result::Result<Self, Self::Err> {
+        cli::server_url(text).map(Self)
     }
 }
 
@@ -97,14 +97,6 @@ impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
-}
-
-/// Reads an argument that is one.
-///
-/// # Errors
-/// Fails if it is none, or says who we are there.
-pub fn url(text: &str) -> Result<Url> {
-    text.parse()
 }
 
 /// `NAME=TEXT`, where the text may be the place of a secret.

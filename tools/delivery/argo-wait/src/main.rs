@@ -65,7 +65,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Duration, Error, Look, Out};
-use http_options::{Access, Url, url};
+use http_options::{Access, Url};
 use kube_options::Cluster;
 
 use crate::clone::Clone;
@@ -95,7 +95,7 @@ struct Args {
     #[command(flatten)]
     cluster: Cluster,
     /// URL of Argo CD's server, such as <https://argocd.lan>
-    #[arg(long, value_name = "URL", value_parser = url, conflicts_with = "kubeconfig")]
+    #[arg(long, value_name = "URL", conflicts_with = "kubeconfig")]
     url: Option<Url>,
     #[command(flatten)]
     access: Access,

@@ -58,7 +58,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Duration, Input, Out};
-use http_options::{Url, Way, url};
+use http_options::{Url, Way};
 use pipeline::Size;
 
 #[derive(Debug, Parser)]
@@ -89,7 +89,7 @@ struct Args {
     #[command(flatten)]
     metrics: cli::Metrics,
     /// URL of the server, such as <https://host.lan:9200>
-    #[arg(long, value_name = "URL", value_parser = url, help_heading = "Server options")]
+    #[arg(long, value_name = "URL", help_heading = "Server options")]
     url: Url,
     #[command(flatten)]
     way: Way,
