@@ -144,12 +144,17 @@ impl Flow<'_> {
         stop: &Stop,
     ) -> cli::Result<Answer> {
         loop {
-            match self.step(reader, stop) {
+            let went = match self.step(reader, stop) {
+                // Others have our partitions: what we did not commit they do again.
+                Err(Failure::Kafka(kafka::Error::Rebalanced)) => self.give_up().map(|()| None),
+                went => went,
+            };
+            match went {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
                 Err(Failure::Kafka(kafka::Error::Fenced)) if !self.is_replaced(reader)? => {
                     cli::warn(format!("reading: {}", kafka::JOINING_AGAIN));
-                    self.give_up()?;
+                    self.forget();
                     *reader = join()?;
                 }
                 Err(Failure::Kafka(kafka::Error::Fenced)) => {
@@ -159,8 +164,6 @@ impl Flow<'_> {
                     );
                     return Ok(Answer::No);
                 }
-                // Others have our partitions: what we did not commit they do again.
-                Err(Failure::Kafka(kafka::Error::Rebalanced)) => self.give_up()?,
                 Err(Failure::Kafka(kafka::Error::Stuck)) => self.begin_again(reader)?,
                 Err(Failure::Kafka(error)) => return Err(error).doing("writing"),
                 Err(Failure::Other(error)) => return Err(error),
@@ -325,13 +328,18 @@ impl Flow<'_> {
         }
     }
 
+    /// Breaks the open transaction off, and forgets what was in it.
+    fn give_up(&mut self) -> Went<()> {
+        self.forget();
+        self.sender.producer.abort().map_err(Failure::Kafka)
+    }
+
     /// Lets go of everything that is not committed, and of all partitions.
-    fn give_up(&mut self) -> cli::Result<()> {
+    fn forget(&mut self) {
         (self.lanes, self.ends, self.at_end) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
         self.last = None;
         (self.counts, self.sender.rows, self.sender.late_rows) = (self.committed, 0, 0);
         self.sender.failed = None;
-        self.sender.producer.abort().doing("aborting a transaction")
     }
 
     /// Breaks the open transaction off, and asks whether a later process has our transactional id.
@@ -353,7 +361,7 @@ impl Flow<'_> {
         let parts = self.ends.keys().map(|partition| Place::new(&self.parts, *partition));
         let ours: Vec<_> = sources.chain(parts).collect();
         self.sender.producer = sender::writer(self.connection, self.topics)?;
-        self.give_up()?;
+        self.forget();
         self.assigned(reader, &ours)
     }
 
