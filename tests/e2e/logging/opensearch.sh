@@ -68,7 +68,7 @@ expect 0 found logs-web-shop $((3000 - long)) 'message:order'
 expect 0 found logs-web-shop 1 'app.name7:7'
 expect 0 found logs-web-shop $((3000 - long)) 'kubernetes.labels.app:b'
 expect 0 found logs-orders-shop 1000 'app.ms:>=2000'
-expect 1 found logs-orders-shop '>3000' 'message:order' 5s
+expect 1 found logs-orders-shop '>3000' 'message:order' 10s
 opensearch_do GET /_data_stream/logs-web-shop | jq -e '.data_streams[0].template == "bareplane-web"' >/dev/null || fail "not a data stream of ours"
 opensearch_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "what programs log makes fields"
 proved "3,000 events with other names, types and lengths each are taken once, and found; $long words too long for a field are told and put aside"

@@ -26,6 +26,7 @@ use std::time::{Duration as Span, Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Answer, Duration, Look, Out};
+use fault::Kind;
 use http_options::{Request, Server, Site, url_part};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -37,6 +38,8 @@ use crate::expect::Expect;
 const PAGE: u64 = 1000;
 /// How often somebody who expects documents asks.
 const TICK: Span = Span::from_millis(500);
+/// So long a number stands for the answer to a later question that the time limit cuts short.
+const FRESH: Span = Span::from_secs(10);
 
 #[derive(Parser)]
 struct Args {
@@ -121,17 +124,25 @@ fn asked(args: &Args) -> Value {
 
 fn expected(args: &Args, expect: Expect, site: &Site, look: &Look) -> cli::Result {
     let url = site.at(&format!("/{}/_count", url_part(&args.index, "*,")));
-    loop {
+    let ask = || -> cli::Result<(u64, Instant)> {
         let question = json!({"query": asked(args)}).to_string();
         let Count { count } = site.ask(&Request::post_json(&url, question))?;
-        if expect.holds(count) {
-            return Ok(Answer::Yes);
-        }
-        if Instant::now() + TICK >= look.deadline || look.stop.sleep(TICK) {
-            cli::warn(format!("found {count} documents, expected {expect}"));
-            return Ok(Answer::No);
+        Ok((count, Instant::now()))
+    };
+    let is_over = || Instant::now() + TICK >= look.deadline;
+    let (mut count, mut told) = ask()?;
+    while !expect.holds(count) && !is_over() && !look.stop.sleep(TICK) {
+        match ask() {
+            Ok(now) => (count, told) = now,
+            Err(error) if error.kind() == Kind::Unavailable && is_over() && told + FRESH >= look.deadline => {
+            }
+            Err(error) => return Err(error),
         }
     }
+    if !expect.holds(count) {
+        cli::warn(format!("found {count} documents, expected {expect}"));
+    }
+    Ok(Answer::from(expect.holds(count)))
 }
 
 fn print(args: &Args, site: &Site, out: &mut Out) -> cli::Result {
