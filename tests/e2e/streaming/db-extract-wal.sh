@@ -146,9 +146,11 @@ locked() { [ "$(pg "SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveL
 within 10 locked
 expect 3 db-extract --url "$PG" --table orders --timeout 300ms
 complains "deadline: "
+# For the server that run still waits: only a later one counts.
+since=$(pg "SELECT now()")
 db-extract --url "$PG" --table orders >"$OUT" 2>"$ERR" &
 waiting=$!
-waits() { [ "$(pg "SELECT count(*) FROM pg_locks WHERE NOT granted")" != 0 ]; }
+waits() { [ "$(pg "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND backend_start > '$since'")" != 0 ]; }
 within 10 waits
 kill -TERM "$waiting"
 status=0

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::{SigSet, SigmaskHow};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
 use crate::Reload;
@@ -59,7 +60,15 @@ impl Stop {
         Ok((Self::on(&[SIGTERM, SIGINT])?, Reload::on_signal()?))
     }
 
+    /// A signal that comes while its handler is being installed would be lost, so it has to wait.
     fn on(signals: &[i32]) -> io::Result<Self> {
+        let before = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let stop = Self::catch(signals);
+        before.thread_set_mask()?;
+        stop
+    }
+
+    fn catch(signals: &[i32]) -> io::Result<Self> {
         let signal = Arc::new(AtomicUsize::new(0));
         let (wake, ring) = UnixStream::pair()?;
         let _ = FIRST.set(Arc::clone(&signal));
