@@ -429,3 +429,22 @@ impl Topic {
         self.partitions.iter().map(|partition| Place::new(&self.name, partition.id)).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rdkafka::mocking::MockCluster;
+    use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
+
+    use super::*;
+
+    #[test]
+    fn a_new_leader_that_does_not_know_the_end_yet_is_asked_again() {
+        let brokers = MockCluster::new(1).unwrap();
+        brokers.create_topic("V", 1, 1).unwrap();
+        let cluster = Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap();
+        let not_yet = RDKafkaRespErr::RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
+        brokers.request_errors(RDKafkaApiKey::ListOffsets, &[not_yet; 5]);
+        let place = Place::new("V", 0);
+        assert_eq!(cluster.ends(std::slice::from_ref(&place)), Ok(BTreeMap::from([(place, 0)])));
+    }
+}

@@ -118,6 +118,7 @@ impl Error {
             | Code::FencedLeaderEpoch
             | Code::UnknownLeaderEpoch
             | Code::LeaderNotAvailable
+            | Code::OffsetNotAvailable
             | Code::NotLeaderForPartition
             | Code::NotEnoughReplicas
             | Code::NotEnoughReplicasAfterAppend
