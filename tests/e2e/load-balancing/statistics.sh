@@ -4,8 +4,13 @@
 lab_ready lb-stats
 on_lb1() { on lb1 lb-stats "$@"; }
 
+# While a check is under way, haproxy has no code for its server.
+has_answered() {
+  on_lb1 show --socket "$STATS" | jq -es --arg server "$1" 'any(.backend == "apiservers" and .server == $server and .code == 200)' >/dev/null
+}
+for server in cp1 cp2 cp3; do within 20 has_answered "$server"; done
 expect 0 on_lb1 show --socket "$STATS"
-says 'map(select(.record == "lb-server" and .backend == "apiservers")) | length == 3 and all(.status == "up" and .check == "L7OK" and .code == 200)'
+says 'map(select(.record == "lb-server" and .backend == "apiservers")) | length == 3 and all(.status == "up" and .check == "L7OK" and (.code | . == 200 or . == null))'
 expect 0 on_lb1 --socket "$STATS" --assert 'up(apiservers)>=3'
 expect 1 on_lb1 --socket "$STATS" --assert 'up(apiservers)>=4'
 proved "three servers are up, each answered 200"

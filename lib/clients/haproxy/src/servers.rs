@@ -78,7 +78,8 @@ fn server(fields: &HashMap<&str, &str>) -> Option<LbServer> {
         status: status(fields.get("status")?),
         // A running check shows its last result behind a star.
         check: text("check_status").map(|check| check.trim_start_matches("* ").to_owned()),
-        code: fields.get("check_code").and_then(|code| code.parse().ok()),
+        // Its code may be 0 meanwhile, which no server has answered.
+        code: fields.get("check_code").and_then(|code| code.parse().ok()).filter(|code| *code != 0),
         check_text: text("last_chk"),
         last_change_s: number("lastchg"),
         sessions: number("scur")?,
@@ -135,6 +136,11 @@ S.3.2.56.last_chk.1:MOP:str:Connection refused: a:b
         assert_eq!(servers[1].status, ServerStatus::Down);
         assert_eq!(servers[1].check_text.as_deref(), Some("Connection refused: a:b"));
         assert_eq!((servers[1].code, servers[1].last_change_s), (None, Some(7)));
+    }
+
+    #[test]
+    fn a_check_that_has_no_answer_yet_has_no_code() {
+        assert_eq!(parse(&TWO.replace("u32:200", "u32:0")).unwrap()[0].code, None);
     }
 
     #[test]
