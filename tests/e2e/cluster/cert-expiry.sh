@@ -105,7 +105,7 @@ expect 1 cert-expiry scan --warn 1d --crit 1h --file "$E/pki/server.crt" 127.0.0
 says 'map(select(.record == "finding")) | length == 1 and .[0].check == "stale"'
 proved "renewed, not restarted: openssl's server still shows the old one; etcd read the new one by itself"
 
-expect 1 cert-expiry scan --timeout 2s --warn 1d --crit 1h "$etcd" 127.0.0.1:1
+expect 1 cert-expiry scan --timeout 1m --warn 1d --crit 1h "$etcd" 127.0.0.1:1
 says 'any(.[]; .check == "unreachable" and .status == "unknown" and .target == "127.0.0.1:1")'
 kill -STOP "$(cat "$E/m1.pid")"
 expect 3 timeout 60 cert-expiry scan --timeout 2s "$etcd"

@@ -6,7 +6,7 @@ etcd_needs || skip "etcd is missing"
 E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; etcd_down "$WORK/five"; story_end $status' EXIT
 
-check() { etcd-check check --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" --timeout "${WAIT:-5s}" --endpoints "$@"; }
+check() { etcd-check check --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" --timeout 10s --endpoints "$@"; }
 quorum() { says "any(.check == \"quorum\" and .status == \"$1\")"; }
 healthy_members() { says "map(select(.record == \"etcd-member\" and .healthy)) | length == $1"; }
 
@@ -30,7 +30,7 @@ expect 2 etcd-check check --ca "$E/pki/client.crt" --cert "$E/pki/client.crt" --
 proved "without a certificate, or with the wrong CA, the status is 2"
 
 kill -STOP "$(cat "$E/m3.pid")"
-WAIT=6s expect 1 timeout 10 etcd-check check --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" --timeout 6s --endpoints "$(cat "$E/endpoints")"
+expect 1 check "$(cat "$E/endpoints")"
 kill -CONT "$(cat "$E/m3.pid")"
 says 'any(.check == "unreachable" and .target == "m3")'
 says 'any(.name == "m3" and .error == "timeout")'

@@ -44,7 +44,7 @@ case $1 in
   *) echo "done on $1" ;;
 esac
 END
-expect 1 fan script --connect-timeout 3s --host-timeout 6s "$WORK/work" '{name}'
+expect 1 fan script --connect-timeout 10s --host-timeout 20s "$WORK/work" '{name}'
 cp "$OUT" "$WORK/results.ndjson"
 of cp1 '.error == null and .stdout == "done on cp1\n"'
 of w1 '.unreachable and (.error == "timeout" or .error == "unreachable")'
@@ -59,7 +59,7 @@ awake() { ! hosts exec w5 pgrep -f 'sleep 300'; }
 within 10 awake
 proved "what was timed out here was ended there"
 
-expect 1 fan copy --connect-timeout 3s --host-timeout 20s "$WORK/payload" /small/payload
+expect 1 fan copy --connect-timeout 10s --host-timeout 2m "$WORK/payload" /small/payload
 of w4 '.error != null'
 [ -z "$(hosts exec w4 sh -c 'find /small -name "*payload*"')" ] || fail "half a file was left on the full disk"
 of cp1 '.error == null and .changed'

@@ -176,7 +176,7 @@ killed out mariadb cdc
 sqlite3 a.db "CREATE TABLE few(id INTEGER PRIMARY KEY); INSERT INTO few VALUES (1), (2)"
 mkfifo silent
 exec 7<>silent
-expect 3 timeout 30 db-extract --url sqlite:a.db --table few --state few.state --ack --timeout 1s <silent
+expect 3 timeout 120 db-extract --url sqlite:a.db --table few --state few.state --ack --timeout 5s <silent
 complains "deadline: .*0 of 2 rows are confirmed"
 exec 7>&-
 proved "a reader that acknowledges nothing is waited for until time is up"

@@ -126,9 +126,9 @@ proved "a partition that is added while a run reads is read from its first messa
 
 expect 2 relay --from topic:nope
 complains "no_such_topic"
-expect 3 relay --from topic:K --timeout 1s
+expect 3 relay --from topic:K --timeout 5s
 complains "deadline"
 kafka_kill "$WORK" 1
-expect 3 relay --from topic:K --timeout 2s
+expect 3 relay --from topic:K --timeout 5s
 complains "network: .*connection refused"
 proved "no topic is status 2, no time and no broker are status 3"

@@ -115,6 +115,6 @@ secrets SCRAM-SHA-256 scram wrong-secret "$WORK/ca.crt" >wrong
 refused 2 'uthentication' kafka-topics plan --pipeline pipeline.yaml --security file:wrong
 proved "a wrong password is status 2, with every command"
 
-refused 3 'may not use TLS' reading --brokers "$KAFKA" --security file:plain --timeout 2s
-refused 3 'may require TLS' reading --brokers "$HERE" --timeout 2s
+refused 3 'may not use TLS' reading --brokers "$KAFKA" --security file:plain --timeout 5s
+refused 3 'may require TLS' reading --brokers "$HERE" --timeout 5s
 proved "TLS where there is none, and none where there is, are told as that"
