@@ -65,6 +65,17 @@ gzip away.log.[2-9]
 [ "$(grep -c ' line ' away.got)" = 50000 ] || fail "away: $(grep -c ' line ' away.got) of 50000"
 proved "rotated and compressed while nothing ran: each line once"
 
+# The signal comes while it waits for its reader, and nobody writes to the log again.
+python3 "$ROOT/tests/oracles/rotating.py" rename still.log 200000 100000000 9 >/dev/null
+mkfifo pipe
+log-tail --state still.state still.log >pipe 2>still.err &
+{ read -r _ && kill $! && sed '/^{/d' >still.got; } <pipe
+wait $! || fail "still: $(tail -3 still.err)"
+[ "$(wc -l <still.got)" -lt 200000 ] || fail "still: the first run has left nothing"
+log-tail --state still.state --until end still.log 2>>still.err | sed '/^{/d' >>still.got
+whole still 200000
+proved "ended in the middle of a file that changes no more: the next run gives the rest"
+
 begin copytruncate
 rotations=$(python3 "$ROOT/tests/oracles/rotating.py" copytruncate copytruncate.log 150000 2000000 9 20)
 finish copytruncate 1

@@ -88,7 +88,7 @@ impl Log {
                 Ok(about) if about.is_file() => {
                     let node = Node::of(&about);
                     match self.parts.iter_mut().find(|part| part.is_at(&node)) {
-                        Some(part) => (part.name, part.node) = (name_of(path), node),
+                        Some(part) => part.found(name_of(path), node),
                         None => others.push((age, path, node)),
                     }
                 }
@@ -129,8 +129,7 @@ impl Log {
     /// Files that were cut while nobody ran.
     fn find_cuts(&mut self, others: &[(&Age, &PathBuf, Node)]) {
         for (_, _, node) in others {
-            let cut = |part: &&mut Part| part.was_at(node) && node.bytes < part.place.offset;
-            if let Some(part) = self.parts.iter_mut().find(cut) {
+            if let Some(part) = self.parts.iter_mut().find(|part| part.is_cut_to(node)) {
                 part.lose_file();
                 self.lost.cuts += 1;
             }
@@ -282,4 +281,103 @@ impl Log {
 
 fn name_of(path: &Path) -> Option<String> {
     path.file_name().and_then(|name| name.to_str()).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    /// A thousand lines `one`, compressed.
+    const PACKED: &[u8] = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xed\xc3\xa1\x0d\0\0\x08\x03\x30\xcf\x9f\x58\
+        \xf6\xbf\xdb\x19\x98\x36\x69\x6e\x27\xaa\xaa\xaa\xea\xeb\x02\xc9\x4a\x08\xa0\xa0\x0f\0\0";
+
+    fn look(log: &mut Log) -> Lost {
+        let room = log.path.parent().unwrap().to_owned();
+        let look = Look { host: "h", room: &room, from_end: false, hold_bytes: u64::MAX, is_last: false };
+        log.look(&look, Vec::new(), &mut |_, error| panic!("{error}"))
+    }
+
+    fn read(log: &mut Log) -> String {
+        let mut text = String::new();
+        let mut give = |_, lines: &[u8]| {
+            text += str::from_utf8(lines).unwrap();
+            Ok(())
+        };
+        while log.read(&mut Vec::new(), false, &mut give).unwrap() {}
+        text
+    }
+
+    fn kept(log: &Log) -> Log {
+        serde_json::from_value(serde_json::to_value(log).unwrap()).unwrap()
+    }
+
+    /// What the next run makes of the state; it finds nothing lost.
+    fn next_run(log: &Log) -> Log {
+        let mut log = kept(log);
+        assert_eq!(look(&mut log), Lost::default());
+        log
+    }
+
+    fn log_with(name: &str, content: &[u8]) -> (tempfile::TempDir, File, Log) {
+        let folder = tempfile::tempdir().unwrap();
+        let mut file = File::create(folder.path().join(name)).unwrap();
+        file.write_all(content).unwrap();
+        let mut log = Log::new(folder.path().join("a.log"));
+        look(&mut log);
+        (folder, file, log)
+    }
+
+    #[test]
+    fn the_next_run_reads_what_is_left_of_a_file_that_has_not_changed() {
+        let text = "one\n".repeat(1000);
+        for (name, content) in
+            [("a.log", text.as_bytes()), ("a.log.1", text.as_bytes()), ("a.log.2.gz", PACKED)]
+        {
+            let (_folder, _, log) = log_with(name, content);
+            let mut log = next_run(&log);
+            assert!(read(&mut log) == text, "{name}");
+            assert_eq!(read(&mut next_run(&log)), "", "{name}");
+        }
+    }
+
+    #[test]
+    fn a_compressed_file_that_was_read_beyond_its_size_on_the_disk_was_not_cut() {
+        let (_folder, _, mut log) = log_with("a.log.2.gz", PACKED);
+        let part = &mut log.parts[0];
+        part.place = Place::of(part.file.as_ref().unwrap(), 3996).unwrap();
+        assert_eq!(read(&mut next_run(&log)), "one\n");
+    }
+
+    #[test]
+    fn the_next_run_reads_what_came_between_the_last_reading_and_the_last_look() {
+        let (_folder, mut file, mut log) = log_with("a.log", b"one\n");
+        assert_eq!(read(&mut log), "one\n");
+        file.write_all(b"two\n").unwrap();
+        look(&mut log);
+        assert_eq!(read(&mut next_run(&log)), "two\n");
+    }
+
+    #[test]
+    fn the_next_run_notices_a_cut_that_was_only_looked_at() {
+        let (_folder, _, mut log) = log_with("a.log", b"before the cut\n");
+        read(&mut log);
+        fs::write(&log.path, "after\n").unwrap();
+        look(&mut log);
+        let mut log = kept(&log);
+        assert_eq!(look(&mut log), Lost { bytes: 0, cuts: 1 });
+        assert_eq!(read(&mut log), "after\n");
+    }
+
+    #[test]
+    fn a_line_that_comes_as_a_renamed_file_is_closed_is_read() {
+        let (_folder, mut file, mut log) = log_with("a.log.1", b"one\n");
+        assert_eq!(read(&mut log), "one\n");
+        log.parts[0].since = log.parts[0].since.checked_sub(RENAMED).unwrap();
+        file.write_all(b"two\n").unwrap();
+        look(&mut log);
+        look(&mut log);
+        assert_eq!(read(&mut log), "two\n");
+    }
 }

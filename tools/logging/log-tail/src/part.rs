@@ -91,9 +91,24 @@ impl Part {
         }
     }
 
-    /// Whether it is this file on the disk, and known as it is there.
+    /// Whether it is this file on the disk, and need not be opened: it is open, or all of it was read.
     pub(crate) fn is_at(&self, node: &Node) -> bool {
-        if self.file.is_some() { self.was_at(node) } else { self.node == *node }
+        if self.file.is_some() { self.was_at(node) } else { self.node == *node && self.unread() == 0 }
+    }
+
+    /// It was found under this name, in this state.
+    pub(crate) fn found(&mut self, name: Option<String>, node: Node) {
+        self.name = name;
+        // A change that reading has not noticed stays one, also for a run that has only the state.
+        if node.bytes == self.bytes && self.bytes >= self.place.offset {
+            self.node = node;
+        }
+    }
+
+    /// Whether this is its file, and has become shorter than what was read. One that is compressed has
+    /// always been so.
+    pub(crate) fn is_cut_to(&self, node: &Node) -> bool {
+        self.was_at(node) && self.node != *node && node.bytes < self.place.offset
     }
 
     /// Whether it is this file on the disk, whatever became of it.
