@@ -109,6 +109,8 @@ impl Log {
                 refused(&self.path.clone(), &error);
             }
         }
+        // A part that nothing was read of fits many files: it gets its own before it takes another.
+        others.sort_by_key(|(_, _, node)| !self.parts.iter().any(|part| part.is_unread_in(node)));
         for (age, path, _) in others {
             // Until whoever compresses it is done, the original is there.
             let original = path.with_extension("");
@@ -150,8 +152,10 @@ impl Log {
             return Ok(());
         }
         // One that was renamed while nobody looked, or copied, or compressed.
-        let mut nameless = self.parts.iter_mut().filter(|part| part.name.is_none());
-        if let Some(part) = nameless.find(|part| part.goes_on_in(&file, &node, bytes, is_written)) {
+        let nameless = self.parts.iter_mut().filter(|part| part.name.is_none());
+        let fitting = nameless.filter(|part| part.goes_on_in(&file, &node, bytes, is_written));
+        // One that nothing was read of fits many files: it has the last choice.
+        if let Some(part) = fitting.min_by_key(|part| (!part.was_at(&node), part.place.offset == 0)) {
             self.lost.bytes += part.go_on_in(file, bytes, node, name)?;
             return Ok(());
         }
@@ -284,100 +288,4 @@ fn name_of(path: &Path) -> Option<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Write;
-
-    use super::*;
-
-    /// A thousand lines `one`, compressed.
-    const PACKED: &[u8] = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xed\xc3\xa1\x0d\0\0\x08\x03\x30\xcf\x9f\x58\
-        \xf6\xbf\xdb\x19\x98\x36\x69\x6e\x27\xaa\xaa\xaa\xea\xeb\x02\xc9\x4a\x08\xa0\xa0\x0f\0\0";
-
-    fn look(log: &mut Log) -> Lost {
-        let room = log.path.parent().unwrap().to_owned();
-        let look = Look { host: "h", room: &room, from_end: false, hold_bytes: u64::MAX, is_last: false };
-        log.look(&look, Vec::new(), &mut |_, error| panic!("{error}"))
-    }
-
-    fn read(log: &mut Log) -> String {
-        let mut text = String::new();
-        let mut give = |_, lines: &[u8]| {
-            text += str::from_utf8(lines).unwrap();
-            Ok(())
-        };
-        while log.read(&mut Vec::new(), false, &mut give).unwrap() {}
-        text
-    }
-
-    fn kept(log: &Log) -> Log {
-        serde_json::from_value(serde_json::to_value(log).unwrap()).unwrap()
-    }
-
-    /// What the next run makes of the state; it finds nothing lost.
-    fn next_run(log: &Log) -> Log {
-        let mut log = kept(log);
-        assert_eq!(look(&mut log), Lost::default());
-        log
-    }
-
-    fn log_with(name: &str, content: &[u8]) -> (tempfile::TempDir, File, Log) {
-        let folder = tempfile::tempdir().unwrap();
-        let mut file = File::create(folder.path().join(name)).unwrap();
-        file.write_all(content).unwrap();
-        let mut log = Log::new(folder.path().join("a.log"));
-        look(&mut log);
-        (folder, file, log)
-    }
-
-    #[test]
-    fn the_next_run_reads_what_is_left_of_a_file_that_has_not_changed() {
-        let text = "one\n".repeat(1000);
-        for (name, content) in
-            [("a.log", text.as_bytes()), ("a.log.1", text.as_bytes()), ("a.log.2.gz", PACKED)]
-        {
-            let (_folder, _, log) = log_with(name, content);
-            let mut log = next_run(&log);
-            assert!(read(&mut log) == text, "{name}");
-            assert_eq!(read(&mut next_run(&log)), "", "{name}");
-        }
-    }
-
-    #[test]
-    fn a_compressed_file_that_was_read_beyond_its_size_on_the_disk_was_not_cut() {
-        let (_folder, _, mut log) = log_with("a.log.2.gz", PACKED);
-        let part = &mut log.parts[0];
-        part.place = Place::of(part.file.as_ref().unwrap(), 3996).unwrap();
-        assert_eq!(read(&mut next_run(&log)), "one\n");
-    }
-
-    #[test]
-    fn the_next_run_reads_what_came_between_the_last_reading_and_the_last_look() {
-        let (_folder, mut file, mut log) = log_with("a.log", b"one\n");
-        assert_eq!(read(&mut log), "one\n");
-        file.write_all(b"two\n").unwrap();
-        look(&mut log);
-        assert_eq!(read(&mut next_run(&log)), "two\n");
-    }
-
-    #[test]
-    fn the_next_run_notices_a_cut_that_was_only_looked_at() {
-        let (_folder, _, mut log) = log_with("a.log", b"before the cut\n");
-        read(&mut log);
-        fs::write(&log.path, "after\n").unwrap();
-        look(&mut log);
-        let mut log = kept(&log);
-        assert_eq!(look(&mut log), Lost { bytes: 0, cuts: 1 });
-        assert_eq!(read(&mut log), "after\n");
-    }
-
-    #[test]
-    fn a_line_that_comes_as_a_renamed_file_is_closed_is_read() {
-        let (_folder, mut file, mut log) = log_with("a.log.1", b"one\n");
-        assert_eq!(read(&mut log), "one\n");
-        log.parts[0].since = log.parts[0].since.checked_sub(RENAMED).unwrap();
-        file.write_all(b"two\n").unwrap();
-        look(&mut log);
-        look(&mut log);
-        assert_eq!(read(&mut log), "two\n");
-    }
-}
+mod tests;

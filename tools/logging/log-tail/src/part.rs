@@ -11,7 +11,7 @@ use intake::Intake;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::place::Place;
+use crate::place::{self, Place};
 
 /// Little enough for the processor's cache; more only for lines that need it.
 const PIECE_BYTES: usize = 256 << 10;
@@ -105,6 +105,11 @@ impl Part {
         }
     }
 
+    /// Whether this is its file, with all that was seen of it, and nothing was read yet.
+    pub(crate) fn is_unread_in(&self, node: &Node) -> bool {
+        self.place.offset == 0 && self.was_at(node) && (self.node == *node || node.bytes >= self.bytes)
+    }
+
     /// Whether this is its file, and has become shorter than what was read. One that is compressed has
     /// always been so.
     pub(crate) fn is_cut_to(&self, node: &Node) -> bool {
@@ -123,8 +128,12 @@ impl Part {
             return self.was_at(node) && self.place.fits(file);
         }
         if offset == 0 {
-            // From the beginning on any file is read alike.
-            return self.bytes > 0 && bytes >= self.bytes;
+            return match &self.file {
+                // It may have grown since it was measured.
+                Some(own) => place::begins(own, file),
+                // From the beginning on any file is read alike.
+                None => self.bytes > 0 && bytes >= self.bytes,
+            };
         }
         if bytes < offset {
             // It was read on between the copy and the cut.
