@@ -76,6 +76,15 @@ log-tail --state still.state --until end still.log 2>>still.err | sed '/^{/d' >>
 whole still 200000
 proved "ended in the middle of a file that changes no more: the next run gives the rest"
 
+# The log is rotated while its last lines wait for the reader, and there is no next run.
+seq -f 'the line %.0f of many' 100000 >late.log
+log-tail --until end late.log >pipe 2>late.err &
+{ read -r _ && mv late.log late.log.1 && echo 'the line 100001 of many' >late.log && sed '/^{/d' >late.got; } <pipe
+wait $! || fail "late: $(tail -3 late.err)"
+whole late 100001
+if grep unfinished late.err; then fail "late: every line was finished"; fi
+proved "rotated just before the end: the new file is read too"
+
 begin copytruncate
 rotations=$(python3 "$ROOT/tests/oracles/rotating.py" copytruncate copytruncate.log 150000 2000000 9 20)
 finish copytruncate 1

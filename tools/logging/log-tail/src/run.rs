@@ -101,11 +101,11 @@ impl<'a> Run<'a> {
         // A line that is not whole waits for the next run, if there is one.
         let all = until_end && self.sink.state.is_none();
         let (mut looked, mut counted) = (None::<Instant>, Instant::now());
-        let mut room = Vec::new();
+        let (mut room, mut is_last) = (Vec::new(), false);
         loop {
             let is_due = looked.is_none_or(|looked| looked.elapsed() >= LOOK);
             if is_due || self.lookout.has_changed() || self.logs.iter().any(Log::was_cut) {
-                self.look(false);
+                self.look(is_last);
                 looked = Some(Instant::now());
             }
             let more = self.sink.has_room() && self.read(&mut room, all)?;
@@ -118,9 +118,12 @@ impl<'a> Run<'a> {
                 return Ok(());
             }
             if until_end && !more && self.sink.has_room() {
-                return self.end();
-            }
-            if !more {
+                if is_last {
+                    return self.end();
+                }
+                // A rotation may have hidden a file so far: one more look, and what it finds is read.
+                (looked, is_last) = (None, true);
+            } else if !more {
                 self.stop.sleep(REST);
                 self.alarm.wait(&self.stop, LOOK);
             }
@@ -150,7 +153,6 @@ impl<'a> Run<'a> {
 
     /// All was read that was there.
     fn end(&mut self) -> cli::Result<()> {
-        self.look(true);
         let time = cli::rfc3339(SystemTime::now()).to_string();
         for log in &mut self.logs {
             if log.unread() > 0 {
