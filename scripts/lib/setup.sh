@@ -4,12 +4,22 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=scripts/lib/say.sh
 . "$ROOT/scripts/lib/say.sh"
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/target}
+CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$CACHE/target}
 export PATH=$PATH:/usr/sbin:/sbin
 # Whoever calls us may have the commands already.
 GIVEN_BIN=${BAREPLANE_BIN:-}
 
-is_root() { [ "$(id -u)" = 0 ]; }
+is_root() { [ "$EUID" = 0 ]; }
+
+# Without root, the Debian packages that work from any directory are unpacked into the cache.
+UNPACKED=$CACHE/debian
+RELOCATABLE=" apache2-utils busybox-static curl docker-registry etcd-client etcd-server haproxy jq kcat keepalived mandoc openssl
+  shellcheck skopeo snmp snmpd socat sqlite3 strace unzip zstd "
+if ! is_root && [[ :$PATH: != *":$UNPACKED/usr/bin:"* ]]; then
+  PATH=$PATH:$UNPACKED/usr/bin:$UNPACKED/usr/sbin:$UNPACKED/bin
+  export LD_LIBRARY_PATH=${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}$UNPACKED/usr/lib/$HOSTTYPE-linux-gnu:$UNPACKED/lib/$HOSTTYPE-linux-gnu
+fi
 
 # need COMMAND=PACKAGE…: installs the packages of the commands that are missing.
 # Answers no if it cannot.
@@ -32,19 +42,40 @@ quietly() {
 }
 
 apt_install() {
-  if ! is_root; then
-    say "missing: $*; as root I would run: apt-get install -y $*"
-    return 1
-  fi
+  local install=packages_in package
   if ! command -v apt-get >/dev/null; then
     say "missing: $*; without apt-get I cannot install them"
     return 1
   fi
-  say "installing $*"
-  quietly packages_in "$@" || {
+  if is_root; then
+    say "installing $*"
+  else
+    for package; do
+      [[ $RELOCATABLE =~ [[:space:]]"$package"[[:space:]] ]] || {
+        say "missing: $*; as root I would run: apt-get install -y $*"
+        return 1
+      }
+    done
+    say "unpacking $* into $UNPACKED"
+    install=unpack_packages
+  fi
+  quietly $install "$@" </dev/null || {
     say "apt-get could not install $*"
     return 1
   }
+}
+
+# unpack_packages PACKAGE…: with those of their dependencies that the machine lacks. apt gets lists
+# of its own, since the machine's may be stale and only root can update them.
+unpack_packages() {
+  local state=$UNPACKED/.apt archive
+  local apt=(apt-get -q -o "Dir::State::Lists=$state/lists" -o "Dir::Cache=$state" -o Debug::NoLocking=true)
+  local download=(install -y --no-install-recommends --reinstall --download-only)
+  mkdir -p "$state"/{lists,archives}/partial && exec 9>"$state/lock" && flock 9 || return 1
+  "${apt[@]}" "${download[@]}" "$@" || { "${apt[@]}" update && "${apt[@]}" "${download[@]}" "$@"; } || return 1
+  for archive in "$state"/archives/*.deb; do
+    dpkg-deb --extract "$archive" "$UNPACKED" && rm "$archive" || return 1
+  done
 }
 
 packages_in() {
@@ -97,7 +128,7 @@ compile() {
   mkdir -p "$CARGO_TARGET_DIR"
   (cd "$ROOT" && CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=always CARGO_TERM_PROGRESS_WIDTH=80 cargo build "$@" 2>&1) |
     tee "$log" | so_far && return 0
-  tr '\r' '\n' <"$log" | grep -vE '^ *((Building|Compiling) .*)?$' | tail -n 15 >&2
+  tr '\r' '\n' <"$log" | grep -vE '^ *((Building|Compiling|Download(ing|ed)) .*)?$' | tail -n 60 >&2
   say "cargo could not compile; all it said is in $log"
   return 1
 }
@@ -113,22 +144,39 @@ so_far() {
   done
 }
 
+# build_commands PROFILE COMMAND…: selects binaries, never packages. Cargo unifies features over the
+# selected packages, so each other selection would compile the shared crates again. Only lake-query
+# is selected apart: its engine would add features, and minutes, to all other commands.
+build_commands() {
+  local profile=$1 command binaries=()
+  shift
+  for command; do [ "$command" = lake-query ] || binaries+=("--bin=$command"); done
+  [ ${#binaries[@]} = 0 ] || compile --profile "$profile" "${binaries[@]}" || return 1
+  [ ${#binaries[@]} = $# ] || compile --profile "$profile" --package lake-query
+}
+
 # The commands as they are shipped. ha-vipcheck, which keepalived starts every
 # second, has a profile of its own that makes it smaller. lake-query, whose engine
 # takes minutes, is there with EVERYTHING set.
 build_release() {
-  compile --release ${EVERYTHING:+--workspace} && compile --profile small --package ha-vipcheck &&
+  compile --release && { [ -z "${EVERYTHING:-}" ] || build_commands release lake-query; } &&
+    compile --profile small --package ha-vipcheck &&
     install -m 755 "$CARGO_TARGET_DIR/small/ha-vipcheck" "$CARGO_TARGET_DIR/release/ha-vipcheck"
 }
 
-# shipped COMMAND…: these are on the PATH as they are shipped (but for ha-vipcheck, whose smaller
-# form takes a minute), built now unless the caller's BAREPLANE_BIN has them.
-shipped() {
+# commands_on_path PROFILE COMMAND…: builds them, unless the caller's BAREPLANE_BIN has them.
+commands_on_path() {
   if [ -z "$GIVEN_BIN" ]; then
     need_cargo
-    say "compiling $*"
-    compile --release "${@/#/--package=}" || die 3 "the commands are not there"
+    say "compiling ${*:2}"
+    build_commands "$@" || die 3 "the commands could not be built"
   fi
-  BAREPLANE_BIN=${GIVEN_BIN:-$CARGO_TARGET_DIR/release}
+  BAREPLANE_BIN=${GIVEN_BIN:-$CARGO_TARGET_DIR/${1/dev/debug}}
   export BAREPLANE_BIN PATH=$BAREPLANE_BIN:$PATH
 }
+
+# need_commands COMMAND…: unoptimised builds, which are ready soonest; for the demo.
+need_commands() { commands_on_path dev "$@"; }
+
+# shipped COMMAND…: optimised builds, for benchmarks (but not ha-vipcheck's smaller form, which takes a minute).
+shipped() { commands_on_path release "$@"; }
