@@ -8,17 +8,17 @@ version := `sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1`
 default:
     @just --list --unsorted
 
-# Stream a shop's databases into a lake, break a load-balanced API, make a cluster (root)
-demo:
-    scripts/demo
+# A short tour with real servers; --all shows every chapter (root)
+demo *options:
+    scripts/demo {{options}}
 
-# Run every test, or those of the named areas; installs what is missing
+# The quick tests, those of the named areas, or --all; installs what is missing
 test *areas:
     scripts/test {{areas}}
 
 # Try one command: its unit tests, recorded runs and examples
 try tool:
-    BAREPLANE_ONLY={{tool}} cargo test --quiet --workspace --bin {{tool}} --test contract --test recorded --test examples
+    scripts/test --tool {{tool}}
 
 # What a commit needs: format, lints, floors, drift
 check:

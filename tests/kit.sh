@@ -29,17 +29,10 @@ shown() {
   { jq -nc --arg title "$1" --arg text "$2" --arg draw "${3:-}" '{record: "page-part", $title, $text, draw: (if $draw == "" then null else $draw end)}' && cat; } >>"$PARTS"
 }
 
-# took SINCE WHAT: keeps how long it was, for who reports the slowest steps; SINCE as $SECONDS was.
-took() { [ -z "${STEPS:-}" ] || printf '%4d s  %s\n' $((SECONDS - $1)) "$2" >>"$STEPS"; }
+# Programs that any end-to-end test may use without declaring them.
+need_basics() { need jq=jq curl=curl openssl=openssl python3=python3 ip=iproute2 pgrep=procps; }
 
-# failure WHAT: keeps the last words of what failed, for who reports them in the end.
-failure() { [ -z "${FAILURES:-}" ] || { echo "FAILED: $1" && sed 's/^/  /'; } >>"$FAILURES"; }
-
-# Who judges, or looks closely at, commands of every area.
-need_common() {
-  need jq=jq sqlite3=sqlite3 strace=strace faketime=faketime rpm=rpm gpg=gpg &&
-    { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
-}
+need_yaml() { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
 
 # What the lab is made of.
 need_lab() {

@@ -133,12 +133,12 @@ compile() {
   return 1
 }
 
-# The progress of cargo, a line every half minute.
+# The progress of cargo, a line every half minute, on standard error or the descriptor PROGRESS_FD.
 so_far() {
   local line said=$SECONDS
   while IFS= read -r -d $'\r' line; do
     if [ $((SECONDS - said)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+): ]]; then
-      say "compiled ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} crates"
+      say "compiled ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} crates" 2>&"${PROGRESS_FD:-2}"
       said=$SECONDS
     fi
   done

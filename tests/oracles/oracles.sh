@@ -7,7 +7,10 @@
 #   need_forge VARIABLE PACKAGE…        from conda-forge
 #   judge NAME PACKAGE…                 from the Go module in tests/oracles/NAME
 
-ORACLES_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/oracles
+ORACLES_CACHE=$CACHE/oracles
+# The package managers' own downloads go there too, not into the home directory.
+export RATTLER_CACHE_DIR=$ORACLES_CACHE/downloads/conda npm_config_cache=$ORACLES_CACHE/downloads/npm PIP_NO_CACHE_DIR=1
+[[ ${MAVEN_OPTS:-} == *maven.repo.local* ]] || export MAVEN_OPTS="${MAVEN_OPTS:-} -Dmaven.repo.local=$ORACLES_CACHE/downloads/maven"
 ORACLES=$ORACLES_CACHE/bin
 # Debian 12's Go is too old for them.
 GO_FORGE=go=1.26.3

@@ -13,11 +13,13 @@
 # In the folder: tls/ca.crt, port, log, and the data. Over TCP the user `app`
 # has the password `app-secret` and needs it; `postgres` and `root` need none.
 
-need_databases() {
-  need sqlite3=sqlite3 openssl=openssl jq=jq psql=postgresql-client mariadbd=mariadb-server mariadb=mariadb-client || return 1
+need_postgres() {
+  need openssl=openssl jq=jq psql=postgresql-client || return 1
   postgres_bin >/dev/null || apt_install postgresql || return 1
   postgres_bin >/dev/null
 }
+
+need_databases() { need_postgres && need sqlite3=sqlite3 mariadbd=mariadb-server mariadb=mariadb-client; }
 
 postgres_bin() {
   local found

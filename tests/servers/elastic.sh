@@ -3,6 +3,7 @@
 #
 #   need_elasticsearch              its archive, once, into the cache
 #   elastic_up DIR [SETTING…]       starts one; then ELASTIC is its URL
+#   elastic_shared DIR              the runner's shared server, empty, or else one of its own (`Shares: elastic`)
 #   elastic_start DIR               the same one again, behind the same port
 #   elastic_kill DIR                kill -9; its data stays
 #   elastic_do METHOD PATH [JSON]   asks it
@@ -70,12 +71,30 @@ elastic_up() {
   elastic_start "$1"
 }
 
-# It refuses to be root's.
+elastic_shared() {
+  [ -n "${SHARED_ELASTIC:-}" ] || { elastic_up "$1"; return; }
+  mkdir -p "$1/elastic/tls" && cp "$SHARED_ELASTIC/tls/ca.crt" "$1/elastic/tls/" && cp "$SHARED_ELASTIC/port" "$1/elastic/" || return 1
+  ELASTIC=https://127.0.0.1:$(cat "$1/elastic/port")
+  export ELASTIC
+}
+
+# Deletes all indices. Fails if a test has left our templates: data streams use them, and this
+# distribution cannot delete a data stream.
+elastic_reset() {
+  local indices index
+  elastic_do GET /_index_template | jq -e 'all(.index_templates[]; .name | startswith("bareplane-") | not)' >/dev/null || return 1
+  indices=$(elastic_do GET '/_cat/indices?h=index') || return 1
+  for index in $indices; do elastic_do DELETE "/$index" >/dev/null || return 1; done
+}
+
+# Elasticsearch refuses to run as root.
 ELASTIC_USER=nobody
+is_root || ELASTIC_USER=$(id -un)
 
 elastic_start() {
-  local dir=$1/elastic
-  (cd "$dir" && exec setpriv --reuid "$ELASTIC_USER" --regid "$(id -g "$ELASTIC_USER")" --clear-groups \
+  local dir=$1/elastic unprivileged=()
+  ! is_root || unprivileged=(setpriv --reuid "$ELASTIC_USER" --regid "$(id -g "$ELASTIC_USER")" --clear-groups)
+  (cd "$dir" && exec "${unprivileged[@]}" \
     env HOME="$dir/tmp" ES_TMPDIR="$dir/tmp" ES_PATH_CONF="$dir/config" ES_JAVA_HOME="$(elastic_java)" \
     ES_JAVA_OPTS="-Xms512m -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1" \
     bash "$dir/home/bin/elasticsearch" >>"$dir/log" 2>&1 </dev/null) &

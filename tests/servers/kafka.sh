@@ -3,6 +3,7 @@
 #
 #   need_kafka                 jars, Java and kcat, once, into the cache
 #   kafka_up DIR [COUNT]       one broker or three; then KAFKA is host:port,…
+#   kafka_shared DIR           the runner's shared broker, empty, or else one of its own (`Shares: kafka`)
 #   kafka_kill DIR N           kill -9 of broker N, its data stays
 #   kafka_start DIR N          again
 #   kafka_ready [COUNT]        that many brokers answer
@@ -137,6 +138,20 @@ kafka_up() {
   }
 }
 
+kafka_shared() {
+  if [ -n "${SHARED_KAFKA:-}" ]; then export KAFKA=$SHARED_KAFKA; else kafka_up "$1"; fi
+}
+
+# Deletes all topics and groups. Fails while a group still has members.
+kafka_reset() {
+  local topics
+  topics=$(kafka_user_topics) || return 1
+  # shellcheck disable=SC2086 # one word a topic
+  kafka_admin delete $topics && wait_for 5 kafka_is_empty
+}
+kafka_user_topics() { kcat -b "$KAFKA" -L -J -m 5 | jq -r '.topics[].topic | select(IN("__consumer_offsets", "__transaction_state") | not)'; }
+kafka_is_empty() { [ -z "$(kafka_user_topics)" ]; }
+
 # A port nobody listens on, below those the kernel hands out, in KAFKA_PORT.
 kafka_port() {
   for _ in $(seq 100); do
@@ -183,26 +198,11 @@ kafka_tool() {
   "${KAFKA_JAVA[@]}" "org.apache.kafka.tools.$class" --bootstrap-server "$KAFKA" "$@"
 }
 
-# Asks a broker by its protocol: Kafka's own command takes seconds to start.
+kafka_admin() { python3 "$ROOT/tests/servers/kafka_admin.py" "${KAFKA%%,*}" "$@"; }
+
 kafka_topic() {
   local broker
-  python3 - "${KAFKA%%,*}" "$1" "$2" <<'END' || return 1
-import socket, struct, sys
-broker, name, partitions = sys.argv[1:]
-def text(value):
-    return struct.pack(">h", len(value)) + value.encode()
-# CreateTopics, version 4: one topic, copied as often as is usual, without settings, within a minute.
-request = struct.pack(">hhi", 19, 4, 1) + text("tests") + struct.pack(">i", 1) + text(name)
-request += struct.pack(">ihiii?", int(partitions), -1, 0, 0, 60000, False)
-host, port = broker.split(":")
-with socket.create_connection((host, int(port)), 70) as link, link.makefile("rb") as answers:
-    link.sendall(struct.pack(">i", len(request)) + request)
-    answer = answers.read(*struct.unpack(">i", answers.read(4)))
-# Before the name: which request, the time to wait, how many topics. Behind it a number and a text.
-error, = struct.unpack_from(">h", answer, 14 + len(name))
-if error:
-    sys.exit(f"topic {name}: error {error}: {answer[18 + len(name):].decode(errors='replace')}")
-END
+  kafka_admin create "$1" "$2" || return 1
   for broker in ${KAFKA//,/ }; do wait_for 30 kafka_knows "$broker" "$1" "$2" || return 1; done
 }
 

@@ -1,5 +1,7 @@
 #!/bin/bash
 # ami-deploy beside moto's EC2 and Auto Scaling: two groups brought to a new image, followed, and taken back.
+# Weight: 0.5
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"

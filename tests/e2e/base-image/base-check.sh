@@ -1,5 +1,8 @@
 #!/bin/bash
 # base-check on a real registry, with images that buildah builds: what a base holds decides, not how it was compressed.
+# Weight: 0.75
+# Needs: root, need_registry, need zstd=zstd
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry buildah skopeo jq curl

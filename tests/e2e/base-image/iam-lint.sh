@@ -1,5 +1,7 @@
 #!/bin/bash
 # iam-lint over policies that AWS itself writes, beside Cloudsplaining and Parliament; and over an account as IAM tells of it.
+# Weight: 0.75
+# Needs: need_wheel CLOUDSPLAINING cloudsplaining==0.9.1 cloudsplaining, need_wheel PARLIAMENT parliament==1.6.4 parliament, need_moto
 . "$(dirname "$0")/../lib.sh"
 export MOTO_IAM_LOAD_MANAGED_POLICIES=true
 # shellcheck source=tests/e2e/amazon.sh

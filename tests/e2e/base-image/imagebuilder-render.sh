@@ -1,5 +1,7 @@
 #!/bin/bash
 # imagebuilder-render beside Image Builder as its service model describes it: made once, changed by hash, taken back.
+# Weight: 0.5
+# Needs: need_yaml, need_moto
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"

@@ -1,6 +1,8 @@
 #!/bin/bash
 # pull-policy and k8s-label beside a real API server, which fills in policies and refuses labels; Helm renders what was
 # edited, and in real manifests and charts only the lines that were meant change.
+# Weight: 0.75
+# Needs: need_registry, need_yaml, need_forge HELM kubernetes-helm, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects registry
 need_kubernetes || skip "Kubernetes is missing"

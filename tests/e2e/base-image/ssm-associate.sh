@@ -1,5 +1,7 @@
 #!/bin/bash
 # ssm-associate beside a stand-in for State Manager that judges every request by Amazon's own model and forgets what an update does not repeat: one association, whatever goes wrong, and the script arrives as it was.
+# Weight: 0.5
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"

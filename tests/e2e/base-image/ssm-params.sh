@@ -1,5 +1,7 @@
 #!/bin/bash
 # ssm-params beside moto, where every request is judged by Amazon's own model of the service: only what differs is written, secrets show nowhere, and what goes wrong on the way loses nothing.
+# Weight: 0.5
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # Labels of the platform document, as real Ansible sees them.
+# Weight: 0.75
+# Needs: need_ansible
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_ansible || skip "Ansible is missing"

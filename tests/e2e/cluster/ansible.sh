@@ -1,5 +1,7 @@
 #!/bin/bash
 # The playbook with real Ansible: an honest --check, a cluster, and a second run that changes nothing.
+# Weight: 1.5
+# Needs: root, need_cluster_hosts, need_kubernetes, need_ansible
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 uses oracles kubernetes

@@ -1,5 +1,7 @@
 #!/bin/bash
 # What calico-cidr writes into manifests, as a real API server takes it; what it says of the pools a cluster has.
+# Weight: 0.75
+# Needs: need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # cert-expiry on kubeadm's own certificates and on real servers: the dates kubeadm and openssl tell, and what they do not.
+# Weight: 0.5
+# Needs: need_kubernetes, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses oracles kubernetes etcd
 etcd_needs || skip "etcd is missing"

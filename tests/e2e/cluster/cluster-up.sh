@@ -1,5 +1,7 @@
 #!/bin/bash
 # From six bare hosts to a highly available cluster, broken off in the middle, taken up, repeated, rebooted.
+# Weight: 1.5
+# Needs: root, need_cluster_hosts, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 uses oracles kubernetes

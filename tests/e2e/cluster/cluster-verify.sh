@@ -1,5 +1,7 @@
 #!/bin/bash
 # cluster-verify's verdict on real API servers: as the platform says, and broken in every way it looks for.
+# Weight: 0.5
+# Needs: root, need haproxy=haproxy socat=socat, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects
 if [ -z "${IN_NAMESPACE:-}" ]; then

@@ -1,5 +1,7 @@
 #!/bin/bash
 # A backup that breaks off (kill -9, TERM, a full disk, a dead member) leaves the old file and no half one.
+# Weight: 0.5
+# Needs: root, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
 etcd_needs || skip "etcd is missing"

@@ -1,5 +1,8 @@
 #!/bin/bash
 # A backup taken while the cluster is written to is whole, private, and can be restored.
+# Weight: 0.5
+# Needs: need etcd=etcd-server etcdctl=etcd-client
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 uses etcd
 etcd_needs || skip "etcd is missing"

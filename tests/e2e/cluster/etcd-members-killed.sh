@@ -1,5 +1,7 @@
 #!/bin/bash
 # etcd-check's verdict is right for every number of members killed, of three and of five.
+# Weight: 0.5
+# Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
 etcd_needs || skip "etcd is missing"

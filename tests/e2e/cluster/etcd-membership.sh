@@ -1,5 +1,7 @@
 #!/bin/bash
 # Learners, members that never started, and members the platform does not know are named.
+# Weight: 0.5
+# Needs: root, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
 etcd_needs || skip "etcd is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # A database at its quota is announced, the alarm reported, and a backup can still be taken.
+# Weight: 0.5
+# Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
 etcd_needs || skip "etcd is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # Kubernetes' packages by dnf: it believes the repository that repo-setup gives it, and brings the document's version.
+# Weight: 0.75
+# Needs: root, need dnf=dnf createrepo_c=createrepo-c rpmbuild=rpm gpg=gpg, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "a file system of its own needs root"
 uses oracles kubernetes

@@ -1,5 +1,7 @@
 #!/bin/bash
 # Tokens, pins and cluster-info against a real control plane and the real kubeadm.
+# Weight: 0.5
+# Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane
 if [ -z "${IN_NAMESPACE:-}" ]; then

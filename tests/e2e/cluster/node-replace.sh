@@ -1,5 +1,7 @@
 #!/bin/bash
 # node-replace on a real API server over three real members of etcd: dead and living nodes, guards, kills, undo.
+# Weight: 0.5
+# Needs: root, need_kubernetes, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects etcd
 if [ -z "${IN_NAMESPACE:-}" ]; then

@@ -1,5 +1,7 @@
 #!/bin/bash
 # argo-app and argo-wait beside a real API server with Argo CD's own definitions: the test says what Argo CD's controller would.
+# Weight: 0.5
+# Needs: need_kubernetes, need_argocd_crds, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects argocd
 need_kubernetes || skip "Kubernetes is missing"

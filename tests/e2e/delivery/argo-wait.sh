@@ -1,5 +1,7 @@
 #!/bin/bash
 # argo-wait beside what a real Argo CD answered: only the commit that was asked for ends the wait, and what will not come is told.
+# Weight: 0.5
+# Needs: need git=git
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 requires python3 jq git

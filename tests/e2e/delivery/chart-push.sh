@@ -1,5 +1,8 @@
 #!/bin/bash
 # chart-push beside rivals, over files and HTTP, with real git: no edit is lost, and none is tried again that the server refuses.
+# Weight: 0.75
+# Needs: need git=git gpg=gpg ssh-keygen=openssh-client
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 requires git jq ssh-keygen

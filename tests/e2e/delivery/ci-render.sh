@@ -1,5 +1,7 @@
 #!/bin/bash
 # ci-render: Groovy reads the Jenkinsfile and GitLab's schema the other one, both with the commands of the document to the letter.
+# Weight: 0.75
+# Needs: need_yaml, need busybox=busybox-static, need_groovy, need_gitlab_schema
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,5 +1,7 @@
 #!/bin/bash
 # The demo of delivery: a push whose tests fail goes nowhere, the next one runs by its digest.
+# Weight: 1
+# Needs: root, need git=git, need_registry, need_maven, need_kubernetes, need etcd=etcd-server, need_forge HELM kubernetes-helm, need_argocd_crds
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/delivery-stages"
 complains 'hook-recv --token'

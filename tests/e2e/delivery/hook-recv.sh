@@ -1,5 +1,6 @@
 #!/bin/bash
 # hook-recv takes what GitLab delivers: what is to be built is built once, whoever repeats, refuses or is killed.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,5 +1,7 @@
 #!/bin/bash
 # jenkins-run beside a real Hudson, from which Jenkins was forked, and a server with Jenkins' moods: each byte of a log comes once, and no build twice.
+# Weight: 0.75
+# Needs: need_hudson
 . "$(dirname "$0")/../lib.sh"
 uses oracles hudson
 requires python3 jq curl

@@ -1,5 +1,7 @@
 #!/bin/bash
 # rollout-check beside a real API server and a registry: each way in which a kubelet names an image, and the chain from push to pod.
+# Weight: 0.5
+# Needs: need_registry, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects registry
 # shellcheck source=tests/e2e/image.sh

@@ -1,5 +1,6 @@
 #!/bin/bash
 # sonar-gate beside a stand-in for SonarQube: the gate is that of the scanner's own analysis, and what is no answer is none.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"

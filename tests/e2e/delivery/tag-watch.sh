@@ -1,3 +1,5 @@
+# Weight: 0.5
+# Needs: need_registry, judge constraints ., need_olareg
 # shellcheck shell=bash
 # tag-watch on real registries: Masterminds/semver chooses the same versions; what runs is not left
 # without a reason, and one image in trouble does not stop the others.
@@ -40,11 +42,11 @@ END
 sed 's/$/ 2026-01-31T12:00:00Z linux\/amd64/' tags | tagged shop/many
 if judge constraints .; then
   "$ORACLES/constraints" tags <constraints >theirs
-  while read -r line; do
+  while read -r -u 3 line; do
     words=(--constraint "${line#pre }")
     [ "$line" = "${line#pre }" ] || words+=(--prereleases)
     tag-watch "${words[@]}" "$PLAIN_REGISTRY/shop/many" >one 2>err && jq -r .selected one || { [ $? = 2 ] && echo '!'; } || echo '-'
-  done <constraints >ours
+  done 3<constraints >ours
   paste constraints theirs ours | awk -F'\t' '$2 != $3' >wrong
   [ ! -s wrong ] || fail "SEED=$SEED: constraint, theirs, ours: $(head -5 wrong)"
   [ "$(sort -u theirs | wc -l)" -gt 10 ] || fail "the constraints tell nothing"

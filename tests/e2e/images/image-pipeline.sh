@@ -1,6 +1,9 @@
 #!/bin/bash
 # A recipe goes through the whole pipeline into a real registry, and an image
 # with a known fault does not get there.
+# Weight: 0.75
+# Needs: root, need_registry
+# Suite: smoke
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry images

@@ -1,3 +1,5 @@
+# Weight: 0.75
+# Needs: root, need_registry, need_docker, need_buildkit
 # shellcheck shell=bash
 # buildah builds for us: what our record says is what skopeo reads and a registry
 # shows; the same again gives the same digest; what is cut off leaves nothing.

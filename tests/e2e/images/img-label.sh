@@ -1,5 +1,7 @@
 #!/bin/bash
 # Labels are changed in layouts and archives of others, and others read what came of it.
+# Weight: 0.75
+# Needs: need_images
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
 uses images

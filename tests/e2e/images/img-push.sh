@@ -1,3 +1,5 @@
+# Weight: 0.5
+# Needs: need_registry, need_olareg
 # shellcheck shell=bash
 # An image on its way: to registries, between them and back, digest by digest;
 # skopeo reads what we push, and we what it pushes. A connection that is cut goes

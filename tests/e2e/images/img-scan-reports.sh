@@ -1,5 +1,7 @@
 #!/bin/bash
 # img-scan's reports are what those who read them expect: GitHub's code scanning, GitLab, Jenkins.
+# Weight: 0.75
+# Needs: need_registry, need_images, need_packages, need_report_judges
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry images scanners
 [ "$(id -u)" = 0 ] || skip "only root can take the network from a validator"

@@ -1,3 +1,5 @@
+# Weight: 0.75
+# Needs: need_registry, need_olareg, need_cosign
 # shellcheck shell=bash
 # Signatures that cosign, openssl and we agree on, in a registry
 # that keeps no list of what refers to an image, and in one that does.

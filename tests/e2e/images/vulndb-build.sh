@@ -1,5 +1,6 @@
 #!/bin/bash
 # vulndb-build on a folder laid out as GitHub's advisory database: the same bytes in any order and from a zip; a broken feed or a full disk leaves the database that was there.
+# Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 requires python3
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,6 +1,9 @@
 #!/bin/bash
 # An API server answers 500 on its health paths: alive for TCP and TLS, sick
 # for clients.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 lab break api-500 cp1

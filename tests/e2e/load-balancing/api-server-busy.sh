@@ -1,5 +1,8 @@
 #!/bin/bash
 # API servers that are busy for half a second stay in rotation, and their clients stay connected.
+# Weight: all
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 node=$(holder)

@@ -1,5 +1,8 @@
 #!/bin/bash
 # An API server's process dies: nobody notices, the balancers take it out.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 lab break api-killed cp1

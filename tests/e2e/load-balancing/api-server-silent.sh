@@ -1,5 +1,8 @@
 #!/bin/bash
 # An API server is cut off without a word: connections to it hang.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 lab break api-silent cp2

@@ -1,5 +1,9 @@
 #!/bin/bash
 # The holder's switch port goes down: it loses carrier.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
 first=$(holder) second=$(other "$first")

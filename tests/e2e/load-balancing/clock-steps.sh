@@ -1,6 +1,9 @@
 #!/bin/bash
 # The clock jumps by an hour, forth and back, under the watcher: nothing
 # happens. Namespaces cannot shift the wall clock, so libfaketime does.
+# Weight: 0.5
+# Needs: root, need_lab, need faketime=faketime
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
 library=$(find /usr/lib -name libfaketime.so.1 2>/dev/null | head -1)

@@ -1,5 +1,8 @@
 #!/bin/bash
 # The disk under /etc/haproxy is full: lb-apply changes nothing at all.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
 spare=$(other "$(holder)")

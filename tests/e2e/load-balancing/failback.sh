@@ -1,6 +1,9 @@
 #!/bin/bash
 # The better balancer returns: without preemption the address stays, with it
 # the address goes back, and one holder is left either way.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
 [ "$(holder)" = lb1 ] || { lab break keepalived-stopped lb2; within 5 held_by lb1; healthy; }

@@ -1,6 +1,8 @@
 #!/bin/bash
 # Pairs that others have set up do what `lb-render lint` says of them: in each
 # single failure the address is where it said, whatever the time it took.
+# Weight: 0.5
+# Needs: root, need_lab
 LAB=${LAB:-bpe2e}
 # A lab of its own, beside the shared one.
 export LAB=f${LAB#?}

@@ -1,6 +1,9 @@
 #!/bin/bash
 # Configurations that are cut short, by a broken pipe or a kill: lb-apply
 # refuses what does not validate, and repairs what an earlier run left.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
 spare=$(other "$(holder)")

@@ -1,5 +1,8 @@
 #!/bin/bash
 # haproxy hangs (SIGSTOP): its ports still accept, nothing answers.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
 first=$(holder) second=$(other "$first")

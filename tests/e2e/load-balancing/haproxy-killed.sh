@@ -1,5 +1,9 @@
 #!/bin/bash
 # haproxy dies on the balancer that holds the address: the other takes it.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
 first=$(holder) second=$(other "$first")

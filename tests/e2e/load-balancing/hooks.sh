@@ -1,6 +1,9 @@
 #!/bin/bash
 # keepalived calls us: it follows the file that ha-vipcheck writes, runs
 # ha-vipcheck as a script, and tells ha-notify what happens.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply ha-vipcheck ha-notify
 [ "$(holder)" = lb1 ] || { lab break keepalived-stopped lb2; within 5 held_by lb1; healthy; }

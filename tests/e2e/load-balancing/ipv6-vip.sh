@@ -1,6 +1,9 @@
 #!/bin/bash
 # A second virtual address, IPv6, added to a running pair by one document; it
 # fails over like the first, and both stay together.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply vip-status
 cp "$STATE/platform.yaml" "$WORK/before.yaml"

@@ -1,6 +1,9 @@
 #!/bin/bash
 # keepalived and its children are killed: the address stays on the dead
 # holder while the other takes it too. vip-status sees it, release cleans up.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready vip-status
 first=$(holder) second=$(other "$first")

@@ -1,6 +1,9 @@
 #!/bin/bash
 # haproxy reloads, by lb-apply, under a hundred new connections a second: none
 # fails.
+# Weight: all
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply ha-drill
 node=$(holder)

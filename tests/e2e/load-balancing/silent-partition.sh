@@ -1,5 +1,8 @@
 #!/bin/bash
 # The holder is cut off while its carrier stays: it cannot know.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
 first=$(holder) second=$(other "$first")

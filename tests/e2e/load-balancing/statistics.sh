@@ -1,5 +1,8 @@
 #!/bin/bash
 # lb-stats on a balancer that serves: assertions, drain and ready, workers.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 on_lb1() { on lb1 lb-stats "$@"; }

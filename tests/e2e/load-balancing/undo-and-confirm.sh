@@ -1,6 +1,9 @@
 #!/bin/bash
 # A change is applied once, taken back on request, and takes itself back if
 # nobody confirms it.
+# Weight: 0.5
+# Needs: root, need_lab
+# Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
 spare=$(other "$(holder)")

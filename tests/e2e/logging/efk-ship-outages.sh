@@ -1,5 +1,7 @@
 #!/bin/bash
 # The server is killed and comes back, and its certificate expires: nothing is lost, and who waits says for what.
+# Weight: 0.5
+# Needs: need faketime=faketime, need_elasticsearch
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"

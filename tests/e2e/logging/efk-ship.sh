@@ -1,5 +1,8 @@
 #!/bin/bash
 # The chain beside a real Elasticsearch: its refusals, a way there that breaks, and kills of every stage: each line is one document.
+# Weight: 0.75
+# Needs: need_elasticsearch
+# Shares: elastic
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
@@ -11,7 +14,7 @@ ROUNDS=10 LINES=60000
 cd "$WORK"
 PIDS=()
 trap 'status=$?; kill "${PIDS[@]}" 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
-elastic_up "$WORK" || fail "Elasticsearch does not come up"
+elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 ship() { efk-ship --user ship --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "${TO:-$ELASTIC}" "$@"; }
 count() {

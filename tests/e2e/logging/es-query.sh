@@ -1,5 +1,6 @@
 #!/bin/bash
 # es-query --expect when its time ends in the middle of a question.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,5 +1,9 @@
 #!/bin/bash
 # es-setup beside a real Elasticsearch: events of all sorts go in behind its templates, and its own code reads the lifecycles.
+# Weight: 0.75
+# Needs: need javac=default-jdk-headless, need_elasticsearch
+# Shares: elastic
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
@@ -7,7 +11,7 @@ requires python3 jq curl openssl javac
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
-elastic_up "$WORK" || fail "Elasticsearch does not come up"
+elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 port=$(free_port)
 python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &

@@ -1,5 +1,7 @@
 #!/bin/bash
 # fluent-in beside loggers of three languages: each event comes once, whoever sends it, in every mode, with a key, a password and TLS.
+# Weight: 0.5
+# Needs: need_fluent_loggers
 . "$(dirname "$0")/../lib.sh"
 uses oracles fluent
 need_fluent_loggers || skip "the loggers are missing"

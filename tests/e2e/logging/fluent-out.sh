@@ -1,5 +1,7 @@
 #!/bin/bash
 # fluent-out beside npm's server, and with fluent-in at the other end: receivers that vanish, a wrong key, and kills at both ends lose and double nothing.
+# Weight: 0.5
+# Needs: need_fluent_loggers
 . "$(dirname "$0")/../lib.sh"
 uses oracles fluent
 need_fluent_loggers || skip "the loggers are missing"

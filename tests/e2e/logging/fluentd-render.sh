@@ -1,5 +1,7 @@
 #!/bin/bash
 # What fluentd-render prints, given to a real API server: it takes every field, nodes get their pods, and our own shipper's commands bring each line there.
+# Weight: 0.75
+# Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects
 can_namespace || skip "a node's folders need mounts of their own"

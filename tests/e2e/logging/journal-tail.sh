@@ -1,5 +1,7 @@
 #!/bin/bash
 # A real journald, rotated, written to the disk and cleaned up while journal-tail is killed: each entry comes once, as it is; what is gone is counted.
+# Weight: 0.5
+# Needs: root, need journalctl=systemd /lib/systemd/systemd-journal-remote=systemd-journal-remote
 . "$(dirname "$0")/../lib.sh"
 DAEMON=/lib/systemd/systemd-journald
 REMOTE=/lib/systemd/systemd-journal-remote

@@ -1,5 +1,8 @@
 #!/bin/bash
 # kibana-objects beside stand-ins of Kibana and OpenSearch Dashboards; what its charts ask is asked of a real Elasticsearch.
+# Weight: 0.75
+# Needs: need_elasticsearch
+# Shares: elastic
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases elastic
 need_elasticsearch || skip "Elasticsearch is missing"
@@ -9,7 +12,7 @@ cd "$WORK"
 trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
 export PASSWORD=elastic-secret
 # It takes a while; the stand-ins need nobody.
-(if elastic_up "$WORK"; then touch ready; else touch away; fi) >elastic.said 2>&1 &
+(if elastic_shared "$WORK"; then touch ready; else touch away; fi) >elastic.said 2>&1 &
 
 # stand_in kibana|osd [FAULT=VALUE…]: $URL is where it is.
 stand_in() {

@@ -1,5 +1,7 @@
 #!/bin/bash
 # kube-enrich beside a real API server: logs of pods get node, labels and deployment; without the server none of them waits.
+# Weight: 0.5
+# Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects
 can_namespace || skip "pods' files need a mount of their own"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Logs are rotated in every way there is, while nobody keeps up: each line comes once; what copytruncate loses is told.
+# Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 requires python3 gzip
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,5 +1,7 @@
 #!/bin/bash
 # The demo of logging: a log that rotates, by the script a service runs, while each command is killed.
+# Weight: 1
+# Needs: need_elasticsearch
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/logs-up"
 complains "--url is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # es-setup, efk-ship and es-query beside a real OpenSearch with logins and TLS.
+# Weight: 0.75
+# Needs: need_elasticsearch, need javac=default-jdk-headless, need_opensearch
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases elastic opensearch
 need_opensearch || skip "OpenSearch is missing"

@@ -1,3 +1,5 @@
+# Weight: 0.5
+# Needs: need ipmitool=ipmitool ipmi_sim=openipmi
 # shellcheck shell=bash
 # Machines over IPMI: every value, limit, state and log entry as ipmitool has it, from a real
 # simulator and over both cipher suites; then from controllers with the faults real ones have. None

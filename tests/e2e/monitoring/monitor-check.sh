@@ -1,5 +1,7 @@
 #!/bin/bash
 # What commands answer, in a real Zabbix: certificates, a balancer and etcd; alarms that come and go.
+# Weight: 0.5
+# Needs: need_zabbix
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"

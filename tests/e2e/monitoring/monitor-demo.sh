@@ -1,6 +1,8 @@
 #!/bin/bash
 # The demo of monitoring: three machines in a real Zabbix, by the script that cron starts; an alarm comes and goes.
 # Then what Zabbix's own pages show of them, as people read it.
+# Weight: 0.5
+# Needs: need_zabbix, need_snmpsim, need ipmitool=ipmitool ipmi_sim=openipmi
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/monitor-bmc"
 complains "--server is missing"

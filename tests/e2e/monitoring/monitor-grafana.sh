@@ -1,5 +1,7 @@
 #!/bin/bash
 # The dashboard for Grafana: a real Prometheus has an answer to each of its questions, from what three commands write.
+# Weight: 0.5
+# Needs: need prometheus=prometheus, need ipmitool=ipmitool ipmi_sim=openipmi, need_net_snmp
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_net_snmp || skip "net-snmp is missing"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # redfish-metrics beside controllers that do what real ones do (tests/oracles/bmc.py).
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,6 +1,9 @@
 #!/bin/bash
 # snmp-metrics beside net-snmp's agent and machines that others recorded: every value of a walk as snmpbulkwalk
 # has it, what profiles make of them, users by every algorithm, and why somebody is not let in.
+# Weight: 0.5
+# Needs: need_net_snmp, need_snmpsim
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_net_snmp || skip "net-snmp is missing"
@@ -46,10 +49,10 @@ expect 0 ours --profile interfaces
 says "map(select(.name == \"interface_received_bytes\" and .labels.name == \"lo\"))[0].value >= $received"
 proved "a host tells what it has, and all of it"
 
-while read -r user auth privacy; do
+while read -r -u 3 user auth privacy; do
   expect 0 uptime --user "$user" --auth "$auth" --password env:AUTH --privacy "$privacy" --privacy-password env:PRIVACY
   says '.[0].type == "ticks" and .[0].value > 0'
-done <<'END'
+done 3<<'END'
 one md5 des
 two sha1 aes128
 three sha224 aes192
@@ -138,12 +141,12 @@ recorded=127.0.0.1:$(free_port)
 background snmpsim "$SNMPSIM" --process-user="$(id -un)" --process-group="$(id -gn)" --data-dir=data --cache-dir=cache \
   --agent-udpv4-endpoint="$recorded"
 within 60 snmpget -v2c -c pdu -r0 "$recorded" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
-while read -r machine below; do
+while read -r -u 3 machine below; do
   MACHINE=$machine expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --walk "$below" --timeout 10m
   cp "$OUT" ours
   snmpbulkwalk -t 10 -v2c -c "$machine" -On -Ot -Oe -Ox "$recorded" "$below" >theirs
   neighbour same ours theirs || fail "$machine tells snmpbulkwalk something else"
-done <<'END'
+done 3<<'END'
 pdu 1.3.6.1.4.1.318.1.1.26
 eaton-93e-80 1.3.6.1
 eastpower-istars-swv053 1.3.6.1

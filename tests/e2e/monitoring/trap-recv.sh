@@ -1,6 +1,8 @@
 #!/bin/bash
 # trap-recv beside net-snmp's senders: traps and informs of every version, users who are believed and others, the
 # file of Zabbix's trapper, a storm, and a change of users while it runs.
+# Weight: 0.5
+# Needs: need_net_snmp
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_net_snmp || skip "net-snmp is missing"

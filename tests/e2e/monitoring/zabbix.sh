@@ -1,5 +1,7 @@
 #!/bin/bash
 # zbx-sync, zbx-lld and zbx-send beside real servers of Zabbix 6.0 and 7.0: what their API and history say is what counts.
+# Weight: 0.5
+# Needs: need_zabbix
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"

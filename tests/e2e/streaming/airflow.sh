@@ -1,5 +1,7 @@
 #!/bin/bash
 # dag-render's DAG in a real Airflow: what is tried again, and what becomes of a stream when the watcher, the API, the scheduler and its workers are killed.
+# Weight: 1
+# Needs: root, need_airflow
 . "$(dirname "$0")/../lib.sh"
 uses oracles airflow
 need_airflow || skip "Airflow is missing"

@@ -1,5 +1,6 @@
 #!/bin/bash
 # dag-watch beside a stand-in for Airflow that misbehaves: questions without an answer fail nothing, refusals do.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 PID=""

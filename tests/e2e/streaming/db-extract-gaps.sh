@@ -1,5 +1,7 @@
 #!/bin/bash
 # No row is lost or doubled in silence: equal rows and rows of one time come out once each, and a log that leaves out changes is refused or told.
+# Weight: 0.5
+# Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases
 need_databases || skip "the databases are missing"

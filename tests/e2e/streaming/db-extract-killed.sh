@@ -1,5 +1,7 @@
 #!/bin/bash
 # db-extract is killed at random moments while the tables change: what its reader has, each row once, is the table.
+# Weight: 0.75
+# Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases
 need_databases || skip "the databases are missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # MySQL itself: a snapshot, what is new by a cursor, and its log with its own transaction ids.
+# Weight: 0.75
+# Needs: need_databases, need_mysql
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases
 { need_databases && need_mysql; } || skip "MySQL is missing"

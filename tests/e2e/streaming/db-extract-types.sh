@@ -1,5 +1,7 @@
 #!/bin/bash
 # Every type of PostgreSQL and MariaDB comes out as the database itself writes it, by snapshot and by log alike.
+# Weight: 0.75
+# Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases
 need_databases || skip "the databases are missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # The databases' logs: an idle table does not hold them, and one that was lost, or whose table changed, ends the run at once with what to do.
+# Weight: 0.5
+# Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases
 need_databases || skip "the databases are missing"

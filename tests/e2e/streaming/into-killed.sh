@@ -1,5 +1,8 @@
 #!/bin/bash
 # A source that hands its rows over is killed, and so is any program it runs, while the table grows: lake, warehouse, Redis and a topic have each row once.
+# Weight: 0.75
+# Needs: need_databases, need_redis, need_duckdb, need_kafka
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases kafka stores
 { need_databases && need_redis && need_duckdb && need_kafka; } || skip "a partner is missing"
@@ -11,7 +14,7 @@ cd "$WORK"
 trap 'ended=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; postgres_down "$WORK/pg"; story_end $ended' EXIT
 postgres_up "$WORK/pg"
 redis_up "$WORK"
-kafka_up "$WORK/kafka" || fail "Kafka does not come up"
+kafka_shared "$WORK/kafka" || fail "Kafka does not come up"
 kafka_topic orders 3
 PG=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
 ask() { postgres_do "$WORK/pg" -Atc "$1"; }

@@ -1,13 +1,16 @@
 #!/bin/bash
 # What has changed while nobody looked is told: partitions without rows, offsets Kafka has forgotten, a topic that was
 # created again; and a group of Kafka 4's own protocol is there.
+# Weight: 0.75
+# Needs: need_kafka
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; [ -z "${READER:-}" ] || kill "$READER" 2>/dev/null; kafka_down "$WORK/one"; story_end $status' EXIT
-kafka_up "$WORK/one" 1 || fail "Kafka does not start"
+kafka_shared "$WORK/one" || fail "Kafka does not start"
 kafka_topic V 3
 kafka_topic P 1
 

@@ -1,5 +1,7 @@
 #!/bin/bash
 # One of three brokers, the one that coordinates the group, is killed and comes back while two relays copy a topic and while stream-agg reads it: each message once.
+# Weight: 1
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"

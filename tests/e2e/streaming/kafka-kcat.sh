@@ -1,5 +1,7 @@
 #!/bin/bash
 # What kafka-relay writes kcat reads byte for byte, and the other way round; what is poison ends aside, and the counts add up.
+# Weight: 0.75
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 { need_kafka && need python3=python3; } || skip "Kafka is missing"

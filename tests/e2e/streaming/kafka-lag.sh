@@ -1,6 +1,8 @@
 #!/bin/bash
 # kafka-lag against real brokers: a group that stands still, markers and aborted messages at the end, partitions
 # without an offset, messages deleted unread, a coordinator that is gone; beside Kafka's own command.
+# Weight: 0.75
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"

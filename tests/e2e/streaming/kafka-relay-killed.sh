@@ -1,5 +1,7 @@
 #!/bin/bash
 # kafka-relay is killed at random moments: with --eos a reader of what is committed finds each message once; without it none is missing.
+# Weight: 0.75
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"

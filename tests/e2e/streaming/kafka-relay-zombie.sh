@@ -1,5 +1,8 @@
 #!/bin/bash
 # A relay that was stopped comes back after another one with its transactional id has gone on: it ends as fenced, and has written nothing.
+# Weight: 0.5
+# Needs: need_kafka
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"
@@ -7,7 +10,7 @@ PATH=$BAREPLANE_BIN:$PATH
 MESSAGES=20000
 zombie=
 trap 'status=$?; [ -z "$zombie" ] || kill -KILL "$zombie" 2>/dev/null || true; kafka_down "$WORK"; story_end $status' EXIT
-kafka_up "$WORK" || fail "Kafka does not come up"
+kafka_shared "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 for topic in V Z; do kafka_topic "$topic" 4; done
 

@@ -1,6 +1,8 @@
 #!/bin/bash
 # Every command over TLS with a password: certificates and names are looked at unless somebody says no, and who is
 # turned away is told why.
+# Weight: 0.75
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 { need_kafka && need openssl=openssl jq=jq; } || skip "Kafka is missing"

@@ -1,6 +1,8 @@
 #!/bin/bash
 # kafka-topics against real brokers: made, made no second time, changed, refused, pruned, taken back;
 # killed in the middle; Kafka's own command sees the same.
+# Weight: 1
+# Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_kafka || skip "Kafka is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # lake-query --athena speaks Athena's protocol: results of moto, and a stand-in that throttles, cuts, loses answers, fails and hangs. What QuickSight is told fits its own model.
+# Weight: 0.5
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3
 need_moto || skip "moto is missing"

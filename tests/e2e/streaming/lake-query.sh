@@ -1,5 +1,7 @@
 #!/bin/bash
 # lake-query answers as DuckDB does over the same lake, in a folder and in S3; sees what is committed and nothing else; keeps to its bounds.
+# Weight: 0.75
+# Needs: need_duckdb, need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3
 need_duckdb || skip "DuckDB is missing"
@@ -41,10 +43,10 @@ END
 # answers URL FILE
 answers() {
   local question
-  while IFS= read -r question; do
+  while IFS= read -r -u 3 question; do
     lake-query --lake "$1" --sql "$question" >answer 2>"$ERR" || fail "status $? of $question"
     jq -Rsc --arg question "$question" '[$question, .]' answer >>"$2"
-  done <questions
+  done 3<questions
 }
 answers file:lake answered
 expect 0 "$DUCKDB" "$ROOT/tests/oracles/queries.py" lake rows users <answered

@@ -1,5 +1,7 @@
 #!/bin/bash
 # lake-sink is killed at random moments, and at every step of a commit: the lake holds each row once, in a folder and in S3.
+# Weight: 1
+# Needs: need strace=strace, need_duckdb, need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3
 need_duckdb || skip "DuckDB is missing"

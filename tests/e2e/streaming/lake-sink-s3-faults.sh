@@ -1,5 +1,7 @@
 #!/bin/bash
 # lake-sink in front of an S3 that stalls, cuts and loses answers, one that refuses, and a folder whose disk is full.
+# Weight: 0.5
+# Needs: need_duckdb, need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3
 need_duckdb || skip "DuckDB is missing"

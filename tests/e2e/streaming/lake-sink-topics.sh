@@ -1,5 +1,8 @@
 #!/bin/bash
 # lake-sink reads topics of a real broker and is killed at random moments: the lake holds each message once, and no group is asked.
+# Weight: 0.75
+# Needs: need_duckdb, need_kafka
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_duckdb || skip "DuckDB is missing"
@@ -8,7 +11,7 @@ PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 trap 'status=$?; kafka_down "$WORK"; story_end $status' EXIT
-kafka_up "$WORK" || fail "Kafka does not come up"
+kafka_shared "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
 good=$(wc -l <rows.good)

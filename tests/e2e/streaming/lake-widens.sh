@@ -1,5 +1,7 @@
 #!/bin/bash
 # A lake's columns widen as rows come, also within a batch and beside another source; lake-query, DuckDB and warehouse-load read old files and new ones.
+# Weight: 0.75
+# Needs: need_duckdb, need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases oracles
 { need_duckdb && need_databases; } || skip "a partner is missing"

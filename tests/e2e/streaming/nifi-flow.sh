@@ -1,5 +1,7 @@
 #!/bin/bash
 # The rendered flow in a real NiFi, from PostgreSQL to Kafka: the rows of db-extract | record-clean | kafka-relay, by NiFi's own processors and with record-clean in it; nothing is lost without a broker; changes are seen, made once, taken back.
+# Weight: 1.25
+# Needs: need_databases, need_kafka, need_nifi
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka databases nifi
 need_databases || skip "a database is missing"

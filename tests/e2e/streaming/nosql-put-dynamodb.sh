@@ -1,5 +1,7 @@
 #!/bin/bash
 # nosql-put on a stand-in for DynamoDB: conditional puts, throttled and cut off, too large items, and killed at random moments the table is the source.
+# Weight: 0.5
+# Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3 stores
 need_moto || skip "moto is missing"

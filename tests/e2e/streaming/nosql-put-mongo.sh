@@ -1,5 +1,7 @@
 #!/bin/bash
 # nosql-put on MongoDB: only what is newer is put, users and TLS, and killed at random moments the collection is the source.
+# Weight: 0.5
+# Needs: need_databases, need_mongodb
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases stores
 need_databases || skip "openssl or jq is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # nosql-put on a real Redis: only what is newer is put, and killed at random moments the store is the source.
+# Weight: 0.5
+# Needs: need_redis
 . "$(dirname "$0")/../lib.sh"
 uses stores
 need_redis || skip "Redis is missing"

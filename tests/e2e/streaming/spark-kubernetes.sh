@@ -1,5 +1,7 @@
 #!/bin/bash
 # spark-render's manifest before a real API server: it takes all of it, the driver may do what Spark needs, and names of the document stay names.
+# Weight: 0.75
+# Needs: need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"

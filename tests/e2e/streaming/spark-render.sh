@@ -1,5 +1,8 @@
 #!/bin/bash
 # One document of windows through stream-agg, through the rendered job on a real broker, and through DuckDB: equal rows, late ones included.
+# Weight: 1.25
+# Needs: need_duckdb, need_kafka, need_spark
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka spark
 need_duckdb || skip "DuckDB is missing"
@@ -10,7 +13,7 @@ trap 'status=$?; kafka_down "$WORK/kafka"; story_end $status' EXIT
 cd "$WORK"
 ROWS=${ROWS:-20000}
 "$DUCKDB" "$ROOT/tests/oracles/windows.py" make rows "$ROWS"
-kafka_up "$WORK/kafka"
+kafka_shared "$WORK/kafka"
 # A row's partition is its field seven; what is broken comes in last.
 put() { # put FILE: its rows
   for n in 0 1 2 3 4 5 6; do

@@ -1,5 +1,7 @@
 #!/bin/bash
 # stream-agg is killed at ten random moments: windows, late rows and rejects are those of one run, and DuckDB's.
+# Weight: 1
+# Needs: need time=time, need_duckdb
 . "$(dirname "$0")/../lib.sh"
 uses oracles
 need_duckdb || skip "DuckDB is missing"

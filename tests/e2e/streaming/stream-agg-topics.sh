@@ -1,5 +1,7 @@
 #!/bin/bash
 # stream-agg between topics of a real broker: killed at random moments, shared by three, fenced; DuckDB judges.
+# Weight: 1
+# Needs: need_duckdb, need_kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka
 need_duckdb || skip "DuckDB is missing"

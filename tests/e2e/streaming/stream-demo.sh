@@ -1,5 +1,6 @@
 #!/bin/bash
 # The demo of the stream, small: SQLite to windows to a lake, commands killed at random, every count judged.
+# Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 for script in demo stream-demo stream-up; do
   expect 0 "$ROOT/scripts/$script" --help

@@ -1,5 +1,7 @@
 #!/bin/bash
 # The example's pipeline on real Kafka, PostgreSQL, MariaDB, Redis and S3, small, run by Airflow and Spark; a database is down at first.
+# Weight: 1.25
+# Needs: need_kafka, need_databases, need_moto, need_redis, need_duckdb, need_spark, need_airflow
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka databases s3 stores spark airflow
 { need_kafka && need_databases && need_moto && need_redis && need_duckdb && need_spark && need_airflow; } || skip "a partner is missing"

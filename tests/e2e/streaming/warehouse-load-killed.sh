@@ -1,5 +1,7 @@
 #!/bin/bash
 # warehouse-load on real PostgreSQL: types, hostile names, drift, and killed at random moments; the table is the source, nothing is there twice.
+# Weight: 0.75
+# Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases
 need_databases || skip "PostgreSQL is missing"

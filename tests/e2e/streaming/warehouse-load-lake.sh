@@ -1,5 +1,7 @@
 #!/bin/bash
 # A lake's commits become rows of PostgreSQL, each once: folder and bucket, by arguments and by the document, killed in between.
+# Weight: 0.75
+# Needs: need_databases, need_moto
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3 databases
 need_databases || skip "PostgreSQL is missing"

@@ -1,5 +1,7 @@
 #!/bin/bash
 # warehouse-load into Redshift: the SQL by its grammar and on a real PostgreSQL, the Data API by stand-ins that lose answers, copy half and break off; killed, nothing is there twice.
+# Weight: 0.75
+# Needs: need_databases, need_moto, need_duckdb, need_sqlglot
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3 databases redshift
 need_databases || skip "PostgreSQL is missing"

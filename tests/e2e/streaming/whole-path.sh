@@ -10,6 +10,9 @@
 #
 # What differs is told with its seed and the number of its round; KEEP=DIR keeps its folder there,
 # and ONLY=ROUND runs that one again.
+# Weight: 1.25
+# Needs: need_databases, need_duckdb, need_kafka, need_redis, need_mongodb, need_mysql
+# Shares: kafka
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases kafka stores
 { need_databases && need_duckdb && need_kafka && need_redis && need_mongodb && need_mysql; } || skip "a partner is missing"
@@ -27,7 +30,7 @@ mysql_up "$WORK/mysql"
 for dir in my mysql; do mariadb_do "$dir" -e 'SET GLOBAL connect_timeout = 600'; done
 redis_up "$WORK"
 mongodb_up "$WORK"
-kafka_up "$WORK/kafka" || fail "Kafka does not come up"
+kafka_shared "$WORK/kafka" || fail "Kafka does not come up"
 words=(--postgres "$WORK/pg" --mariadb "$WORK/my" --mysql "$WORK/mysql" --kafka "$KAFKA" --redis "$(cat redis.port)" --mongo "$(cat mongo/port)"
   --work "$KEEP" --minutes "$MINUTES" --seed "${SEED:-1}")
 [ -z "${ONLY:-}" ] || words+=(--only "$ONLY")

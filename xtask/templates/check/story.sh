@@ -1,5 +1,6 @@
 #!/bin/bash
 # {{tool}} beside a small real server: what it says decides the answer.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../server.sh"
 PATH=$BAREPLANE_BIN:$PATH

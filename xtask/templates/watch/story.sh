@@ -1,5 +1,6 @@
 #!/bin/bash
 # {{tool}} beside a small real server: each event is printed once, over several runs.
+# Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../server.sh"
 PATH=$BAREPLANE_BIN:$PATH

@@ -1,0 +1,49 @@
+# shellcheck shell=bash
+# The checks of the repository that belong to no area, as steps of scripts/test (tests/report.sh).
+
+# prints_nothing COMMAND…: for linters that exit with 0 after a warning.
+prints_nothing() {
+  local output
+  output=$("$@" 2>&1)
+  [ -z "$output" ] || { echo "$output" && return 1; }
+}
+
+# Each script is read with all that it sources, which takes a second: the processors share them.
+lint_shell() {
+  grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests .ci |
+    xargs -d '\n' -n 8 -P "$(nproc)" shellcheck -x
+}
+
+# Tests are linted, but need no type annotations.
+lint_python() {
+  local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
+  "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers
+}
+
+# installed NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
+installed() {
+  local output
+  output=$("${@:2}" 2>&1 </dev/null) || { skipped "$1" "could not install: ${output##*: }" && return 1; }
+  # It is there now: this sets its variable, which the subshell could not.
+  "${@:2}"
+}
+need_python_linters() { need_wheel RUFF ruff==0.17.8 ruff && need_wheel MYPY mypy==2.5.0 mypy; }
+
+# These need nothing compiled.
+lint_scripts() {
+  installed "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
+  installed "shell scripts" need shellcheck=shellcheck && step "shell scripts" lint_shell
+  installed "Python scripts" need_python_linters && step "Python scripts" lint_python
+  # The advisories are left out: their database is on a server that CI cannot reach.
+  installed dependencies need_forge DENY cargo-deny=0.19.0 &&
+    step dependencies "$DENY/bin/cargo-deny" check --hide-inclusion-graph bans licenses sources
+  return 0
+}
+
+check_repository() {
+  local generated
+  step "repository rules" "$BAREPLANE_BIN/xtask" floors
+  for generated in man schemas readme; do step "generated $generated" "$BAREPLANE_BIN/xtask" "$generated" --check; done
+  step "test runner" python3 -B -m unittest discover -s tests/runner
+}

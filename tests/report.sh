@@ -1,0 +1,118 @@
+# shellcheck shell=bash
+# The steps of scripts/test and their summary. Each step prints one line, and its output only if it fails.
+#
+# Steps may run in the background, so they count in the file RESULTS, as tests/e2e/run does. A line
+# there has five fields, separated by tabs: outcome, number of tests, seconds, name, detail.
+
+mkdir -p "$CACHE/logs"
+LOGS=$(mktemp -d "$CACHE/logs/test-XXXXXX")
+export RESULTS=$LOGS/results
+: >"$RESULTS"
+
+record() { printf '%s\t%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4" "${5:-}" >>"$RESULTS"; }
+log_of() { echo "$LOGS/${1// /-}.log"; }
+
+# failed NAME SECONDS DETAIL [COUNT]
+failed() {
+  record failed "${4:-1}" "$2" "$1" "$3"
+  echo "FAILED: $1 ($3)"
+}
+
+# skipped NAME REASON: a failure with CI=true, except for the corpus, which is not part of the checkout.
+skipped() {
+  if [ "${CI:-}" = true ] && [[ $2 != BAREPLANE_CORPUS* ]]; then
+    failed "$1" 0 "$2; CI=true allows no skip"
+  else
+    record skipped 1 0 "$1" "$2"
+    echo "skipped: $1 ($2)"
+  fi
+}
+
+# left_out WHAT COMMAND: this run does not include it; the command does.
+left_out() { record left-out 0 0 "$1" "$2"; }
+
+# step NAME COMMAND…: counts as one test.
+step() {
+  local name=$1 started=$SECONDS log
+  log=$(log_of "$name")
+  if "${@:2}" >"$log" 2>&1 </dev/null; then
+    record passed 1 $((SECONDS - started)) "$name"
+    echo "ok: $name ($((SECONDS - started)) s)"
+    rm "$log"
+  else
+    tail -n 60 "$log" | sed 's/^/  /'
+    failed "$name" $((SECONDS - started)) "log: $log"
+    return 1
+  fi
+}
+
+# Under nohup the tests would inherit ignored signals, and some of them send SIGINT.
+cargo_test() { env --default-signal=INT,QUIT cargo test --quiet --no-fail-fast "$@" </dev/null; }
+
+# harness_count LOG OUTCOME: the sum over all test programs.
+harness_count() { sed -En "s/^test result: .* ([0-9]+) $2;.*/\1/p" "$1" | awk '{sum += $1} END {print sum + 0}'; }
+
+# rust_tests NAME CARGO_OPTION… [-- FILTER…]: a test that fails is run once more, alone.
+rust_tests() {
+  local name=$1 started=$SECONDS status=0 log word line passed selection=() failures=() skips=() is_clean=yes
+  log=$(log_of "$name")
+  shift
+  for word; do if [ "$word" = -- ]; then break; else selection+=("$word"); fi; done
+  cargo_test "$@" >"$log" 2>&1 || status=$?
+  # A test that lacks a component returns early: its harness counts it as passed.
+  mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | awk -F ': ' '!seen[$1]++')
+  mapfile -t failures < <(awk '/^failures:$/ {n = 0} /^    [^ ]/ {names[n++] = substr($0, 5)}
+    /^test result: FAILED/ {for (i = 0; i < n; i++) print names[i]}' "$log")
+  passed=$(($(harness_count "$log" passed) - ${#skips[@]}))
+  record passed "$passed" $((SECONDS - started)) "$name"
+  [ $status != 0 ] || echo "ok: $name ($passed tests, $((SECONDS - started)) s)"
+  for line in "${skips[@]}"; do skipped "${line%%: *}" "${line#*: }"; done
+  [ $status != 0 ] || { rm "$log" && return 0; }
+
+  grep -vE '^(running [0-9]+ tests?|test result: ok.*|[.i]*( [0-9]+/[0-9]+)?)$' "$log" | tail -n 60 | sed 's/^/  /'
+  # A program that crashed, or did not compile, has tests that never ran.
+  if [ "$(grep -c '^test result: FAILED' "$log")" != "$(grep -cE '^error: (doc)?test failed' "$log")" ] || [ ${#failures[@]} = 0 ]; then
+    failed "$name" 0 "a test program ended early; log: $log"
+    is_clean=
+  fi
+  for line in "${failures[@]}"; do
+    if cargo_test "${selection[@]}" -- --exact "$line" >"$log.retry" 2>&1 && [ "$(harness_count "$log.retry" passed)" -gt 0 ]; then
+      record flaky 1 0 "$line" "failed, then passed alone; log: $log"
+      echo "FLAKY: $line (failed, then passed alone; log: $log)"
+    else
+      failed "$line" 0 "log: $log"
+      is_clean=
+    fi
+  done
+  rm -f "$log.retry"
+  [ -n "$is_clean" ]
+}
+
+# Prints the end of the run; returns 1 if a test failed.
+summary() {
+  local status=0
+  echo
+  echo "slowest, of $SECONDS s in all:"
+  sort -t $'\t' -k 3,3rn "$RESULTS" | awk -F '\t' 'NR <= 5 && $3 > 0 {printf "%6d s  %s\n", $3, $4}'
+  awk -F '\t' '
+    { count[$1] += $2 }
+    $1 == "failed" || $1 == "flaky" { problems = problems toupper($1) ": " $4 " (" $5 ")\n" }
+    $1 == "skipped" { skips[$5] = skips[$5] " " $4 }
+    $1 == "left-out" { omitted = omitted "not run: " $4 "; use `" $5 "`\n" }
+    END {
+      printf "%s", problems
+      for (reason in skips) print "skipped (" reason "):" skips[reason]
+      if (count["skipped"] && !is_root) print "to run what was skipped for root or for a package, repeat this command as root"
+      if (count["unchanged"]) print "not run: " count["unchanged"] " end-to-end tests whose inputs are unchanged since they passed; use CI=true"
+      printf "%s", omitted
+      printf "%d passed, %d failed, %d skipped, %d flaky\n", count["passed"], count["failed"], count["skipped"], count["flaky"]
+      exit count["failed"] > 0
+    }' is_root=$((EUID == 0)) "$RESULTS" || status=1
+  return $status
+}
+
+# Only the logs of failed and flaky tests stay.
+forget_passes() {
+  rm -f "$RESULTS"
+  rmdir --ignore-fail-on-non-empty "$LOGS"
+}

@@ -1,0 +1,71 @@
+"""End-to-end tests and the headers in which they declare their weight and needs.
+
+    # Weight: 0.75           CPU cores that the test keeps busy; `all` runs it alone
+    # Needs: root, need_kafka, need time=time
+    # Shares: kafka          a server that it does not harm: kafka, elastic or lab
+    # Suite: smoke           plain `scripts/test` runs it
+
+Only the weight is required. A need is `root`, or a call that tests/oracles/fetch makes.
+"""
+
+import math
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+E2E = ROOT / "tests/e2e"
+SERVERS = ("kafka", "elastic", "lab")
+
+
+class HeaderError(Exception):
+    """A test does not exist, or its header is invalid."""
+
+
+@dataclass(frozen=True)
+class Test:
+    name: str
+    weight: float
+    components: tuple[str, ...] = ()
+    needs_root: bool = False
+    shares: str | None = None
+    is_smoke: bool = False
+
+
+def parse(name: str, script: str) -> Test:
+    comment = re.match(r"(?:#.*\n)*", script)
+    fields = dict(re.findall(r"(?m)^# (Weight|Needs|Shares|Suite): *(.*?) *$", comment[0] if comment else ""))
+    weight = fields.get("Weight", "")
+    if not re.fullmatch(r"all|\d+(\.\d+)?", weight) or (weight != "all" and float(weight) == 0):
+        raise HeaderError(f"{name}: expected a header line such as `# Weight: 0.75` or `# Weight: all`")
+    if fields.get("Shares") not in (None, *SERVERS):
+        raise HeaderError(f"{name}: `Shares` takes one of {', '.join(SERVERS)}")
+    if fields.get("Suite") not in (None, "smoke"):
+        raise HeaderError(f"{name}: the only suite is `smoke`")
+    needs = [need.strip() for need in fields.get("Needs", "").split(",") if need.strip()]
+    # A test has no network, so it can only use what was fetched before it started.
+    declared = {need.split()[0] for need in needs}
+    undeclared = set(re.findall(r"\bneed_\w+", re.sub(r"(?m)^ *#.*", "", script))) - declared
+    if undeclared:
+        raise HeaderError(f"{name}: add {', '.join(sorted(undeclared))} to its `Needs` line")
+    return Test(
+        name=name,
+        weight=math.inf if weight == "all" else float(weight),
+        components=tuple(need for need in needs if need != "root"),
+        needs_root="root" in needs,
+        shares=fields.get("Shares"),
+        is_smoke="Suite" in fields,
+    )
+
+
+def load(directory: Path, selectors: Iterable[str]) -> list[Test]:
+    """Reads the tests that AREA or AREA/TEST select; all of them if there is no selector."""
+    paths: dict[Path, None] = {}
+    for selector in list(selectors) or ["*"]:
+        pattern = selector.rstrip("/")
+        found = sorted(directory.glob(f"{pattern}.sh" if "/" in pattern else f"{pattern}/*.sh"))
+        if not found:
+            raise HeaderError(f"no such test: {selector}")
+        paths.update(dict.fromkeys(found))
+    return [parse(f"{path.parent.name}/{path.stem}", path.read_text(encoding="utf-8")) for path in paths]
