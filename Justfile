@@ -31,9 +31,9 @@ check:
 
 # Write man pages, schemas and the README's table from the code
 man:
-    cargo build --workspace
     cargo xtask schemas
-    cargo build --workspace
+    cargo build
+    cargo build --package lake-query
     cargo xtask man
     cargo xtask readme
 
@@ -41,7 +41,7 @@ man:
 new area tool *kind:
     cargo xtask new {{area}} {{tool}} {{kind}}
     cargo xtask schemas
-    cargo build --workspace --bin {{tool}}
+    cargo build --bin {{tool}}
     cargo xtask man {{tool}}
     cargo xtask readme
 
