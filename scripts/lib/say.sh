@@ -28,14 +28,39 @@ wait_for() {
   done
 }
 
-# job COMMAND…: in the background, as a process group of its own; JOB is its number.
+# job COMMAND…: starts it in the background, in a process group of its own, and sets JOB to its pid.
 job() {
   set -m
-  # With a trap it waits for what it has begun.
-  (trap 'exit 130' INT && "$@") &
+  # The trap makes the subshell wait for the command's clean-up. Reading the terminal would stop the group.
+  (trap 'exit 143' TERM && "$@") </dev/null &
   JOB=$!
   set +m
 }
-# end_job NUMBER: all of the group are asked to end, and waited for.
-# shellcheck disable=SC2015 # yes either way
-end_job() { kill -INT -- "-$1" 2>/dev/null && wait "$1" 2>/dev/null || true; }
+
+# is_child PID: whether this shell has a child with that pid. A process that reuses the pid does not count.
+is_child() {
+  local stat
+  read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
+  stat=${stat##*) ? }
+  [ "${stat%% *}" = "$BASHPID" ]
+}
+has_exited() { ! is_child "$1"; }
+# Zombies do not count: process 1 of a container may never reap them.
+is_group_empty() { ! grep -qsE "\) [^Z] [0-9]+ $1 " /proc/[0-9]*/stat; }
+
+# wait_child SECONDS PID: like `wait`, with a timeout. Returns the child's status, or 124 if it still runs.
+wait_child() {
+  wait_for "$1" has_exited "$2" || return 124
+  # After pids have wrapped around, bash can miss a child's exit, and `wait` would block.
+  [[ $'\n'$(jobs -rp)$'\n' != *$'\n'$2$'\n'* ]] || return 127
+  wait "$2"
+}
+
+# end_job PID [SECONDS]: sends SIGTERM to the job's process group, and SIGKILL after that time (default 10).
+# SIGINT would not do: a script's background commands ignore it, and bash cannot trap an ignored signal.
+end_job() {
+  kill -TERM -- "-$1" 2>/dev/null || return 0
+  kill -CONT -- "-$1" 2>/dev/null || true
+  wait_for "${2:-10}" is_group_empty "$1" || kill -KILL -- "-$1" 2>/dev/null || true
+  wait_child 5 "$1" 2>/dev/null || true
+}
