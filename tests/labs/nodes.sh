@@ -69,7 +69,7 @@ node_up() {
     "$BASH" "$0" node-init "$node" >>"$dir/node.log" 2>&1 </dev/null &
   parent=$!
   wait_for 5 grep -q . "/proc/$parent/task/$parent/children" || die 3 "node $node did not start: $(tail -1 "$dir/node.log")"
-  read -r child < <(cat "/proc/$parent/task/$parent/children" && echo)
+  read -r child <<<"$(cat "/proc/$parent/task/$parent/children")"
   echo "$child" >"$dir/pid"
   wait_for 5 test -e "/proc/$child/root/run/.node/ready" || die 3 "node $node did not start: $(tail -1 "$dir/node.log")"
 }

@@ -1,0 +1,14 @@
+# shellcheck shell=bash
+# Cargo examples that benchmarks measure.
+
+# need_example NAME: sets EXAMPLES to a folder with that example, built for release. Takes it from
+# $BAREPLANE_BIN/examples if the caller has it there.
+need_example() {
+  EXAMPLES=$GIVEN_BIN/examples
+  if [ -z "$GIVEN_BIN" ] || [ ! -x "$EXAMPLES/$1" ]; then
+    need_cargo
+    # No --package: another selection of packages would unify features differently, and compile shared crates again.
+    compile --release --example "$1" || die 3 "cannot build the example $1"
+    EXAMPLES=$CARGO_TARGET_DIR/release/examples
+  fi
+}
