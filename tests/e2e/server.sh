@@ -17,5 +17,5 @@ small_server() {
 # on_server METHOD PATH JSON: what somebody else does there.
 on_server() { curl -sSf -o "$WORK/answer" -u "story:$PASSWORD" -X "$1" --data "$3" "$URL$2"; }
 
-end_server() { [ -z "${SERVER:-}" ] || { kill "$SERVER" && wait "$SERVER"; } 2>/dev/null || true; }
+end_server() { [ -z "${SERVER:-}" ] || { kill "$SERVER" && wait_child 120 "$SERVER"; } 2>/dev/null || true; }
 trap 'status=$?; end_server; story_end $status' EXIT

@@ -84,7 +84,7 @@ airflow_kill() {
   for what in "$@"; do
     pid=$(cat "$dir/$what.pid")
     # Each leads a process group of its own; the shell would announce its child's death.
-    { kill -KILL -- "-$pid" && wait "$pid"; } 2>/dev/null || true
+    { kill -KILL -- "-$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
     rm -f "$dir/$what.pid"
   done
 }

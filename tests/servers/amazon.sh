@@ -39,7 +39,7 @@ asked() {
 }
 
 amazon_down() {
-  [ ! -e "$1/amazon.pid" ] || { kill "$(cat "$1/amazon.pid")" && wait "$(cat "$1/amazon.pid")"; } 2>/dev/null || true
+  [ ! -e "$1/amazon.pid" ] || { kill "$(cat "$1/amazon.pid")" && wait_child 120 "$(cat "$1/amazon.pid")"; } 2>/dev/null || true
   rm -f "$1/amazon.pid"
   s3_down "$1"
 }

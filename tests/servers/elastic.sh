@@ -119,6 +119,6 @@ elastic_kill() {
   pid=$(cat "$1/elastic/pid")
   pkill -KILL -P "$pid" || true
   kill -KILL "$pid" 2>/dev/null || true
-  wait "$pid" 2>/dev/null || true
+  wait_child 120 "$pid" 2>/dev/null || true
 }
 elastic_down() { [ ! -e "$1/elastic/pid" ] || elastic_kill "$1"; }

@@ -103,7 +103,7 @@ etcd_kill() {
   for name in "$@"; do
     pid=$(cat "$dir/$name.pid")
     # The shell would announce the death of its child.
-    { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
+    { kill -KILL "$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
     rm -f "$dir/$name.pid"
   done
 }

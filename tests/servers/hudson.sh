@@ -66,5 +66,5 @@ END
 hudson_down() {
   local pid
   pid=$(cat "$1/hudson/pid" 2>/dev/null) || return 0
-  { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
+  { kill -KILL "$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
 }

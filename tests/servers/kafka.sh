@@ -40,7 +40,7 @@ kafka_classes() {
   local dir KAFKA java=("${KAFKA_JAVA[@]/-XX:SharedArchiveFile=*/-XX:ArchiveClassesAtExit=$KAFKA_CLASSES.new}")
   local KAFKA_JAVA=("${java[@]}")
   dir=$(mktemp -d)
-  kafka_up "$dir" && kill "$(cat "$dir/1.pid")" && { wait "$(cat "$dir/1.pid")" || true; } && mv "$KAFKA_CLASSES.new" "$KAFKA_CLASSES"
+  kafka_up "$dir" && kill "$(cat "$dir/1.pid")" && { wait_child 120 "$(cat "$dir/1.pid")" || true; } && mv "$KAFKA_CLASSES.new" "$KAFKA_CLASSES"
   rm -rf "$dir"
   [ -e "$KAFKA_CLASSES" ]
 }
@@ -180,7 +180,7 @@ kafka_kill() {
   for n in "$@"; do
     pid=$(cat "$dir/$n.pid")
     # The shell would announce the death of its child.
-    { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
+    { kill -KILL "$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
     rm -f "$dir/$n.pid"
   done
 }

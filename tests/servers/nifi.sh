@@ -186,5 +186,5 @@ END
 }
 
 nifi_down() {
-  [ ! -e "$1/pid" ] || { kill -KILL "$(cat "$1/pid")" && wait "$(cat "$1/pid")"; } 2>/dev/null || true
+  [ ! -e "$1/pid" ] || { kill -KILL "$(cat "$1/pid")" && wait_child 120 "$(cat "$1/pid")"; } 2>/dev/null || true
 }

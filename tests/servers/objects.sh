@@ -53,7 +53,7 @@ node_lives() {
 pods_run() {
   local pods namespace name node address number=1 ready=${2:-True} nodes spare
   pods=$(api GET "/api/v1/pods?labelSelector=${1:-}" | jq -c '.items[]')
-  mapfile -t nodes < <(api GET /api/v1/nodes | jq -r '.items[] | select(.spec.unschedulable | not).metadata.name')
+  read -ra nodes <<<"$(api GET /api/v1/nodes | jq -j '.items[] | select(.spec.unschedulable | not).metadata.name + " "')"
   # The server did not answer. A division by zero would end the caller, even one that ignores errors.
   [ ${#nodes[@]} -gt 0 ] || return 1
   while read -r pod; do

@@ -110,5 +110,5 @@ opensearch_down() {
   pid=$(cat "$1/opensearch/pid")
   pkill -KILL -P "$pid" || true
   kill -KILL "$pid" 2>/dev/null || true
-  wait "$pid" 2>/dev/null || true
+  wait_child 120 "$pid" 2>/dev/null || true
 }

@@ -39,6 +39,6 @@ redshift_asked() { jq -s 'map(select(.batch > 1)) | length' "$1/redshift/log"; }
 redshift_down() {
   [ -e "$1/redshift/pid" ] || return 0
   kill "$(cat "$1/redshift/pid")" 2>/dev/null || true
-  wait "$(cat "$1/redshift/pid")" 2>/dev/null || true
+  wait_child 120 "$(cat "$1/redshift/pid")" 2>/dev/null || true
   rm -f "$1/redshift/pid"
 }

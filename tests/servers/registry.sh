@@ -119,7 +119,7 @@ registry_down() {
   for file in "$1"/*.registry-pid; do
     [ -e "$file" ] || continue
     kill "$(cat "$file")" 2>/dev/null || true
-    wait "$(cat "$file")" 2>/dev/null || true
+    wait_child 120 "$(cat "$file")" 2>/dev/null || true
     rm -f "$file"
   done
 }
@@ -158,7 +158,7 @@ buildkit_up() {
 buildkit_down() {
   [ -e "$1/buildkit.pid" ] || return 0
   kill "$(cat "$1/buildkit.pid")" 2>/dev/null || true
-  wait "$(cat "$1/buildkit.pid")" 2>/dev/null || true
+  wait_child 120 "$(cat "$1/buildkit.pid")" 2>/dev/null || true
   rm "$1/buildkit.pid"
 }
 

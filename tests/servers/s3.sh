@@ -65,7 +65,7 @@ s3_down() {
   for name in faults s3; do
     [ -e "$1/$name.pid" ] || continue
     kill "$(cat "$1/$name.pid")" 2>/dev/null || true
-    wait "$(cat "$1/$name.pid")" 2>/dev/null || true
+    wait_child 120 "$(cat "$1/$name.pid")" 2>/dev/null || true
     rm -f "$1/$name.pid"
   done
 }

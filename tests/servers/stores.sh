@@ -37,7 +37,7 @@ redis_do() { redis-cli -p "$(cat "$1/redis.port")" "${@:2}"; }
 redis_down() {
   [ -e "$1/redis.pid" ] || return 0
   kill "$(cat "$1/redis.pid")" 2>/dev/null || true
-  wait "$(cat "$1/redis.pid")" 2>/dev/null || true
+  wait_child 120 "$(cat "$1/redis.pid")" 2>/dev/null || true
   rm -f "$1/redis.pid"
 }
 
@@ -70,7 +70,7 @@ mongodb_start() {
 mongodb_down() {
   [ -e "$1/mongo/pid" ] || return 0
   kill "$(cat "$1/mongo/pid")" 2>/dev/null || true
-  wait "$(cat "$1/mongo/pid")" 2>/dev/null || true
+  wait_child 120 "$(cat "$1/mongo/pid")" 2>/dev/null || true
   rm -f "$1/mongo/pid"
 }
 

@@ -115,7 +115,7 @@ zabbix_end() {
   group=$(cat "$1")
   kill -- "-$group" 2>/dev/null || true
   wait_for 20 zabbix_gone "$group" || kill -KILL -- "-$group" 2>/dev/null || true
-  wait "$group" 2>/dev/null || true
+  wait_child 120 "$group" 2>/dev/null || true
   rm -f "$1"
 }
 zabbix_gone() { ! pgrep -g "$1" -r R,S,D,T; }

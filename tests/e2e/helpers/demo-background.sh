@@ -1,6 +1,7 @@
 #!/bin/bash
 # The demo's jobs can be ended, and clean up, when a script has started it in the background, where SIGINT is ignored.
 # Weight: 0.25
+# Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 cd "$WORK"
 

@@ -9,7 +9,7 @@ complains "--server is missing"
 cd "$WORK"
 "$ROOT/tests/demo/monitor-demo" --stay >"$OUT" 2>"$ERR" &
 demo=$!
-trap 'status=$?; { kill $demo && wait $demo; } 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; { kill $demo && wait_child 120 $demo; } 2>/dev/null || true; story_end $status' EXIT
 stays() { grep -q '^Zabbix is at' "$OUT" || ! kill -0 $demo 2>/dev/null; }
 within 600 stays
 [ "$(grep -cE '^(web1|web2|pdu1): [0-9]{2} values' "$OUT")" = 3 ] || fail "a machine tells nothing"
