@@ -6,9 +6,9 @@ use std::sync::Arc;
 use cli::{Context, Error, Result};
 use fault::{Fault, Kind};
 use handover::{Failure, Handover, Left, Pipeline, Settings};
-use pipeline::{Size, Span};
 use process::Stop;
 use serde::Serialize;
+use units::{Size, Span};
 
 /// What rows are handed over to. The source has an option `--state`.
 #[derive(Clone, Debug, clap::Args)]

@@ -8,10 +8,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
+use units::{Span, shown};
 use yaml::{Field, Problem, Problems};
 
 pub use crate::field_path::FieldPath;
-use crate::unit::{Span, shown};
 use crate::words::Secret;
 
 /// One rule. A field is one at the top of a row, `name`, or one in an object there,

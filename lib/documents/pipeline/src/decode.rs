@@ -8,13 +8,13 @@ pub(crate) mod clean;
 
 use std::collections::BTreeMap;
 
+use units::Span;
 use yaml::{Field, Keys};
 
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
     Role, Roll, Schedule, Shape, Sink, Source, Topic, Warehouse, Watch, Windows,
 };
-use crate::unit::Span;
 use crate::zone::{Weekday, Zone};
 use crate::{defaults, rules};
 

@@ -1,7 +1,8 @@
 //! What holds where the document says nothing; the schema shows the same.
 
+use units::{Size, Span};
+
 use crate::model::{Roll, Watch};
-use crate::unit::{Size, Span};
 
 pub(crate) fn partitions() -> u32 {
     1

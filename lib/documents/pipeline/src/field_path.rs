@@ -5,8 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
-
-use crate::unit::shown;
+use units::shown;
 
 /// A field: `country` at the top of a row, `meta.country` in an object there, or
 /// either as RFC 6901 has it, `/meta/country`, for names that hold a dot.

@@ -18,7 +18,6 @@ mod model;
 mod rules;
 #[cfg(feature = "schema")]
 mod schema;
-mod unit;
 mod words;
 mod zone;
 
@@ -29,7 +28,7 @@ pub use model::{
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
-pub use unit::{Size, Span};
+pub use units::{Size, Span};
 pub use words::{Aggregate, Function, Partition, PartitionOf, Secret};
 pub use yaml::{LIMIT_BYTES, Problem};
 pub use zone::{NoZone, Weekday, Zone};

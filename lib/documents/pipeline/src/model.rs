@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use units::{Size, Span};
 
 use crate::clean::Rule;
-use crate::unit::{Size, Span};
 use crate::words::{Aggregate, Partition, Secret};
 use crate::zone::{Weekday, Zone};
 

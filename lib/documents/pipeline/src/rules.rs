@@ -1,8 +1,8 @@
 //! What the texts of the document must look like, each rule by itself.
 
+use units::Span;
 use yaml::Field;
 
-use crate::unit::Span;
 use crate::words::Secret;
 use crate::zone::Zone;
 
@@ -163,7 +163,7 @@ pub(crate) fn cron(field: &Field) -> Option<String> {
     }
     for (word, (what, least, most)) in words.iter().zip(FIELDS) {
         if !word.split(',').all(|item| is_cron_item(item, least, most)) {
-            let shown = crate::unit::shown(word);
+            let shown = units::shown(word);
             field.wrong(format!(
                 "`{shown}` is not a valid {what}: use *, {least}-{most}, steps such as */5, lists with commas"
             ));

@@ -5,8 +5,7 @@ use std::str::FromStr;
 
 pub use fault::Secret;
 use serde::{Serialize, Serializer};
-
-use crate::unit::shown;
+use units::shown;
 
 /// What is made of the rows of a window: `count`, `sum(amount)`, `quantile(amount,0.99)`.
 #[derive(Clone, Debug, PartialEq, Eq)]

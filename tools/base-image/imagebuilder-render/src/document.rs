@@ -1,6 +1,6 @@
 //! The document of an image.
 
-use pipeline::Size;
+use units::Size;
 use yaml::{Field, Problem, Problems};
 
 /// An image, and how it is made.

@@ -76,10 +76,10 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Duration, Error, Out};
 use fault::Secret;
 use glob::Pattern;
-use pipeline::Size;
 use process::Stop;
 use records::HookState;
 use tokio::runtime::Builder;
+use units::Size;
 
 use crate::door::Door;
 use crate::keeper::Keeper;

@@ -59,7 +59,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Duration, Input, Out};
 use http_options::{Url, Way};
-use pipeline::Size;
+use units::Size;
 
 #[derive(Debug, Parser)]
 struct Args {

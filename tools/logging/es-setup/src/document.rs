@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pipeline::{Size, Span};
+use units::{Size, Span};
 use yaml::{Field, Problem, Problems, Value};
 
 /// Data streams that are alike.

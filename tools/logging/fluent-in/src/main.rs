@@ -57,7 +57,7 @@ use std::str::FromStr;
 use clap::Parser;
 use cli::Out;
 use fault::Secret;
-use pipeline::Size;
+use units::Size;
 
 #[derive(Parser)]
 struct Args {

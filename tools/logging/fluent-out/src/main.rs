@@ -49,7 +49,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cli::{Duration, HostPort, Input, Out};
 use fault::Secret;
-use pipeline::Size;
+use units::Size;
 
 #[derive(Debug, Parser)]
 struct Args {

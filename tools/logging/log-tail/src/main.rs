@@ -82,7 +82,7 @@ struct Args {
     into: handover_options::Into,
     /// Keep deleted files open, up to this size of unread data
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
-    hold: pipeline::Size,
+    hold: units::Size,
     /// Host name in the records [default: that of this machine]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,

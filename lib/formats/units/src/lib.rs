@@ -106,8 +106,8 @@ fn written(value: u64, units: &[(&str, u64)], none: &str, f: &mut fmt::Formatter
     }
 }
 
-/// What somebody wrote, cut where it is overlong.
-pub(crate) fn shown(text: &str) -> String {
+/// Truncates user input to 64 characters for an error message.
+pub fn shown(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
