@@ -1,5 +1,6 @@
 //! Who may use whom, and what every crate must have.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -69,11 +70,12 @@ const DEAR: &[&str] = &["lake-query"];
 /// The folders of `lib/`, and those whose crates each may use beside its own; `ground` is for all.
 const FLOORS: &[(&str, &[&str])] = &[
     ("ground", &[]),
-    ("formats", &[]),
-    ("documents", &["formats"]),
-    ("clients", &["formats"]),
-    ("logic", &["formats", "documents", "clients"]),
-    ("command-line", &["formats", "documents", "clients"]),
+    ("records", &[]),
+    ("formats", &["records"]),
+    ("documents", &["records", "formats"]),
+    ("clients", &["records", "formats"]),
+    ("logic", &["records", "formats", "documents", "clients"]),
+    ("command-line", &["records", "formats", "documents", "clients"]),
 ];
 
 /// Lists every breach of the house's rules.
@@ -84,6 +86,11 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
         floor(package, workspace, &mut say);
         if package.is_default == DEAR.contains(&package.name.as_str()) {
             say("default-members in Cargo.toml and the dear ones in xtask disagree about it".into());
+        }
+        if package.name == "cli" {
+            for area in area_records(package, workspace) {
+                say(format!("depends on {area}, so a new field there rebuilds every command"));
+            }
         }
         if package.name != "kafka"
             && package.name != "xtask"
@@ -126,6 +133,18 @@ fn floor(package: &Package, workspace: &Workspace, say: &mut impl FnMut(String))
         }
     }
     foreign(package, say);
+}
+
+/// Lists the crates of `lib/records` that a package depends on, directly or not.
+fn area_records<'a>(package: &Package, workspace: &'a Workspace) -> BTreeSet<&'a str> {
+    let mut found = BTreeSet::new();
+    for used in workspace.packages.iter().filter(|other| package.uses.contains(&other.name)) {
+        if used.library_folder() == Some("records") {
+            found.insert(used.name.as_str());
+        }
+        found.extend(area_records(used, workspace));
+    }
+    found
 }
 
 fn foreign(package: &Package, say: &mut impl FnMut(String)) {

@@ -3,7 +3,7 @@
 //! ```sh
 //! $ cargo xtask man              # write man/*.1 from the built commands
 //! $ cargo xtask man disk-check   # one of them
-//! $ cargo xtask schemas          # write schemas/*.json from lib/ground/records
+//! $ cargo xtask schemas          # write schemas/*.json from the record types
 //! $ cargo xtask readme           # write the table of commands into README.md
 //! $ cargo xtask man --check      # each of these: answer 1 if a file would change
 //! $ cargo xtask floors           # who may use whom, and what every crate must have

@@ -1,7 +1,7 @@
 //! JSON Schemas of what each command reads and writes.
 //!
-//! A crate with record or document types has an example that prints their
-//! schemas by name; a command's Cargo.toml names those it reads and writes.
+//! `xtask/examples/schemas.rs` prints the schemas of all records and documents
+//! by name; a command's Cargo.toml names those it reads and writes.
 
 use std::process::Command;
 
@@ -10,27 +10,23 @@ use serde_json::{Map, Value, json};
 use crate::workspace::Workspace;
 use crate::{Report, Result, written};
 
-/// Crates whose example `schemas` prints schemas.
-const SOURCES: [&str; 3] = ["records", "pipeline", "platform"];
+/// The output of the example `schemas`.
+struct Schemas {
+    records: Map<String, Value>,
+    documents: Map<String, Value>,
+}
 
 /// Writes `schemas/TOOL.in.json` and `schemas/TOOL.out.json` for every command,
 /// and a file of its own for every document people write.
 pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
-    let mut known = Map::new();
-    let mut files = Vec::new();
-    for source in SOURCES.iter().filter(|source| workspace.packages.iter().any(|p| p.name == **source)) {
-        let schemas = printed_by(source)?;
-        if *source != "records" {
-            files.extend(
-                schemas.iter().map(|(name, schema)| (format!("schemas/{name}.json"), pretty(schema))),
-            );
-        }
-        known.extend(schemas);
-    }
+    let Schemas { records: mut known, documents } = generate(workspace)?;
+    let mut files: Vec<_> =
+        documents.iter().map(|(name, schema)| (format!("schemas/{name}.json"), pretty(schema))).collect();
+    known.extend(documents);
     for tool in workspace.tools() {
         for (side, names) in [("in", &tool.reads), ("out", &tool.writes)] {
             let schema = union(&format!("{} {side}", tool.name), names, &known).map_err(|name| {
-                format!("{}: no record `{name}`; add it to its crate's schemas", tool.name)
+                format!("{}: no record `{name}`; add it to xtask/examples/schemas.rs", tool.name)
             })?;
             files.push((format!("schemas/{}.{side}.json", tool.name), pretty(&schema)));
         }
@@ -38,7 +34,9 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
     written::files(&workspace.root, &files, check, |_| true)
 }
 
-fn printed_by(package: &str) -> Result<Map<String, Value>> {
+/// Builds and runs the example. Selecting the default members, not one package, gives the
+/// third-party crates the features of the workspace build, so none is compiled again.
+fn generate(workspace: &Workspace) -> Result<Schemas> {
     let mut cargo = Command::new(env!("CARGO"));
     // What cargo says of this program's package, build scripts would take for a change of their own.
     for (name, _) in std::env::vars()
@@ -47,11 +45,17 @@ fn printed_by(package: &str) -> Result<Map<String, Value>> {
         cargo.env_remove(name);
     }
     let done = cargo
-        .args(["run", "--quiet", "--package", package, "--features", "schema", "--example", "schemas"])
+        .current_dir(&workspace.root)
+        .args(["run", "--quiet", "--features", "xtask/schema", "--example", "schemas"])
         .output()
         .map_err(|error| format!("running cargo: {error}"))?;
-    serde_json::from_slice(&done.stdout)
-        .map_err(|error| format!("schemas of {package}: {error}: {}", String::from_utf8_lossy(&done.stderr)))
+    let mut printed: Value = serde_json::from_slice(&done.stdout)
+        .map_err(|error| format!("generating schemas: {error}: {}", String::from_utf8_lossy(&done.stderr)))?;
+    let mut take = |key: &str| {
+        serde_json::from_value(printed[key].take())
+            .map_err(|error| format!("generating schemas: {key}: {error}"))
+    };
+    Ok(Schemas { records: take("records")?, documents: take("documents")? })
 }
 
 /// One of these records a line. `text` stands for foreign text, `any` for a user's own data.

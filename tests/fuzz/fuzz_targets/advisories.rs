@@ -3,7 +3,7 @@
 
 use advisories::Builder;
 use advisories::feed::{self, Content, Item};
-use records::VulnerabilityFeed;
+use image_records::VulnerabilityFeed;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut items: Vec<Item> = feed::osv_json(bytes).into_iter().collect();

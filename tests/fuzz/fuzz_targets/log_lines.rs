@@ -2,7 +2,7 @@
 #![no_main]
 
 use log_lines::{Events, Rules};
-use records::LogLines;
+use logging_records::LogLines;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let (rule, lines) = data.split_at(data.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1));

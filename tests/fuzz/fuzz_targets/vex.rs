@@ -1,7 +1,8 @@
 //! What a maker says of vulnerabilities is understood or refused, and asked about a finding it answers.
 #![no_main]
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use sbom::Bom;
 use vex::{Subject, Vex};
 

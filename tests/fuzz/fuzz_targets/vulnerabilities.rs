@@ -4,7 +4,8 @@
 #![no_main]
 
 use advisories::Database;
-use records::{Confidence, Package, PackageType};
+use image_records::{Confidence, Package};
+use records::PackageType;
 
 libfuzzer_sys::fuzz_target!(|parts: (&[u8], &[u8])| {
     let file = tempfile::NamedTempFile::new().expect("a file");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use records::LogPlace;
+use streaming_records::LogPlace;
 
 use crate::{Batch, Error, Result, Url, Wanted, Warning, json, mysql, postgres};
 

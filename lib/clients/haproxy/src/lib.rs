@@ -18,8 +18,8 @@ mod reload;
 mod servers;
 mod socket;
 
+pub use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 pub use processes::parse as parse_processes;
-pub use records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 pub use servers::parse as parse_servers;
 pub use socket::{Socket, State};
 

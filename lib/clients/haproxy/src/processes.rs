@@ -10,7 +10,7 @@
 //! # programs
 //! ```
 
-use records::{LbWorker, WorkerRole};
+use load_balancing_records::{LbWorker, WorkerRole};
 
 use crate::Error;
 use crate::socket::first_line;

@@ -8,7 +8,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use records::{LbWorker, WorkerRole};
+use load_balancing_records::{LbWorker, WorkerRole};
 
 use crate::{Error, Socket};
 

@@ -13,7 +13,7 @@
 
 use std::collections::HashMap;
 
-use records::{LbServer, ServerStatus};
+use load_balancing_records::{LbServer, ServerStatus};
 
 use crate::Error;
 use crate::socket::first_line;

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use load_balancing_records::{LbServer, LbWorker};
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
-use records::{LbServer, LbWorker};
 
 use crate::{Error, processes, servers};
 

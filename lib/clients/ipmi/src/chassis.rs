@@ -1,6 +1,6 @@
 //! The machine as a whole: whether it is on, what it takes, and what it knows to be broken.
 
-use records::{Health, Metric};
+use monitoring_records::{Health, Metric};
 
 use crate::bmc::{Bmc, CHASSIS, EXTENSION};
 use crate::error::code;

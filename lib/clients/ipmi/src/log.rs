@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use data_encoding::HEXLOWER;
 use ipmi_event::{Entry, What};
-use records::{HardwareEvent, Health, Metric};
+use monitoring_records::{HardwareEvent, Health, Metric};
 use serde::{Deserialize, Serialize};
 
 use crate::bmc::{Bmc, STORAGE};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fault::Reason;
-use records::{HardwareEvent, Metric, Missed};
+use monitoring_records::{HardwareEvent, Metric, Missed};
 
 use crate::cipher::Cipher;
 use crate::sdr::Sensor;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fault::Kind;
 use ipmi_event::{kind, state};
-use records::{Health, Limits, Metric};
+use monitoring_records::{Health, Limits, Metric};
 
 use crate::bmc::{Bmc, SENSOR};
 use crate::error::code;

@@ -9,7 +9,7 @@
 
 use std::str::FromStr;
 
-use records::{VrrpScope, VrrpState};
+use load_balancing_records::{VrrpScope, VrrpState};
 
 /// Something keepalived reported.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
-use records::VrrpState;
+use load_balancing_records::VrrpState;
 use serde::Deserialize;
 
 /// One VRRP instance of a running keepalived.

@@ -7,7 +7,7 @@
 //!
 //! ```
 //! let event: keepalived::Event = r#"INSTANCE "VI_1" MASTER 101"#.parse().unwrap();
-//! assert_eq!((event.name.as_str(), event.state), ("VI_1", records::VrrpState::Master));
+//! assert_eq!((event.name.as_str(), event.state), ("VI_1", load_balancing_records::VrrpState::Master));
 //! ```
 
 mod daemon;

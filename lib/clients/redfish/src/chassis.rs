@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use records::{Health, Metric};
+use monitoring_records::{Health, Metric};
 use serde_json::Value;
 
 use crate::field::{Status, last, list, number, path, text};

@@ -1,6 +1,6 @@
 //! Fields as machines really write them.
 
-use records::Health;
+use monitoring_records::Health;
 use serde_json::Value;
 
 /// A text that says something.

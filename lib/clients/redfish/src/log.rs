@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use records::HardwareEvent;
+use monitoring_records::HardwareEvent;
 use serde_json::Value;
 
 use crate::field::{health, last, path, text};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use records::Metric;
+use monitoring_records::Metric;
 use serde_json::Value;
 
 use crate::chassis::part;

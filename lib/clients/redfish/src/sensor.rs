@@ -1,6 +1,6 @@
 //! A number, whatever form it comes in.
 
-use records::{Limits, Metric};
+use monitoring_records::{Limits, Metric};
 use serde_json::Value;
 
 use crate::field::{Status, number, text, word};

@@ -1,6 +1,6 @@
 //! The machine's own metric reports.
 
-use records::Metric;
+use monitoring_records::Metric;
 use serde_json::Value;
 
 use crate::field::{last, list, number, path, text, word};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use records::{HardwareEvent, Metric, Missed};
+use monitoring_records::{HardwareEvent, Metric, Missed};
 use serde_json::Value;
 
 use crate::error::is_the_end;

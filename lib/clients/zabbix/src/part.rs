@@ -1,6 +1,6 @@
 //! Which item a metric belongs to.
 
-use records::{Metric, Scrape};
+use monitoring_records::{Metric, Scrape};
 
 /// What a metric is one of, under the names that keys (`{id}`) and discoveries (`{#ID}`) know.
 #[derive(Clone, Copy, Debug)]

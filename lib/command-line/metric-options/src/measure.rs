@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 
 use cli::{Answer, Error, Look, Out, Result};
 use fault::{Kind, Reason};
-use records::{Metric, Scrape};
+use monitoring_records::{Metric, Scrape};
 
 use crate::{Reading, Shown, Target};
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use fault::Reason;
-use records::{HardwareEvent, Metric, Missed};
+use monitoring_records::{HardwareEvent, Metric, Missed};
 
 /// What one machine told, and what it did not.
 #[derive(Clone, Debug, Default)]

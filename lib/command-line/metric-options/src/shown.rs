@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use cli::{Context, Out, Result};
 use exposition::Page;
-use records::{Metric, Scrape};
+use monitoring_records::{Metric, Scrape};
 
 /// The options of the form.
 #[derive(Clone, Debug, clap::Args)]

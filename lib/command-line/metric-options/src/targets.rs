@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use cli::{Error, Input, Result};
-use records::HostEntry;
+use host_records::HostEntry;
 use serde_json::Value;
 
 /// The options that name the machines.

@@ -10,7 +10,7 @@
 
 use std::str::FromStr;
 
-use records::HostEntry;
+use host_records::HostEntry;
 
 use crate::Role;
 

@@ -1,6 +1,6 @@
 //! An entry of the event log, as 16 bytes.
 
-use records::HardwareEvent;
+use monitoring_records::HardwareEvent;
 
 use crate::Event;
 

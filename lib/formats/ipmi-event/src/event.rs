@@ -1,6 +1,6 @@
 //! That something happened at a sensor.
 
-use records::Health;
+use monitoring_records::Health;
 
 use crate::{kind, state};
 

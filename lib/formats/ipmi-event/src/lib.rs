@@ -10,7 +10,7 @@
 //! // Enterprise 1.3.6.1.4.1.3183.1.1, specific trap 65801.
 //! let event = ipmi_event::Event::of_trap(65801);
 //! assert_eq!(event.message(), "temperature: upper critical going high");
-//! assert_eq!(event.severity(), Some(records::Health::Critical));
+//! assert_eq!(event.severity(), Some(monitoring_records::Health::Critical));
 //! ```
 
 mod entry;

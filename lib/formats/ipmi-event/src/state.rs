@@ -4,7 +4,7 @@
 //! bad a state is: that is our judgement. Critical is what stops a machine, loses data or leaves it
 //! without a reserve it needs now; a warning is what somebody should mend in working hours.
 
-use records::Health::{self, Critical as C, Ok as K, Warning as W};
+use monitoring_records::Health::{self, Critical as C, Ok as K, Warning as W};
 
 /// A state a sensor may be in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

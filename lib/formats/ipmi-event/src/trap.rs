@@ -2,7 +2,7 @@
 //!
 //! The octets are those of the Platform Event Trap Format Specification 1.0, table 6.
 
-use records::{HardwareEvent, Health};
+use monitoring_records::{HardwareEvent, Health};
 
 use crate::Event;
 

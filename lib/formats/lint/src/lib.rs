@@ -14,8 +14,8 @@ mod pmd;
 mod sarif;
 mod spotbugs;
 
+pub use delivery_records::LintLevel as Level;
 use fault::{Fault, Kind};
-pub use records::LintLevel as Level;
 
 /// What a report says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use logging_records::LogLines;
 use ndjson::Habit;
-use records::LogLines;
 use serde::{Deserialize, Serialize};
 use values::time::Clock;
 

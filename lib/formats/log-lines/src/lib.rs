@@ -11,7 +11,7 @@
 //! let mut events = log_lines::Events::new(log_lines::Rules::default(), "2026-01-31T12:00:00Z");
 //! let lines = b"2026-01-31T11:59:00.5Z stderr F boom\n2026-01-31T11:59:00.6Z stderr F \tat main\n";
 //! let mut rows = Vec::new();
-//! events.lines(&records::LogLines::default(), lines, &mut rows);
+//! events.lines(&logging_records::LogLines::default(), lines, &mut rows);
 //! events.end(&mut rows);
 //! let row = r#"{"@timestamp":"2026-01-31T11:59:00.5Z","message":"boom\n\tat main","stream":"stderr"}"#;
 //! assert_eq!(String::from_utf8(rows).unwrap(), format!("{row}\n"));

@@ -1,6 +1,6 @@
 //! What all events of a log have in common.
 
-use records::LogLines;
+use logging_records::LogLines;
 
 use crate::cri::Stream;
 use crate::row;

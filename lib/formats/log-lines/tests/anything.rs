@@ -2,8 +2,8 @@
 //! batch ends.
 
 use log_lines::{Events, Rules};
+use logging_records::LogLines;
 use proptest::prelude::*;
-use records::LogLines;
 
 /// Lines that mean something beside each other.
 fn line() -> impl Strategy<Value = Vec<u8>> {

@@ -91,16 +91,16 @@ impl Image {
 
     /// What it is, as a record: `target` is how somebody named it, `tags` are the
     /// names it has there. `None` for a tree.
-    pub fn record(&self, target: &str, tags: &[String]) -> Option<records::Image> {
+    pub fn record(&self, target: &str, tags: &[String]) -> Option<image_records::Image> {
         let (manifest, config, stored) =
             (self.manifest.as_ref()?, self.config.as_ref()?, self.stored.as_ref()?);
-        let layer = |(blob, diff_id): (&Descriptor, &Digest)| records::ImageLayer {
+        let layer = |(blob, diff_id): (&Descriptor, &Digest)| image_records::ImageLayer {
             digest: blob.digest.to_string(),
             diff_id: diff_id.to_string(),
             size_bytes: blob.size,
             media_type: blob.media_type.clone(),
         };
-        Some(records::Image {
+        Some(image_records::Image {
             target: target.to_owned(),
             digest: self.digest.as_ref().map(Digest::to_string),
             config_digest: manifest.config.digest.to_string(),

@@ -1,6 +1,6 @@
 //! `CycloneDX`: 1.6 is written as JSON; all versions are read, as JSON or XML.
 
-use records::{Package, PackageList, Unread};
+use image_records::{Package, PackageList, Unread};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -23,8 +23,8 @@ mod told;
 use std::io::Read as _;
 
 use fault::{Fault, Kind};
+use image_records::{Package, PackageList};
 use intake::{Foreign, Intake};
-use records::{Package, PackageList};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 

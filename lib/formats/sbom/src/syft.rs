@@ -1,6 +1,6 @@
 //! Syft's own JSON.
 
-use records::{PackageLayer, PackageList, Unread};
+use image_records::{PackageLayer, PackageList, Unread};
 use serde::Deserialize;
 use serde_json::Value;
 

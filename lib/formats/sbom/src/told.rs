@@ -1,6 +1,7 @@
 //! What a document tells of a package, whoever wrote it, and what is made of it.
 
-use records::{Confidence, Package, PackageLayer, PackageType, Unread};
+use image_records::{Confidence, Package, PackageLayer, Unread};
+use records::PackageType;
 use serde::{Deserialize, Serialize};
 
 use crate::{Bom, Purl, release};

@@ -1,8 +1,9 @@
 //! What is written comes back whole, and others' documents are understood.
 
 use fault::{Fault, Kind};
+use image_records::{Confidence, Package, PackageLayer, PackageList, Unread};
 use proptest::prelude::*;
-use records::{Confidence, Package, PackageLayer, PackageList, PackageType, Unread};
+use records::PackageType;
 use sbom::{Bom, Purl, cyclonedx, read, release, spdx};
 
 fn word() -> impl Strategy<Value = String> {

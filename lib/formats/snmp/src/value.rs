@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use data_encoding::HEXLOWER;
-use records::{SnmpKind, Variable};
+use monitoring_records::{SnmpKind, Variable};
 
 use crate::ber::{self, Reader};
 use crate::pdu::Binding;

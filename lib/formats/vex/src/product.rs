@@ -2,8 +2,9 @@
 
 use std::collections::{HashMap, HashSet};
 
+use image_records::{Package, PackageList, Vulnerability};
 use oci::Reference;
-use records::{Package, PackageList, PackageType, Vulnerability};
+use records::PackageType;
 use sbom::{Bom, Purl};
 
 /// The image findings are about.

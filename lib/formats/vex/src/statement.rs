@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use image_records::Vulnerability;
 use intake::Foreign;
-use records::Vulnerability;
 use sbom::Purl;
 use serde::Deserialize;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
 
 use humantime::Timestamp;
-use records::Vulnerability;
+use image_records::Vulnerability;
 use yaml::Field;
 
 const DAY: Duration = Duration::from_hours(24);

@@ -1,7 +1,8 @@
 //! What documents of each form say of a finding.
 #![expect(clippy::unwrap_used, reason = "a test fails by it")]
 
-use records::{Package, PackageType, Vulnerability};
+use image_records::{Package, Vulnerability};
+use records::PackageType;
 use sbom::Bom;
 use vex::{Statement, Subject, Vex};
 

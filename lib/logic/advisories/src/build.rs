@@ -5,7 +5,8 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use records::{PackageType, Severity, VulnerabilityFeed};
+use image_records::VulnerabilityFeed;
+use records::{PackageType, Severity};
 
 use crate::advisory::{Advisory, Affected, Range, Until};
 use crate::bytes::{Writer, size};

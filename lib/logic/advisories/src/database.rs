@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use records::{DataState, Matched, Package, PackageType, Severity, VulnerabilityFeed};
+use image_records::{DataState, Matched, Package, VulnerabilityFeed};
+use records::{PackageType, Severity};
 use sbom::Purl;
 use version::{Scheme, Version};
 

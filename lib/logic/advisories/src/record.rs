@@ -10,7 +10,8 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use records::{PackageType, Severity, VulnerabilityFeed};
+use image_records::VulnerabilityFeed;
+use records::{PackageType, Severity};
 use version::{Scheme, Version};
 
 use crate::advisory::{Range, Until};

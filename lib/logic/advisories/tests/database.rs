@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use advisories::feed::{self, Content};
 use advisories::{Builder, Database, Harmless, Hit};
+use image_records::{Confidence, DataState, Package, VulnerabilityFeed};
 use proptest::prelude::*;
-use records::{Confidence, DataState, Package, PackageType, Severity, VulnerabilityFeed};
+use records::{PackageType, Severity};
 
 const LOG4SHELL: &str =
     include_str!("../../../../tests/fixtures/examples/advisories/GHSA-jfh8-c2jp-5v3q.json");

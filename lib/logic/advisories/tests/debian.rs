@@ -10,7 +10,8 @@ use std::process::{Command, Stdio};
 
 use advisories::feed::{self, Content};
 use advisories::{Builder, Database};
-use records::{Confidence, Package, PackageType, VulnerabilityFeed};
+use image_records::{Confidence, Package, VulnerabilityFeed};
+use records::PackageType;
 
 /// The repaired versions of each source package, by vulnerability.
 type Repairs = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;

@@ -1,6 +1,6 @@
 //! The arithmetic of a failover.
 
-use records::Prediction;
+use load_balancing_records::Prediction;
 
 /// The timers that decide how long a failover takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 //! A paragraph a package, a letter a field: `P:` name, `V:` version, `A:`
 //! architecture, `o:` the source it was built from, `F:` a folder, `R:` a file in it.
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use sbom::Purl;
 
 use crate::owners::Owners;

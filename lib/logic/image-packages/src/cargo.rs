@@ -4,8 +4,9 @@
 use std::io::Read;
 
 use flate2::read::ZlibDecoder;
+use image_records::Package;
 use object::{Object, ObjectSection};
-use records::{Package, PackageType};
+use records::PackageType;
 use serde::Deserialize;
 
 use crate::package;

@@ -1,7 +1,8 @@
 //! PHP's packages: `vendor/composer/installed.json`, and `composer.lock`, which
 //! says what was wanted.
 
-use records::{Confidence, PackageType};
+use image_records::Confidence;
+use records::PackageType;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -3,7 +3,8 @@
 //! `var/lib/dpkg/status` has a paragraph for each package that is or was there;
 //! distroless images have `var/lib/dpkg/status.d/NAME` instead, without a `Status`.
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use sbom::Purl;
 
 use crate::owners::Owners;

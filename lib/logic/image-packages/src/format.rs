@@ -4,7 +4,8 @@
 use std::borrow::Cow;
 use std::io::Read;
 
-use records::{PackageType, Unread};
+use image_records::Unread;
+use records::PackageType;
 
 use crate::owners::Owners;
 use crate::told::Told;

@@ -1,7 +1,8 @@
 //! Ruby's gems: the specification of each that is installed, which is Ruby, and
 //! `Gemfile.lock`, which says what was wanted.
 
-use records::{Confidence, Package, PackageType};
+use image_records::{Confidence, Package};
+use records::PackageType;
 use sbom::Purl;
 
 use crate::package;

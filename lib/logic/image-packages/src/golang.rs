@@ -9,8 +9,9 @@
 //! The first text is Go's version, the second what `go version -m` prints,
 //! between marks of 16 bytes.
 
+use image_records::{Package, Unread};
 use object::{Object, ObjectSection, ObjectSegment};
-use records::{Package, PackageType, Unread};
+use records::PackageType;
 
 use crate::bytes::{Order, u32_at};
 use crate::told::Told;

@@ -3,7 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use version::Scheme;
 
 use crate::{golang, wanted};

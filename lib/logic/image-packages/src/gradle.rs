@@ -6,7 +6,8 @@
 //! empty=annotationProcessor
 //! ```
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 
 use crate::{told::Told, wanted};
 

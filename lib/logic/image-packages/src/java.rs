@@ -11,8 +11,9 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use flate2::read::DeflateDecoder;
+use image_records::{Confidence, Package, Unread};
 use rawzip::{CompressionMethod, ZipArchive, ZipFileHeaderRecord, ZipSliceArchive};
-use records::{Confidence, Package, PackageType, Unread};
+use records::PackageType;
 
 use crate::package;
 use crate::told::Told;

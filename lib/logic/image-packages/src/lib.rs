@@ -42,8 +42,9 @@ mod view;
 
 use std::path::Path;
 
+use image_records::{Confidence, Package};
 use oci::{Image, Result};
-use records::{Confidence, Package, PackageType};
+use records::PackageType;
 use sbom::{Bom, Purl};
 
 pub use told::Told;

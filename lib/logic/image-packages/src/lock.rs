@@ -1,7 +1,8 @@
 //! Lock files that are TOML with a table for each package: Rust's `Cargo.lock`, and for
 //! Python those of Poetry, uv and PDM, and `pylock.toml` (PEP 751).
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use toml_edit::{Document, Item, Table};
 
 use crate::{told::Told, wanted};

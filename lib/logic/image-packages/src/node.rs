@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use records::{Package, PackageType};
+use image_records::Package;
+use records::PackageType;
 use serde::Deserialize;
 use serde_json::Value;
 

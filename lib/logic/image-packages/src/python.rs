@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use records::{Confidence, Package, PackageType};
+use image_records::{Confidence, Package};
+use records::PackageType;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! What a file tells of packages.
 
-use records::{Package, Unread};
+use image_records::{Package, Unread};
 use serde::{Deserialize, Serialize};
 
 /// What a file tells of packages; their layer and distribution are not known yet.

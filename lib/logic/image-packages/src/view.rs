@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use image_records::{Package, PackageLayer, PackageList, Unread};
 use oci::{Image, Overlay, Result};
-use records::{Package, PackageLayer, PackageList, PackageType, Unread};
+use records::PackageType;
 use sbom::{Bom, Purl};
 
 use crate::format::Format;

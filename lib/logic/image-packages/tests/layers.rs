@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use files::sha256_hex;
+use image_records::{Confidence, Package};
 use oci::{Descriptor, Layout, Sink, media_type};
-use records::{Confidence, Package};
 use sbom::Bom;
 use serde_json::json;
 

@@ -75,12 +75,12 @@ impl Credentials {
     }
 
     /// What of them may be shown, with what is left of them at `now`.
-    pub fn record(&self, path: Option<&Path>, now: SystemTime) -> records::Credentials {
+    pub fn record(&self, path: Option<&Path>, now: SystemTime) -> cluster_records::Credentials {
         let left = |time: SystemTime| match time.duration_since(now) {
             Ok(left) => i64::try_from(left.as_secs()).unwrap_or(i64::MAX),
             Err(over) => -i64::try_from(over.duration().as_secs()).unwrap_or(i64::MAX),
         };
-        records::Credentials {
+        cluster_records::Credentials {
             endpoint: self.endpoint.clone(),
             ca_cert_hash: self.ca_cert_hash.clone(),
             token_id: self.token.as_ref().map(|token| token.id().to_owned()),

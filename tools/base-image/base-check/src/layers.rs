@@ -1,8 +1,8 @@
 //! Whether an image stands on these layers: decided by what they hold, as a layer that was compressed
 //! anew has another digest.
 
+use base_image_records::BaseState;
 use oci::{Digest, Image};
-use records::BaseState;
 
 /// The layers of an image, the lowest first, and the steps that made them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::time::SystemTime;
 
+use base_image_records::{Base, BaseState};
 use cli::Timestamp;
 use fault::{Fault, Kind};
 use oci::{Digest, Image, Index, Place, Platform, Reference, Source};
-use records::{Base, BaseState};
 use registry::{Error, Registries};
 
 use crate::layers::{self, Layers};

@@ -42,11 +42,11 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use base_image_records::{Base, BaseState};
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use fault::Kind;
 use oci::{Place, Platform};
-use records::{Base, BaseState};
 use registry::Registries;
 
 use crate::look::Look;

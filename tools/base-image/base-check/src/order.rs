@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use records::{Base, BaseState};
+use base_image_records::{Base, BaseState};
 
 /// An image with a record for each of its platforms.
 #[derive(Clone, Debug)]

@@ -3,7 +3,9 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use records::{Package, PackageType, PackageUpdate};
+use base_image_records::PackageUpdate;
+use image_records::Package;
+use records::PackageType;
 use version::Scheme;
 
 /// The packages that a rebuild brings in a newer version, by name.

@@ -1,7 +1,8 @@
 //! What somebody may do by all policies together, and whether that is a way to more.
 
+use base_image_records::Access;
 use iam::{Policy, Statement, pattern};
-use records::{Access, Finding, Status};
+use records::{Finding, Status};
 
 use crate::rules::{self, At};
 use crate::statement::{names_all, narrows};

@@ -1,7 +1,8 @@
 //! What of a policy was used, and the policy that allows no more.
 
+use base_image_records::SmallerPolicy;
 use iam::{Policy, Term, pattern};
-use records::{Finding, SmallerPolicy, Status};
+use records::{Finding, Status};
 use serde_json::Value;
 
 use crate::is_of_who_has_it;

@@ -150,7 +150,7 @@ fn resolved(value: &Value, arn: &dyn Fn(&str) -> Option<String>) -> Value {
 }
 
 /// The requests that make all of it in an account that has nothing yet.
-pub(crate) fn requests(wanted: &[Wanted], place: &Place) -> Vec<records::ImageBuilderRequest> {
+pub(crate) fn requests(wanted: &[Wanted], place: &Place) -> Vec<base_image_records::ImageBuilderRequest> {
     const FIRST: &str = "1.0.0";
     let arn = |reference: &str| {
         let (kind, name, hash) = parts(reference)?;
@@ -167,7 +167,7 @@ pub(crate) fn requests(wanted: &[Wanted], place: &Place) -> Vec<records::ImageBu
     let one = |one: &Wanted| {
         let (kind, _, hash) = parts(&one.name)?;
         let request = request(one.object.as_ref()?, hash.map(|_| FIRST), &arn);
-        Some(records::ImageBuilderRequest {
+        Some(base_image_records::ImageBuilderRequest {
             name: one.name.clone(),
             operation: format!("Create{}", kind.name),
             request,

@@ -9,7 +9,8 @@ mod services;
 mod settings;
 mod sshd;
 
-use records::{AuditFinding, Finding, Remedy, Status};
+use base_image_records::{AuditFinding, Remedy};
+use records::{Finding, Status};
 
 use crate::facts::Facts;
 use crate::rules::{Expected, Rule, Test};

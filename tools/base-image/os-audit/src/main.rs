@@ -76,11 +76,12 @@ mod system;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use base_image_records::{Audit, AuditFinding};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Moment, Out};
 use gate_options::{Case, Junit};
 use oci::Place;
-use records::{Audit, AuditFinding, Status};
+use records::Status;
 
 use crate::facts::Facts;
 use crate::rules::{Profile, Rule};

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use base_image_records::SettingForm;
 use conf::sshd;
-use records::{SettingForm, Severity};
+use records::Severity;
 use yaml::{Field, Keys, Problem, Problems};
 
 /// Ours.

@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use base_image_records::AuditPlace;
 use glob::{MatchOptions, Pattern};
-use records::AuditPlace;
 
 /// So many links one path may lead through, as in the kernel.
 const LINKS: usize = 40;

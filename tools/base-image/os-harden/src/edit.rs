@@ -1,7 +1,7 @@
 //! Texts of configurations, changed where they have to be and nowhere else.
 
+use base_image_records::SettingForm;
 use conf::{apt_conf, fstab};
-use records::SettingForm;
 
 /// Goes before a line that is taken out of use.
 const MARK: &str = "#os-harden# ";

@@ -1,8 +1,8 @@
 //! What os-audit found, as it comes through the pipe.
 
+use base_image_records::{Audit, AuditFinding, AuditPlace, Remedy};
 use change_options::Place;
 use cli::{Error, Input};
-use records::{Audit, AuditFinding, AuditPlace, Remedy};
 use serde::Deserialize;
 
 /// What an audit consists of.

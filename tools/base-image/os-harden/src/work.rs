@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use base_image_records::Remedy;
 use change::Wanted;
 use conf::accounts;
 use conf::sshd::{self, Line};
@@ -10,7 +11,6 @@ use conf::sysctl::{self, Assignment, DIRECTORIES, LAST, Reader};
 use fault::{Fault, Kind};
 use files::Attributes;
 use node::Machine;
-use records::Remedy;
 
 use crate::{access, edit, guard};
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use base_image_records::PodImage;
 use cli::{Context, Result};
 use manifests::{Values, template_line};
-use records::{Finding, PodImage};
+use records::Finding;
 use yaml_edit::{Node, Stream};
 
 use crate::image::{Image, Said};

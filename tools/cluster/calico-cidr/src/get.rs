@@ -3,7 +3,7 @@
 use calico::{Form, Name, Setting, State, encap_word, wrappings};
 use cidr::Family;
 use cli::Input;
-use records::{CalicoSetting, CalicoState};
+use cluster_records::{CalicoSetting, CalicoState};
 
 /// What the manifest says, in its order, wrappings last.
 pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use cli::Series;
-use records::{Certificate, Finding, Status};
+use cluster_records::Certificate;
+use records::{Finding, Status};
 
 /// When each certificate ends, and how many findings there are.
 pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<Series<'a>> {

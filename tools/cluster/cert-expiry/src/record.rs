@@ -5,21 +5,25 @@ use std::time::SystemTime;
 use crate::source::{Place, Scan, Seen};
 
 /// A record for every certificate.
-pub(crate) fn records(scan: &Scan, at: SystemTime) -> Vec<records::Certificate> {
+pub(crate) fn records(scan: &Scan, at: SystemTime) -> Vec<cluster_records::Certificate> {
     scan.seen
         .iter()
         .flat_map(|seen| (0_u32..).zip(&seen.chain).map(move |one| record(seen, one, at)))
         .collect()
 }
 
-fn record(seen: &Seen, (position, own): (u32, &x509::Certificate), at: SystemTime) -> records::Certificate {
+fn record(
+    seen: &Seen,
+    (position, own): (u32, &x509::Certificate),
+    at: SystemTime,
+) -> cluster_records::Certificate {
     let (field, leads_to) = match &seen.place {
         Place::Kubeconfig { field, .. } => (Some(field.clone()), None),
         Place::File { leads_to, .. } => (None, leads_to.as_ref().map(|path| path.display().to_string())),
         Place::Server(_) => (None, None),
     };
     let addresses = own.addresses.iter().map(ToString::to_string);
-    records::Certificate {
+    cluster_records::Certificate {
         source: seen.source.clone(),
         field,
         leads_to,

@@ -1,7 +1,9 @@
 //! What other commands found out: records of vip-status and etcd-check.
 
 use cli::Input;
-use records::{EtcdMember, Finding, Vip};
+use cluster_records::EtcdMember;
+use load_balancing_records::Vip;
+use records::Finding;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! A member as a record.
 
+use cluster_records::EtcdMember;
 use etcd::Member;
-use records::EtcdMember;
 
 use crate::judge::id;
 use crate::survey::{Seen, alarm_name};

@@ -71,7 +71,7 @@ pub(crate) fn save(
     }
     part.place()?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-    out.emit(&records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
+    out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
     Ok(Answer::Yes)
 }
 

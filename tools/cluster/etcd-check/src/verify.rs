@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::Instant;
 
 use cli::{Context, Error};
+use cluster_records::EtcdBackup;
 use etcd::bolt::{self, Database};
 use etcd::{Sealed, Trailer};
-use records::EtcdBackup;
 
 /// So much is read and hashed at once.
 const PIECE_BYTES: usize = 1 << 20;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use host_records::HostEntry;
 use platform::Platform;
-use records::HostEntry;
 use serde_json::{Map, Value, json};
 
 use crate::text::addresses;

@@ -1,6 +1,6 @@
 //! How much room the networks have.
 
-use records::NetworkSize;
+use cluster_records::NetworkSize;
 
 use crate::limits::{block_size, node_mask, pod_mtu};
 use crate::plan::{Kind, Network, Plan};

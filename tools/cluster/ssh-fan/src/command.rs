@@ -4,7 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cli::{Error, Input, Out};
-use records::{HostEntry, SshError, SshResult};
+use cluster_records::{SshError, SshResult};
+use host_records::HostEntry;
 use serde_json::Value;
 
 use crate::fan::Errand;

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cli::{Context, Error};
-use records::{HostEntry, SshError, SshResult};
+use cluster_records::{SshError, SshResult};
+use host_records::HostEntry;
 
 use crate::fan::Errand;
 use crate::session::Task;

@@ -5,8 +5,9 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Out, Progress};
+use cluster_records::{SshError, SshResult};
+use host_records::HostEntry;
 use process::{Many, Outcome, Stop};
-use records::{HostEntry, SshError, SshResult};
 
 use crate::judge;
 use crate::options::Pace;

@@ -1,7 +1,7 @@
 //! What ssh's own words mean.
 
+use cluster_records::SshError;
 use process::Kept;
-use records::SshError;
 
 /// What went wrong before or instead of the command, by ssh's log.
 ///

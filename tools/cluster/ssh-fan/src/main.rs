@@ -90,8 +90,8 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
+use host_records::HostEntry;
 use process::Stop;
-use records::HostEntry;
 
 use crate::command::Command;
 use crate::copy::Copy;

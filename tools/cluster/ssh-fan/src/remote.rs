@@ -1,6 +1,6 @@
 //! What is said to the far shell.
 
-use records::HostEntry;
+use host_records::HostEntry;
 
 /// One word, so that any POSIX shell reads it back as it is.
 pub(crate) fn quoted(word: &str) -> String {

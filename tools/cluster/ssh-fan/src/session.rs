@@ -7,9 +7,10 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster_records::{SshError, SshResult};
 use data_encoding::BASE64;
+use host_records::HostEntry;
 use process::{End, Job, Kept, Outcome, Sink};
-use records::{HostEntry, SshError, SshResult};
 
 use crate::judge;
 use crate::options::Reach;

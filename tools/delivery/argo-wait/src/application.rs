@@ -1,7 +1,7 @@
 //! An application of Argo CD, with the fields that are read.
 
+use delivery_records::{App, BadResource};
 use kube::Meta;
-use records::{App, BadResource};
 use serde::Deserialize;
 use serde_json::Value;
 use values::time;

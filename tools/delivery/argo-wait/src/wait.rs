@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Error, Look, Out, Result};
+use delivery_records::App;
 use fault::Kind;
-use records::App;
 
 use crate::application::{Application, Operation};
 use crate::clone::{Clone, Kin};

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use records::ChartValue;
+use delivery_records::ChartValue;
 
 /// A text in which `{files}` and `{changes}` stand for what changed.
 #[derive(Clone, Debug, PartialEq, Eq)]

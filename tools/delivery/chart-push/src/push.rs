@@ -4,9 +4,9 @@ use std::io::Write;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Error, Look, Out};
+use delivery_records::ChartPush;
 use fault::{Kind, Reason};
 use process::End;
-use records::ChartPush;
 
 use crate::Args;
 use crate::clone::Clone;

@@ -1,8 +1,8 @@
 //! What is wanted of a file, and the file with it.
 
 use cli::{Context, Error};
+use delivery_records::ChartValue;
 use oci::Reference;
-use records::ChartValue;
 use yaml_edit::{Edits, Node, Stream, Style, Value};
 
 use crate::image::{self, At, Kind, Part};

@@ -57,8 +57,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
+use delivery_records::ChartValue;
 use oci::Reference;
-use records::ChartValue;
 use yaml_edit::Stream;
 
 use crate::chart::Bump;

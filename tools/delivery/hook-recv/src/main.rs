@@ -74,10 +74,10 @@ use std::thread;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Duration, Error, Out};
+use delivery_records::HookState;
 use fault::Secret;
 use glob::Pattern;
 use process::Stop;
-use records::HookState;
 use tokio::runtime::Builder;
 use units::Size;
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Answer, Context};
+use delivery_records::{HookEvent, HookState};
 use process::{End, Job, Many, Sink, Stop};
-use records::{HookEvent, HookState};
 
 use crate::Start;
 use crate::spool::{Ended, Spool, Work, beside};

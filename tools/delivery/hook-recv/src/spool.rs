@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cli::{Context, Error};
+use delivery_records::{HookEvent, HookState};
 use gitlab_hook::{Hook, News};
-use records::{HookEvent, HookState};
 use rusqlite::hooks::Wal;
 use rusqlite::types::{FromSql, FromSqlResult, ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, TransactionBehavior, params};

@@ -5,10 +5,10 @@ use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
+use delivery_records::BuildResult;
 use fault::Kind;
 use http_options::{Request, Site, url_part};
 use process::Stop;
-use records::BuildResult;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

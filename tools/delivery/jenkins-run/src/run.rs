@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Look, Out, Result};
+use delivery_records::{Build, BuildResult};
 use fault::Kind;
 use process::{Piped, Stop};
-use records::{Build, BuildResult};
 
 use crate::Args;
 use crate::jenkins::{self, Asked, Jenkins, Job, Place};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use delivery_records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
 use gate_options::{Case, Cause, Outcome, Unread};
 use junit::Report;
-use records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
 
 /// Tests that failed before, by class and name.
 pub(crate) type Known = BTreeSet<(String, String)>;

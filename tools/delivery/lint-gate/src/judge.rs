@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use cli::{Error, Input};
+use delivery_records::{LintCounts, LintFinding, LintLevel};
 use gate_options::Unread;
 use lint::{Found, Report};
-use records::{Finding, LintCounts, LintFinding, LintLevel, Severity, Status};
+use records::{Finding, Severity, Status};
 use serde_json::Value;
 
 use crate::source::Sources;

@@ -58,8 +58,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Input, Out};
+use delivery_records::LintLevel;
 use gate_options::{Case, Junit, Reports};
-use records::LintLevel;
 
 use judge::{Baseline, Seen};
 use source::Sources;

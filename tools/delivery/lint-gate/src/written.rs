@@ -1,6 +1,7 @@
 //! Findings in the forms of others.
 
-use records::{LintFinding, LintLevel, Status};
+use delivery_records::{LintFinding, LintLevel};
+use records::Status;
 use serde_json::{Value, json};
 
 use crate::judge::by_tool;

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use cli::{Error, Input};
+use delivery_records::Rollout;
+use image_records::{Push, Signature, Verdict};
 use oci::Digest;
-use records::{Push, Rollout, Signature, Verdict};
 use serde::Deserialize;
 
 use crate::family::Family;

@@ -62,12 +62,12 @@ use std::time::Instant;
 
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out};
+use delivery_records::{Rollout, RunningImage};
 use fault::Kind;
 use kube::Client;
 use kube_options::Cluster;
 use oci::{Digest, Reference};
 use process::Stop;
-use records::{Rollout, RunningImage};
 use registry_options::Registries;
 
 use crate::family::Family;

@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
+use delivery_records::RunningImage;
 use kube::{Client, Container, ContainerStatus, Pod};
 use oci::Reference;
-use records::RunningImage;
 
 use crate::family::{Family, Running};
 use crate::workload::{Maker, Workload, containers};

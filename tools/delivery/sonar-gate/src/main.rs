@@ -41,9 +41,9 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Look, Out};
+use delivery_records::{GateCondition, QualityGate};
 use gate_options::{Case, Cause, Junit, Outcome};
 use http_options::{Server, Site, url_part};
-use records::{GateCondition, QualityGate};
 
 use server::{ProjectStatus, Status, Submitted, Task, TaskAnswer};
 

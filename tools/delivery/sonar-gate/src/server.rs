@@ -1,6 +1,6 @@
 //! What the scanner leaves, and what the server answers.
 
-use records::{GateCondition, QualityGate};
+use delivery_records::{GateCondition, QualityGate};
 use serde::Deserialize;
 
 /// What `report-task.txt` says.

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BinaryHeap};
 
 use cli::Error;
+use delivery_records::TagChoice;
 use oci::{Config, Index, Manifest, Platform, Reference};
-use records::TagChoice;
 use registry::{Aim, Registries, Repository};
 
 use crate::known::{Kept, Look};

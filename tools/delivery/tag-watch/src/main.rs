@@ -56,9 +56,9 @@ use std::str::FromStr;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
+use delivery_records::TagChoice;
 use fault::Kind;
 use oci::{Digest, Platform, Reference};
-use records::TagChoice;
 use regex::Regex;
 use registry::login::Access;
 use version::Constraint;

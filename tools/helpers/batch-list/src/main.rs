@@ -34,7 +34,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use handover::Batch;
-use records::WaitingBatch;
+use logging_records::WaitingBatch;
 
 /// So much is printed at a time.
 const PIECE_BYTES: usize = 256 << 10;

@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
+use page_records::Drawing;
 use plot::{Kind, Rows, Shape, Value, escape, grouped};
-use records::{Drawing, Status};
+use records::Status;
 
 use crate::part::{Cell, Column, Part};
 use crate::words;

@@ -1,7 +1,7 @@
 //! Lines of JSON, as parts with columns.
 
 use ndjson::Value;
-use records::PagePart;
+use page_records::PagePart;
 use values::time;
 
 /// A part of the page.

@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use cli::{Context, Error};
+use image_records::BuiltImage;
 use oci::{ArchiveWriter, Descriptor, Image, Index, Layout, Manifest, Place, Sink, Source};
-use records::BuiltImage;
 
 use crate::base::Base;
 

@@ -29,7 +29,7 @@ pub(crate) struct Edited {
     /// The labels each platform has then.
     pub(crate) labels: Vec<(String, Labels)>,
     changes: Vec<Change>,
-    images: Vec<records::Image>,
+    images: Vec<image_records::Image>,
     /// The platforms that were not asked for.
     others: Vec<String>,
     /// What has been visited: an index may name one many times.

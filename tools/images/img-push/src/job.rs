@@ -7,8 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Error, Out, Progress};
+use image_records::Push;
 use oci::{ArchiveWriter, Layout, Place, Source};
-use records::Push;
 use registry::{Aim, Registries, Report, Target};
 
 use crate::Args;

@@ -47,8 +47,9 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
+use image_records::Package;
 use oci::{Image, Place, Platform};
-use records::{Package, PackageType};
+use records::PackageType;
 use registry::Registries;
 use serde::Serialize;
 

@@ -3,7 +3,8 @@
 use std::time::SystemTime;
 
 use cli::{Context, Input};
-use records::{Status, Vulnerability};
+use image_records::Vulnerability;
+use records::Status;
 use vex::{Statement, Subject, Vex, Waiver, Waivers};
 use yaml::{Field, Problem, Problems};
 

@@ -73,8 +73,8 @@ use std::time::SystemTime;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
+use image_records::{Coverage, CoveredSet, DataState};
 use oci::{Place, Platform};
-use records::{Coverage, CoveredSet, DataState};
 use sbom::Bom;
 
 use crate::judged::Judges;

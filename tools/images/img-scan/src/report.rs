@@ -8,7 +8,8 @@ mod sarif;
 use std::time::SystemTime;
 
 use clap::ValueEnum;
-use records::{Coverage, Severity, Vulnerability};
+use image_records::{Coverage, Vulnerability};
+use records::Severity;
 use sbom::Bom;
 use serde::Serialize;
 

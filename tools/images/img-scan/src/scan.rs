@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
 use advisories::{Database, Harmless, Hit};
-use records::{
-    Coverage, CoveredSet, DataState, Finding, Package, PackageType, Severity, Status, Unread, Vulnerability,
-};
+use image_records::{Coverage, CoveredSet, DataState, Package, Unread, Vulnerability};
+use records::{Finding, PackageType, Severity, Status};
 use sbom::Bom;
 
 /// What packages are judged by.
@@ -198,8 +197,12 @@ mod tests {
     /// and is at a second place with this owner.
     fn judged(version: &str, second: Option<&str>) -> Vec<(String, Status, Option<String>)> {
         let mut builder = advisories::Builder::default();
-        let feed =
-            records::VulnerabilityFeed { name: "osv".into(), date: None, sha256: String::new(), records: 0 };
+        let feed = image_records::VulnerabilityFeed {
+            name: "osv".into(),
+            date: None,
+            sha256: String::new(),
+            records: 0,
+        };
         builder.begin(feed, false);
         for entry in ENTRIES {
             let Content::Advisory(advisory) = osv_json(entry.as_bytes()).unwrap().content else {

@@ -53,8 +53,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
 use fault::Secret;
+use image_records::Signature;
 use oci::{Digest, Reference};
-use records::Signature;
 use registry::{Aim, Registries, Repository};
 
 use crate::key::{Private, Public};

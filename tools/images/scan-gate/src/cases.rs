@@ -1,7 +1,7 @@
 //! A verdict as test cases.
 
 use gate_options::{Case, Cause, Outcome};
-use records::{Judged, Verdict};
+use image_records::{Judged, Verdict};
 
 /// What may not pass fails; what has some more time, or somebody's word, is skipped.
 pub(crate) fn of(verdict: &Verdict) -> impl Iterator<Item = Case> {

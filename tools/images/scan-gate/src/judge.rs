@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use records::{Coverage, Judged, Severity, Status, Verdict, Vulnerability};
+use image_records::{Coverage, Judged, Verdict, Vulnerability};
+use records::{Severity, Status};
 
 use crate::policy::{Policy, Rules};
 

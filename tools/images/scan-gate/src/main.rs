@@ -68,7 +68,7 @@ use clap::Parser;
 use cli::{Answer, Error, Input, Out};
 use fault::Kind;
 use gate_options::{Case, Junit};
-use records::{Coverage, Verdict, Vulnerability};
+use image_records::{Coverage, Verdict, Vulnerability};
 use serde::Deserialize;
 
 #[derive(Parser)]

@@ -8,7 +8,8 @@ use std::time::SystemTime;
 use advisories::feed::{self, Content, LeftOut};
 use advisories::{Builder, Built};
 use cli::{Context, Error, Rejects, Result};
-use records::{Reject, VulnerabilityFeed};
+use image_records::VulnerabilityFeed;
+use records::Reject;
 
 use crate::Args;
 use crate::entries::{Entry, Form, ending, is_osv, read_all, unpacked, whole};

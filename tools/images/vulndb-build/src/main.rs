@@ -55,7 +55,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Answer, Context, Error};
 use files::Attributes;
-use records::VulnerabilityDatabase;
+use image_records::VulnerabilityDatabase;
 
 use crate::feeds::Collector;
 

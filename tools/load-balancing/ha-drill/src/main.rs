@@ -120,9 +120,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
+use load_balancing_records::{DrillPlan, DrillRequest, DrillRun, PredictedMs};
 use options::Options;
 use probe::Sample;
-use records::{DrillPlan, DrillRequest, DrillRun, PredictedMs};
 use run::{Drill, Outcome, Trouble};
 
 /// A client later than this puts the figures in doubt, milliseconds.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use load_balancing_records::{PredictedMs, Spread};
 use probe::Sample;
-use records::{PredictedMs, Spread};
 
 /// What clients saw. Times count from the first client.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, Metrics, Result};
+use load_balancing_records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
 use probe::{Pace, Target, Trust};
 use process::Stop;
-use records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
 
 use crate::health::{Curfew, Health};
 use crate::holder::Node;

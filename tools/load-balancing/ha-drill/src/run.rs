@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use load_balancing_records::{DrillRun, LongLived};
 use probe::{Held, Holding, Load, Pace, Sample};
-use records::{DrillRun, LongLived};
 
 use crate::guard::Guard;
 use crate::health::{Curfew, Health, command};

@@ -4,8 +4,8 @@ use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
 
+use load_balancing_records::{VrrpEvent, VrrpState};
 use process::{End, Limits};
-use records::{VrrpEvent, VrrpState};
 
 /// A command and the state it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
 use keepalived::Event;
-use records::{VrrpEntry, VrrpEvent, VrrpState, VrrpStates};
+use load_balancing_records::{VrrpEntry, VrrpEvent, VrrpState, VrrpStates};
 
 /// How far back the state file remembers, and no more than so many changes of each.
 const MEMORY: Duration = Duration::from_hours(1);

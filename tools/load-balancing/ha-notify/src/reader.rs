@@ -8,8 +8,8 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error, Metrics, Out, Result};
 use files::{Attributes, Durability, Lock};
 use keepalived::Event;
+use load_balancing_records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
 use process::Stop;
-use records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
 
 use crate::Args;
 use crate::hook::Hook;

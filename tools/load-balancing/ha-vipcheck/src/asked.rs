@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use records::{Check, VipCheck};
+use load_balancing_records::{Check, VipCheck};
 
 /// A verdict with what the watcher needs to judge how much it is worth.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use haproxy::Socket;
-use records::Check;
+use load_balancing_records::Check;
 
 use crate::Args;
 use crate::asked::{check, failed};

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 
+use load_balancing_records::{Check, CheckedVip, VipCheck};
 use probe::Cause;
-use records::{Check, CheckedVip, VipCheck};
 
 use crate::asked::{Asked, check, failed, millis};
 use crate::haproxies::Haproxy;

@@ -7,10 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use files::{Attributes, Durability};
+use load_balancing_records::Check;
 use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{UtimensatFlags, utimensat};
 use nix::sys::time::TimeSpec;
-use records::Check;
 
 use crate::asked::{check, failed};
 

@@ -5,8 +5,8 @@ use std::thread;
 use std::time::{Instant, SystemTime};
 
 use cli::Context;
+use load_balancing_records::Check;
 use probe::{Cause, Reply, Target, Trust};
-use records::Check;
 
 use crate::Args;
 use crate::asked::{failed, millis};

@@ -1,7 +1,7 @@
 //! What several checks amount to.
 
+use load_balancing_records::Check;
 use probe::Cause;
-use records::Check;
 
 use crate::ApiDown;
 use crate::urls::Answered;

@@ -10,9 +10,9 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context};
+use load_balancing_records::{Check, VipCheck};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::Stop;
-use records::{Check, VipCheck};
 
 use crate::asked::{Asked, check, failed};
 use crate::pids::Processes;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use records::{Fate, Partial, Prediction};
+use load_balancing_records::{Fate, Partial, Prediction};
 
 /// The longest line of an explanation.
 const WIDTH: usize = 84;

@@ -181,7 +181,7 @@ mod tests {
             for case in
                 ["haproxy-killed", "haproxy-hung", "keepalived-stopped", "carrier", "failback", "api-killed"]
             {
-                let span = |of: &[records::Prediction]| {
+                let span = |of: &[load_balancing_records::Prediction]| {
                     of.iter().find(|one| one.case == case).map(|one| (one.min_ms, one.max_ms))
                 };
                 assert_eq!(span(&said), span(&promised), "{case}");

@@ -246,7 +246,7 @@ impl Haproxy {
         master.processes(self.deadline).doing(format!("asking {}", master.path().display()))
     }
 
-    fn measure(&self) -> cli::Result<Vec<records::Metric>> {
+    fn measure(&self) -> cli::Result<Vec<monitoring_records::Metric>> {
         let workers = if self.master.is_some() { self.workers()? } else { Vec::new() };
         Ok(metrics::of(&self.servers(None)?, &workers))
     }

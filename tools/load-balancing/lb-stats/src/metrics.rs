@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use cli::Context;
 use files::Attributes;
 use haproxy::{LbServer, LbWorker, WorkerRole};
-use records::Metric;
+use monitoring_records::Metric;
 
 /// Name, unit and meaning of every metric.
 const METRICS: [(&str, Option<&str>, &str); 9] = [

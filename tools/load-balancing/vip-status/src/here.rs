@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cli::{Context, Error, Result};
 use keepalived::{Daemon, Instance};
-use records::VrrpState;
+use load_balancing_records::VrrpState;
 
 /// A keepalived answers within milliseconds; one that takes longer hangs.
 pub(crate) const ANSWER: Duration = Duration::from_secs(1);

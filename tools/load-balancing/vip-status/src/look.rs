@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use arp_ndp::{Mac, Survey};
 use cli::{Context, Error, Result};
-use records::{CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpScope, VrrpStates};
+use load_balancing_records::{CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpScope, VrrpStates};
 
 use crate::here::Keepalived;
 use crate::{Ask, Peer};

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out, Result};
-use records::{CheckFile, Vip};
+use load_balancing_records::{CheckFile, Vip};
 
 use crate::here::Keepalived;
 use crate::look::{self, Question};

@@ -5,8 +5,8 @@ use std::io::{ErrorKind, Read};
 
 use cli::{Context, Error};
 use intake::Intake;
+use logging_records::LogLines;
 use process::Awaited;
-use records::LogLines;
 
 /// How a record before lines begins.
 const RECORD: &[u8] = b"{\"record\":\"log-lines\",";

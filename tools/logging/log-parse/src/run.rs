@@ -6,8 +6,8 @@ use std::sync::Arc;
 use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
 use intake::Intake;
 use log_lines::{Counts, Events, Rules};
+use logging_records::{LogLines, LogMatch};
 use process::{Awaited, Stop};
-use records::{LogLines, LogMatch};
 
 use crate::Args;
 use crate::blocks::Blocks;

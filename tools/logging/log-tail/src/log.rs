@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use cli::Context;
-use records::LogLines;
+use logging_records::LogLines;
 use serde::{Deserialize, Serialize};
 
 use crate::lookout::Seen;

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context};
+use logging_records::LogLines;
 use process::Stop;
-use records::LogLines;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::alarm::Alarm;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Out};
 use handover::Handover;
-use records::LogLines;
+use logging_records::LogLines;
 
 use crate::log::Log;
 use crate::state::{Content, State};

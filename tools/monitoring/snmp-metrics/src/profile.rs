@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Error, Input, Result};
-use records::Health;
+use monitoring_records::Health;
 use snmp::Oid;
 use yaml::{Field, Keys, Problem, Problems, Value};
 

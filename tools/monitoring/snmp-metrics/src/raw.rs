@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime};
 
 use cli::{Answer, Context, Out};
 use metric_options::Target;
-use records::{Scrape, SnmpValue};
+use monitoring_records::{Scrape, SnmpValue};
 use snmp::{Binding, Oid};
 use snmp_agent::{Access, Agent, Result};
 

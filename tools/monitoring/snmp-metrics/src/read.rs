@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use metric_options::Reading;
-use records::Metric;
+use monitoring_records::Metric;
 use snmp::Oid;
 use snmp_agent::{Agent, Result};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use records::{Limits, Metric};
+use monitoring_records::{Limits, Metric};
 use snmp::{Oid, Value};
 
 use crate::profile::{Column, Group, Meaning, Measure};
@@ -182,7 +182,10 @@ groups:
     fn a_value_has_its_scale_its_limits_and_the_health_of_its_row() {
         let (metrics, odd) = told([235, 3, 470], "Inlet Temp");
         let [temperature, health] = &metrics[..] else { panic!("two metrics") };
-        assert_eq!((temperature.value, temperature.health), (Some(23.5), Some(records::Health::Critical)));
+        assert_eq!(
+            (temperature.value, temperature.health),
+            (Some(23.5), Some(monitoring_records::Health::Critical))
+        );
         assert_eq!(temperature.limits.unwrap().upper_critical, Some(47.0));
         assert_eq!((health.value, health.labels["part"].as_str(), odd), (Some(2.0), "probe", 0));
     }

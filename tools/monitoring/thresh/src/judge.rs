@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use records::{Finding, Health, Metric, Severity, Status};
+use monitoring_records::{Health, Metric};
+use records::{Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{Edge, Limit};
@@ -165,7 +166,7 @@ fn own(metric: &Metric) -> (Edge, Edge) {
 mod tests {
     use super::*;
     use crate::limits::parse;
-    use records::Limits;
+    use monitoring_records::Limits;
 
     fn metric(value: Option<f64>, minute: u32) -> Metric {
         let mut metric = Metric::of("temperature_celsius", value, "celsius", [("name", "Inlet".to_owned())]);

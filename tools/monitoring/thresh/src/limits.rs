@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use records::Metric;
+use monitoring_records::Metric;
 use yaml::{Field, Problem, Problems, Value};
 
 /// All limits, and when a value counts as missing.

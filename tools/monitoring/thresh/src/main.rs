@@ -53,8 +53,9 @@ use clap::Parser;
 use cli::{Answer, Context, Input, Moment, Out, State};
 use judge::Memory;
 use limits::Limits;
+use monitoring_records::Metric;
 use process::Stop;
-use records::{Finding, Metric};
+use records::Finding;
 use serde::Deserialize;
 
 #[derive(Parser)]

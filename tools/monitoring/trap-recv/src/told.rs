@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
-use records::{HardwareEvent, Trap, Variable};
+use monitoring_records::{HardwareEvent, Trap, Variable};
 use snmp::{Binding, Body, Kind, Oid, Value};
 
 use crate::receiver::Told;

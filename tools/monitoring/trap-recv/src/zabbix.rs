@@ -7,7 +7,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Result};
-use records::Trap;
+use monitoring_records::Trap;
 
 /// A file that grows by whole entries, until somebody moves it away.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ fn entry(trap: &Trap) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use records::{SnmpKind, Variable};
+    use monitoring_records::{SnmpKind, Variable};
 
     fn trap(value: &str) -> Trap {
         Trap {

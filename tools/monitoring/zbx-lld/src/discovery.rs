@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use records::{Limits, Metric, Scrape};
+use monitoring_records::{Limits, Metric, Scrape};
 use zabbix::Part;
 
 use crate::title;

@@ -44,7 +44,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
-use records::{Metric, Scrape, ZabbixValue};
+use monitoring_records::{Metric, Scrape, ZabbixValue};
 use serde_json::Value;
 
 use crate::discovery::Targets;

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Input, Out, Rejects, Result};
+use monitoring_records::ZabbixItem;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
-use records::{Bad, ZabbixItem};
+use records::Bad;
 use zabbix::{Sender, Value};
 
 use crate::Args;

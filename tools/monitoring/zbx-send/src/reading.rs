@@ -2,7 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use records::{Bad, Metric, Scrape};
+use monitoring_records::{Metric, Scrape};
+use records::Bad;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use zabbix::{Key, Part, Pattern, Value};

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Result};
 use http_options::{Access, Url};
+use monitoring_records::ZabbixItem;
 use process::Stop;
-use records::ZabbixItem;
 use serde_json::{Value as Json, json};
 use zabbix::Value;
 

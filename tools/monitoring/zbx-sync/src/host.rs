@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use records::HostEntry;
+use host_records::HostEntry;
 use serde_json::{Value, json};
 use zabbix::Pattern;
 

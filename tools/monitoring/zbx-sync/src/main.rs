@@ -51,8 +51,8 @@ use change_options::{Verb, Wanted};
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, secret};
 use fault::Secret;
+use host_records::HostEntry;
 use http_options::{Access, Url};
-use records::HostEntry;
 use zabbix::Pattern;
 
 use crate::host::Interface;

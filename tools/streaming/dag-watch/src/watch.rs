@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Out};
 use process::Stop;
-use records::{DagRun, DagState};
+use streaming_records::{DagRun, DagState};
 
 use crate::api::{Api, Asked, Task, Times, final_word, may_be_done};
 use crate::kept::{Kept, Place};

@@ -8,7 +8,7 @@ use cli::{Answer, Context, Error, Kept, Out};
 use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
 use handover::Handover;
 use process::Stop;
-use records::{Checkpoint, LogPlace};
+use streaming_records::{Checkpoint, LogPlace};
 
 use crate::ack::Acks;
 use crate::job::Job;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error};
-use records::Checkpoint;
+use streaming_records::Checkpoint;
 
 /// A million rows of an overlap, and some.
 const LIMIT_BYTES: u64 = 1 << 28;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Place, Result};
-use records::Lag;
+use streaming_records::Lag;
 
 use crate::judge::{Known, Seen, judge};
 

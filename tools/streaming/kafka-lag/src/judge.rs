@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use records::{Lag, LagState};
+use streaming_records::{Lag, LagState};
 
 /// What is known of a group in a partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

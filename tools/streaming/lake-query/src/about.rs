@@ -5,8 +5,8 @@ use std::sync::Arc;
 use cli::{Answer, Context, Error, Out};
 use lake::{Topic, Type};
 use process::Stop;
-use records::{LakeColumn, LakeTable};
 use serde_json::{Value, json};
+use streaming_records::{LakeColumn, LakeTable};
 use values::time;
 
 use crate::place::Place;

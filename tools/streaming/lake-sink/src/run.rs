@@ -10,7 +10,8 @@ use fault::Kind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
 use pipeline::PartitionOf;
 use process::Stop;
-use records::{LakeFile, Reject};
+use records::Reject;
+use streaming_records::LakeFile;
 
 use crate::Args;
 use crate::job::{From, Job};

@@ -99,7 +99,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Context, Input, Out};
 use pipeline::{Secret, Span};
 use process::Stop;
-use records::Load;
+use streaming_records::Load;
 
 use crate::job::{Job, Warehouse};
 

@@ -7,7 +7,7 @@ use aws_options::{Access, Aws};
 use cli::{Context, Error};
 use lake::{Commit, Lake, S3Options, Store};
 use process::Stop;
-use records::Load;
+use streaming_records::Load;
 
 /// Opens the lake of a URL.
 pub(crate) fn open(url: &str, aws: &Aws, stop: &Arc<Stop>) -> cli::Result<Lake> {

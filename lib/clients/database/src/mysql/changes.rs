@@ -11,7 +11,7 @@ use mysql_async::binlog::row::BinlogRow;
 use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
-use records::LogPlace;
+use streaming_records::LogPlace;
 
 use super::connection::{Connection, purged, quoted};
 use super::gaps::{self, Nature};

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use futures_util::StreamExt;
-use records::LogPlace;
+use streaming_records::LogPlace;
 use tokio_postgres::RowStream;
 
 use super::connection::{Connection, literal};

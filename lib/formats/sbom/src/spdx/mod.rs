@@ -4,7 +4,8 @@
 mod graph;
 mod tags;
 
-use records::{PackageList, PackageType, Unread};
+use image_records::{PackageList, Unread};
+use records::PackageType;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -17,7 +17,8 @@ use std::fmt;
 use fault::{Fault, Kind};
 pub use file::File;
 use file::together;
-use records::{Finding, Prediction};
+use load_balancing_records::Prediction;
+use records::Finding;
 use rule::Rule;
 
 /// Why a file cannot be judged.

@@ -39,7 +39,7 @@ fn maven(group: &str, artifact: &str, version: &str) -> Vec<u8> {
 }
 
 fn seen(told: &Told) -> Vec<(String, &str, bool)> {
-    let package = |package: &records::Package| format!("{}@{}", package.name, package.version);
+    let package = |package: &image_records::Package| format!("{}@{}", package.name, package.version);
     told.packages.iter().map(|p| (package(p), p.location.as_str(), p.confidence == Confidence::Low)).collect()
 }
 

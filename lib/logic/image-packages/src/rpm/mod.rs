@@ -8,7 +8,8 @@ mod header;
 mod ndb;
 mod sqlite;
 
-use records::{Package, PackageType, Unread};
+use image_records::{Package, Unread};
+use records::PackageType;
 use sbom::Purl;
 
 use crate::owners::Owners;

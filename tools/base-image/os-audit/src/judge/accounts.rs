@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use base_image_records::Remedy;
 use conf::accounts::User;
-use records::Remedy;
 
 use super::Found;
 use crate::facts::{Facts, Known};

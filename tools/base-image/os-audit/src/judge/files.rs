@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use records::{Remedy, Status};
+use base_image_records::Remedy;
+use records::Status;
 
 use super::Found;
 use crate::facts::Facts;

@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use base_image_records::Remedy;
 use conf::fstab::{self, Fstab};
 use conf::sysctl::{self, Reader};
-use records::Remedy;
 
 use super::{Found, services, value};
 use crate::facts::Facts;

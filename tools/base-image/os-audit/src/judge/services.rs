@@ -1,6 +1,6 @@
 //! Units: installed, wanted at boot, masked.
 
-use records::Remedy;
+use base_image_records::Remedy;
 
 use super::Found;
 use crate::facts::Facts;

@@ -1,7 +1,8 @@
 //! Files of keys and values, and words that should be in none.
 
+use base_image_records::{Remedy, SettingForm};
 use conf::apt_conf;
-use records::{Remedy, SettingForm, Status};
+use records::Status;
 
 use super::{Found, value};
 use crate::facts::Facts;

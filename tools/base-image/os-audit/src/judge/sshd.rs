@@ -1,7 +1,8 @@
 //! The SSH daemon: what holds for all, and what for some.
 
+use base_image_records::Remedy;
 use conf::sshd;
-use records::{Remedy, Status};
+use records::Status;
 
 use super::{Found, value};
 use crate::facts::Facts;

@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use base_image_records::AuditPlace;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::statfs::{self, FsType, statfs};
-use records::AuditPlace;
 
 use super::{Kind, Node, System};
 

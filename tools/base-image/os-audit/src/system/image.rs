@@ -2,8 +2,8 @@
 
 use std::io::Read;
 
+use base_image_records::AuditPlace;
 use oci::{Entry, Image, Limits};
-use records::AuditPlace;
 
 use super::{Kind, Node, System, limit_bytes};
 

@@ -1,6 +1,7 @@
 //! Whether the API servers reach etcd, and what etcd-check found.
 
-use records::{EtcdMember, Finding, Rule, Severity, Status};
+use cluster_records::EtcdMember;
+use records::{Finding, Rule, Severity, Status};
 
 use super::{CLUSTER, joined, rule};
 use crate::ask::Server;

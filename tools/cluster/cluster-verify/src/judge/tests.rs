@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use records::{Finding, Status, VipVerdict};
+use load_balancing_records::VipVerdict;
+use records::{Finding, Status};
 use serde_json::{Value, json};
 
 use super::samples::{NOW, healthy, node, nodes, platform, seen, server};

@@ -2,8 +2,9 @@
 
 use std::net::IpAddr;
 
+use load_balancing_records::{Vip, VipVerdict};
 use platform::Platform;
-use records::{Finding, Rule, Severity, Status, Vip, VipVerdict};
+use records::{Finding, Rule, Severity, Status};
 
 use super::{CLUSTER, api, joined, rule};
 use crate::ask::Server;

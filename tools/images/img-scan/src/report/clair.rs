@@ -75,7 +75,8 @@ pub(super) fn report(scan: &Scanned) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use records::{Coverage, Package, PackageType};
+    use image_records::{Coverage, Package};
+    use records::PackageType;
 
     use super::*;
 

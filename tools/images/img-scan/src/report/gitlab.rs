@@ -1,6 +1,7 @@
 //! GitLab's container scanning report, schema 15.0.4.
 
-use records::{Status, Vulnerability};
+use image_records::Vulnerability;
+use records::Status;
 use serde_json::{Value, json};
 
 use super::{Scanned, title};

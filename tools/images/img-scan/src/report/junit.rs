@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use records::{CoveredSet, DataState, Status, Vulnerability};
+use image_records::{CoveredSet, DataState, Vulnerability};
+use records::Status;
 
 use super::{Scanned, title};
 use crate::scan::named;
@@ -77,7 +78,8 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use records::{Coverage, PackageType};
+    use image_records::Coverage;
+    use records::PackageType;
 
     use super::*;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use image_records::{DataState, Vulnerability};
 use quoting::url_part;
-use records::{DataState, Severity, Status, Vulnerability};
+use records::{Severity, Status};
 use serde_json::{Value, json};
 
 use super::{Scanned, title};
@@ -114,7 +115,7 @@ fn score(severity: Severity) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use records::{Coverage, Unread};
+    use image_records::{Coverage, Unread};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use records::{LbServer, LbWorker, ServerStatus, WorkerRole};
+use load_balancing_records::{LbServer, LbWorker, ServerStatus, WorkerRole};
 
 use super::NoSuch;
 

@@ -162,7 +162,7 @@ impl Operator {
 mod tests {
     use super::*;
 
-    fn servers() -> Vec<records::LbServer> {
+    fn servers() -> Vec<load_balancing_records::LbServer> {
         let one = |backend, server, status, sessions| {
             let rows = [("pxname", backend), ("svname", server), ("status", status), ("scur", sessions)];
             rows.map(|(name, value)| format!("S.{backend}.{server}.0.{name}.1:K:str:{value}\n")).concat()

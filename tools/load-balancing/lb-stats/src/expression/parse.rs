@@ -8,7 +8,7 @@
 //! operator   = ">=" | "<=" | "==" | "=" | "!=" | ">" | "<"
 //! ```
 
-use records::ServerStatus;
+use load_balancing_records::ServerStatus;
 
 use super::call::{Call, FUNCTIONS, Takes};
 use super::{Node, Operator, Term};

@@ -3,8 +3,8 @@
 use cli::{Answer, Context, Error, Out};
 use lake::{Commit, Lake};
 use ndjson::Line;
-use records::Load;
 use sha2::{Digest, Sha256};
+use streaming_records::Load;
 
 use super::loader::{Loader, Name};
 use crate::of_lake::{add, id, topic_of};

@@ -4,7 +4,8 @@ use cli::{Answer, Aside, Context, Error, Rejects};
 use database::load::{Session, Target};
 use ndjson::Line;
 use process::Stop;
-use records::{Bad, Load, LoadPlan};
+use records::Bad;
+use streaming_records::{Load, LoadPlan};
 
 use super::input::by_content;
 use super::loading::{Done, Loading};

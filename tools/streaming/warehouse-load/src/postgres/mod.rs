@@ -13,7 +13,7 @@ use cli::{Answer, Batch, Context, Error, Input, Out};
 use database::load::Session;
 use database::{Patience, Url};
 use process::Stop;
-use records::Load;
+use streaming_records::Load;
 
 use self::loader::{Loader, Name, told};
 use crate::Asked;

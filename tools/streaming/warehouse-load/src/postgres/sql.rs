@@ -108,8 +108,8 @@ impl Sql {
 
     /// Names no column that an earlier release lacks: the others have defaults, and two releases may
     /// load side by side.
-    pub(crate) fn note(&self, load: &records::Load) -> String {
-        let records::Load { rows, inserted, updated, unchanged, superseded, rejected, .. } = load;
+    pub(crate) fn note(&self, load: &streaming_records::Load) -> String {
+        let streaming_records::Load { rows, inserted, updated, unchanged, superseded, rejected, .. } = load;
         let words = [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| literal(text));
         format!(
             "INSERT INTO {} (target, load_id, source, sha256, rows, inserted, updated, unchanged, superseded, rejected) \

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use cli::{Answer, Context, Error, Out};
 use lake::{Commit, Lake};
 use process::Stop;
-use records::{Load, LoadPlan};
 use serde_json::json;
+use streaming_records::{Load, LoadPlan};
 
 use self::api::{Api, End, Failure};
 use self::columns::Column;

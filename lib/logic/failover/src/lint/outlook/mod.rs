@@ -18,9 +18,9 @@ use std::path::Path;
 
 use conf::haproxy;
 use election::Outcome;
+use load_balancing_records::{Fate, Prediction};
 use node::Node;
 use probe::Machine;
-use records::{Fate, Prediction};
 use servers::{Loss, Seen};
 
 use super::pair::{self, Side};

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use conf::haproxy::{Config, Line};
-use records::Partial;
+use load_balancing_records::Partial;
 
 use crate::lint::haproxy::{Proxy, duration_ms, served};
 use crate::timing::whole;
