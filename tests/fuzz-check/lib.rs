@@ -1,0 +1,80 @@
+//! Compiles every fuzz target as a module, so the workspace build type-checks them without
+//! libFuzzer or a nightly compiler. `cargo xtask floors` checks that the list is complete.
+
+// Nothing calls the targets, and their `#![no_main]` has no effect in a module.
+#![allow(dead_code, unused_attributes)]
+
+extern crate self as libfuzzer_sys;
+
+/// Stands in for the macro of libfuzzer-sys: the body becomes a function that is never called.
+#[macro_export]
+macro_rules! fuzz_target {
+    (|$input:ident: $type:ty| $body:expr) => {
+        fn run($input: $type) {
+            $body
+        }
+    };
+}
+
+/// Declares the modules. Inside a macro, rustfmt does not follow them into the other workspace.
+macro_rules! targets {
+    ($($name:ident)*) => {
+        #[path = "../fuzz/fuzz_targets"]
+        mod targets {
+            $(mod $name;)*
+        }
+    };
+}
+
+targets! {
+    advisories
+    apt
+    bulk
+    calico
+    certificates
+    checkpoint
+    dnf
+    envelope
+    fluent
+    frames
+    gitlab_hook
+    go_programs
+    haproxy
+    haproxy_socket
+    hosts
+    iam
+    intake
+    ipmi
+    java_archives
+    jq
+    junit
+    keepalived
+    kubeadm
+    kubeconfig
+    lake
+    layers
+    lint
+    lock_files
+    log_lines
+    machine_files
+    manifests
+    mongo
+    ndjson
+    nifi
+    openpgp
+    pipeline
+    platform
+    redfish
+    registry
+    rpm_databases
+    rules
+    sbom
+    shell_scripts
+    snmp
+    toml
+    versions
+    vex
+    vulnerabilities
+    yaml_documents
+    zabbix
+}
