@@ -56,7 +56,7 @@ fn who_ends_a_command_ends_the_program_it_waits_for() {
 #[test]
 fn packages_are_whole_before_a_signal_ends_who_installs_them() {
     if !Path::new("/usr/bin/apt-get").exists() {
-        common::skipped("apt-get is missing");
+        test_support::skip("apt-get is missing");
         return;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");

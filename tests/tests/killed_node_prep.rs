@@ -17,7 +17,7 @@ type Seen = BTreeMap<PathBuf, Vec<u8>>;
 
 #[test]
 fn an_apply_killed_anywhere_is_made_by_the_next() {
-    if missing() {
+    if !test_support::can_strace() {
         return;
     }
     let new = {
@@ -36,7 +36,7 @@ fn an_apply_killed_anywhere_is_made_by_the_next() {
 
 #[test]
 fn an_undo_killed_anywhere_is_finished_by_the_next_run() {
-    if missing() {
+    if !test_support::can_strace() {
         return;
     }
     let kills = kill_everywhere("undo", true, |tree, old, place| {
@@ -123,12 +123,4 @@ fn seen(root: &Path) -> Seen {
         }
     }
     seen
-}
-
-fn missing() -> bool {
-    let missing = Command::new("strace").arg("-V").output().is_err();
-    if missing {
-        common::skipped("strace is missing");
-    }
-    missing
 }

@@ -309,7 +309,7 @@ impl Drop for Keys {
 fn able() -> bool {
     let able = Path::new("/usr/bin/apt-get").exists() && Path::new("/usr/bin/gpg").exists();
     if !able {
-        common::skipped("apt or gpg is missing");
+        test_support::skip("apt or gpg is missing");
     }
     able
 }

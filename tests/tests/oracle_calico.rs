@@ -167,11 +167,8 @@ fn fixtures() -> impl Iterator<Item = PathBuf> {
 
 /// The real manifests of `BAREPLANE_CORPUS`.
 fn corpus() -> Vec<PathBuf> {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
-        common::skipped("BAREPLANE_CORPUS is not set");
-        return Vec::new();
-    };
-    let releases = std::fs::read_dir(Path::new(&corpus).join("calico")).expect("the corpus has manifests");
+    let Some(corpus) = test_support::corpus() else { return Vec::new() };
+    let releases = std::fs::read_dir(corpus.join("calico")).expect("the corpus has manifests");
     let files =
         releases.flatten().flat_map(|release| std::fs::read_dir(release.path()).into_iter().flatten());
     let found: Vec<_> = files.flatten().map(|file| file.path()).collect();
@@ -183,7 +180,7 @@ fn has_yaml() -> bool {
     let found =
         Command::new("python3").args(["-c", "import yaml"]).output().is_ok_and(|done| done.status.success());
     if !found {
-        common::skipped("PyYAML is missing");
+        test_support::skip("PyYAML is missing");
     }
     found
 }

@@ -38,13 +38,9 @@ fn containerd_reads_what_is_wanted() {
 
 #[test]
 fn containerd_reads_what_is_wanted_of_every_file_of_the_corpus() {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
-        common::skipped("BAREPLANE_CORPUS is not set");
-        return;
-    };
+    let Some(corpus) = test_support::corpus() else { return };
     let Some(version) = version() else { return };
-    let files =
-        std::fs::read_dir(Path::new(&corpus).join("containerd")).expect("the corpus has configurations");
+    let files = std::fs::read_dir(corpus.join("containerd")).expect("the corpus has configurations");
     let mut judged = 0;
     for file in files.flatten() {
         let bytes = std::fs::read(file.path()).expect("a configuration is read");
@@ -193,7 +189,7 @@ const FILES_OF_2: [&str; 7] = [
 fn containerd_2_reads_what_is_wanted() {
     let program = std::env::var_os("BAREPLANE_CONTAINERD2").filter(|path| Path::new(path).exists());
     let Some(program) = program else {
-        common::skipped("BAREPLANE_CONTAINERD2 names no containerd");
+        test_support::skip("BAREPLANE_CONTAINERD2 names no containerd");
         return;
     };
     let said = Command::new(&program).arg("--version").output().expect("containerd runs");
@@ -233,7 +229,7 @@ fn version() -> Option<String> {
     let version =
         said.split_whitespace().nth(2).map(str::to_owned).filter(|version| version.starts_with("1."));
     if version.is_none() {
-        common::skipped("there is no containerd 1.x here");
+        test_support::skip("there is no containerd 1.x here");
     }
     version
 }

@@ -47,12 +47,9 @@ fn as_many_swap_entries_are_found_as_systemd_would_make() {
 
 #[test]
 fn every_fstab_of_the_corpus_comes_back_byte_for_byte() {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
-        common::skipped("BAREPLANE_CORPUS is not set");
-        return;
-    };
+    let Some(corpus) = test_support::corpus() else { return };
     let generator = generator();
-    let tables = std::fs::read_dir(Path::new(&corpus).join("fstab")).expect("the corpus has fstabs");
+    let tables = std::fs::read_dir(corpus.join("fstab")).expect("the corpus has fstabs");
     let mut judged = 0;
     for table in tables.flatten() {
         let bytes = std::fs::read(table.path()).expect("a table is read");
@@ -166,7 +163,7 @@ fn generator() -> Option<PathBuf> {
         counted(generator, &probe.fstab()) == 1
     });
     if able.is_none() {
-        common::skipped("systemd-fstab-generator is missing, or does not say what it finds");
+        test_support::skip("systemd-fstab-generator is missing, or does not say what it finds");
     }
     able
 }

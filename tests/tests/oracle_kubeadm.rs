@@ -59,7 +59,7 @@ const KINDS: [(&str, &[(&str, &str)]); 9] = [
 fn kubeadm() -> Option<PathBuf> {
     let found = std::env::var_os("BAREPLANE_KUBEADM").map(PathBuf::from).filter(|path| path.exists());
     if found.is_none() {
-        common::skipped("BAREPLANE_KUBEADM names no kubeadm");
+        test_support::skip("BAREPLANE_KUBEADM names no kubeadm");
     }
     found
 }

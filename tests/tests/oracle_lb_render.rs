@@ -79,9 +79,16 @@ fn missing() -> bool {
     let lacks = |name: &str| !Path::new("/usr/sbin").join(name).exists();
     let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| lacks(name)).collect();
     if !missing.is_empty() {
-        common::skipped(&format!("missing: {}", missing.join(", ")));
+        test_support::skip(&format!("missing: {}", missing.join(", ")));
     }
+    let probe = "PATH=/usr/sbin:/usr/bin:/sbin:/bin ip link add eth0 type veth peer name eth1";
     !missing.is_empty()
+        || !test_support::has_programs(&["openssl"])
+        || !test_support::can_run(
+            "unshare",
+            &["--user", "--map-root-user", "--net", "sh", "-c", probe],
+            "cannot create a veth pair in a user namespace",
+        )
 }
 
 /// A folder with the changed example, a CA and a stand-in for ha-vipcheck.

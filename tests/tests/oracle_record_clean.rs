@@ -288,7 +288,7 @@ fn line() -> impl Strategy<Value = String> {
 #[test]
 fn python_comes_to_the_same_rows_and_the_same_rejects() {
     if !Command::new("python3").arg("-V").output().is_ok_and(|done| done.status.success()) {
-        return common::skipped("python3 is missing");
+        return test_support::skip("python3 is missing");
     }
     let lines = proptest::collection::vec(line(), 0..300);
     let mut runner = TestRunner::new(Config { cases: 30, failure_persistence: None, ..Config::default() });

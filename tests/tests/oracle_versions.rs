@@ -60,7 +60,7 @@ fn debian_versions_stand_as_dpkg_says() {
         .filter(|_| Command::new("dpkg").arg("--version").output().is_ok())
     {
         Some(verdicts) => agrees(Scheme::Deb, &pairs, &verdicts),
-        None => common::skipped("dpkg is missing"),
+        None => test_support::skip("dpkg is missing"),
     }
 }
 
@@ -71,6 +71,6 @@ fn red_hat_versions_stand_as_rpm_says() {
     let pairs = pairs(3000, "([01]:)?[0-2a]", "([.~^_]?[0-2ab]{1,2}){0,4}(-[0-2a][.]?[0-2]?)?");
     match judged("rpm", &["--eval", script], &pairs) {
         Some(verdicts) => agrees(Scheme::Rpm, &pairs, &verdicts),
-        None => common::skipped("rpm is missing"),
+        None => test_support::skip("rpm is missing"),
     }
 }

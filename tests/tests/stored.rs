@@ -30,7 +30,7 @@ fn every_sample_goes_on() {
         let said = String::from_utf8_lossy(&run.stderr);
         match run.status.code() {
             Some(0) => went += 1,
-            Some(77) => common::skipped(&format!("{name}: {said}")),
+            Some(77) => test_support::skip(&format!("{name}: {said}")),
             _ => panic!("{name}: {said}"),
         }
     }

@@ -1,7 +1,6 @@
 //! Where the project and its built commands are.
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
@@ -83,13 +82,4 @@ pub(crate) fn bin_dir() -> PathBuf {
 pub(crate) fn binary(name: &str) -> PathBuf {
     build([name].into_iter());
     bin_dir().join(name)
-}
-
-/// A judge or its data is missing: the test is passed over, and says so past the
-/// harness, which would count it as passed and show nothing. With CI set that is a
-/// failure, but for the corpus, which not every machine has.
-#[allow(dead_code, reason = "not every test file has a judge")]
-pub(crate) fn skipped(why: &str) {
-    assert!(std::env::var_os("CI").is_none() || why.starts_with("BAREPLANE_CORPUS"), "{why}");
-    writeln!(std::io::stderr(), "SKIPPED: {why}").expect("standard error takes it");
 }

@@ -36,8 +36,7 @@ const LIVES: [&[&[&str]]; 9] = [
 
 #[test]
 fn gpg_says_the_same() {
-    if Command::new("gpg").arg("--version").output().is_err() {
-        assert!(std::env::var_os("CI").is_none(), "gpg is missing");
+    if !test_support::has_programs(&["gpg", "gpg-agent"]) {
         return;
     }
     for (life, expire) in
@@ -63,7 +62,7 @@ fn gpg_says_the_same() {
 
 #[test]
 fn gpg_says_the_same_of_several_keys_and_of_a_revoked_one() {
-    if Command::new("gpg").arg("--version").output().is_err() {
+    if !test_support::has_programs(&["gpg", "gpg-agent"]) {
         return;
     }
     let home = Home::new();

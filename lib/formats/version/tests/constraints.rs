@@ -1,16 +1,13 @@
 //! Every public vector of constraints holds: `[constraint, version, matches]`, by suite.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use version::Constraint;
 
 #[test]
 fn every_public_constraint_holds() {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
-        return;
-    };
-    let file = PathBuf::from(corpus).join("semver/masterminds_check_vectors.json");
+    let Some(corpus) = test_support::corpus() else { return };
+    let file = corpus.join("semver/masterminds_check_vectors.json");
     let text = std::fs::read_to_string(file).unwrap();
     let suites: BTreeMap<String, Vec<(String, String, bool)>> = serde_json::from_str(&text).unwrap();
     let mut wrong = Vec::new();

@@ -1,7 +1,6 @@
 //! Every public vector of the corpus holds (`A < B`, `A = B`, one a line).
 
 use std::cmp::Ordering;
-use std::path::PathBuf;
 
 use version::Scheme;
 
@@ -22,10 +21,8 @@ const FILES: [(&str, &[Scheme]); 12] = [
 
 #[test]
 fn every_public_vector_holds() {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
-        return;
-    };
-    let folder = PathBuf::from(corpus).join("versions");
+    let Some(corpus) = test_support::corpus() else { return };
+    let folder = corpus.join("versions");
     let mut wrong = Vec::new();
     let mut seen = 0;
     for (name, schemes) in FILES {

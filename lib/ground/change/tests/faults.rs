@@ -115,20 +115,10 @@ fn strace(root: &Path, options: &[&str]) -> ExitStatus {
         .unwrap()
 }
 
-/// Says why a test was left out; under CI that is a failure.
-fn skip(why: &str) {
-    assert!(std::env::var_os("CI").is_none(), "{why}");
-    std::io::Write::write_all(&mut std::io::stderr(), format!("SKIPPED: {why}\n").as_bytes()).unwrap();
-}
-
 #[test]
 fn killed_at_any_system_call_it_leaves_whole_files_and_the_next_run_mends() {
-    if !Command::new("strace")
-        .args(["-e", "trace=none", "true"])
-        .status()
-        .is_ok_and(|status| status.success())
-    {
-        return skip("strace is missing or may not trace: apt-get install strace");
+    if !test_support::can_strace() {
+        return;
     }
     let count = tempfile::tempdir().unwrap();
     old_tree(count.path());
@@ -158,7 +148,7 @@ fn a_full_disk_leaves_whole_files_and_the_next_run_with_space_succeeds() {
     let mounted =
         Command::new("mount").args(["-t", "tmpfs", "-o", "size=160k", "tmpfs"]).arg(dir.path()).output();
     if !mounted.is_ok_and(|done| done.status.success()) {
-        return skip("mounting a small tmpfs needs root");
+        return test_support::skip("mounting a small tmpfs needs root");
     }
     let mut refused = 0;
     let judged = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {

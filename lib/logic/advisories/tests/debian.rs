@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use advisories::feed::{self, Content};
@@ -18,12 +17,13 @@ type Repairs = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
 #[test]
 fn matches_are_those_dpkg_sees() {
-    let Some(corpus) = std::env::var_os("BAREPLANE_CORPUS") else {
+    let Some(corpus) = test_support::corpus() else { return };
+    if !test_support::has_programs(&["dpkg", "tar", "xz"]) {
         return;
-    };
+    }
     let folder = tempfile::tempdir().expect("a folder");
     for archive in ["debian-tracker", "debian-changelog"] {
-        let path = Path::new(&corpus).join("advisories").join(format!("{archive}.tar.xz"));
+        let path = corpus.join("advisories").join(format!("{archive}.tar.xz"));
         let status = Command::new("tar").arg("-xJf").arg(path).arg("-C").arg(folder.path()).status();
         assert!(status.expect("tar runs").success(), "{archive}");
     }

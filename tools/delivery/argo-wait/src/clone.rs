@@ -135,6 +135,9 @@ mod tests {
 
     #[test]
     fn a_later_commit_will_do_until_one_changes_the_application() {
+        if !test_support::has_programs(&["git"]) {
+            return;
+        }
         let (folder, names) = repository(&[&["api/a", "web/a"], &["api/a"], &["web/a"], &["api/b"]]);
         let mut clone = Clone::of(folder.path().to_owned(), &names).unwrap();
         let mut kin = |wanted: usize, there: usize, are_named| {
