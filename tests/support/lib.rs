@@ -61,7 +61,7 @@ pub fn can_strace() -> bool {
 }
 
 /// Runs the body of the current test in a process without other tests, for state that is
-/// process-wide: signals, or file locks that a concurrent fork would inherit.
+/// process-wide, such as signals.
 ///
 /// # Panics
 /// If the test fails in that process.

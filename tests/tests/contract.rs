@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-mod common;
+use crate::common;
 
 fn run(name: &str, words: &[&str]) -> Output {
     Command::new(common::binary(name))
@@ -141,7 +141,8 @@ fn a_signal_reaches_the_command_being_retried_and_its_status_is_passed_on() {
     while idle() && started.elapsed() < Duration::from_mins(1) {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let kill = Command::new("kill").arg(child.id().to_string()).status().expect("kill starts");
+    let kill =
+        Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("kill starts");
     assert!(kill.success());
     let status = child.wait().expect("retry ends");
     assert_eq!((status.code(), status.signal()), (Some(143), None));

@@ -9,7 +9,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-mod common;
+use crate::common;
 
 #[test]
 fn examples_print_what_they_show() {
@@ -21,29 +21,46 @@ fn examples_print_what_they_show() {
     if is_whole {
         sources.extend(["README.md", "CONTRIBUTING.md"].map(|name| root.join(name)));
     }
+    let results = common::parallel_map(&sources, |source| run_examples(source, &tools));
+    // A command may have none that runs by itself.
+    assert!(results.iter().any(|(run, _)| *run > 0) || !is_whole, "no examples found");
+    let wrong: String = results.into_iter().map(|(_, wrong)| wrong).collect();
+    assert!(wrong.is_empty(), "\n{wrong}");
+}
+
+/// Runs the blocks of one file in order, in one folder. Returns their number and the differences.
+fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
+    let text = std::fs::read_to_string(source).expect("sources are readable");
+    let mut blocks = blocks(&text);
+    blocks.retain(|block| !prompts(block).any(common::uses_skipped_tool));
+    if blocks.is_empty() {
+        return (0, String::new());
+    }
+    // A mention in prose is not worth the minutes that a command built apart takes.
+    common::build(tools.iter().map(|tool| tool.name.as_str()).filter(|name| {
+        if common::BUILT_APART.contains(name) {
+            blocks.iter().flat_map(|block| prompts(block)).any(|prompt| common::mentions(prompt, name))
+        } else {
+            text.contains(name)
+        }
+    }));
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    copy(&common::root().join("tests/fixtures/examples"), folder.path());
     let mut wrong = String::new();
-    let mut run = 0;
-    for source in sources.iter().filter(|source| source.exists()) {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        copy(&root.join("tests/fixtures/examples"), folder.path());
-        let text = std::fs::read_to_string(source).expect("sources are readable");
-        common::build(tools.iter().map(|tool| tool.name.as_str()).filter(|name| text.contains(name)));
-        for block in blocks(&text) {
-            run += 1;
-            let actual = replay(&block, folder.path());
-            let expected = snapbox::Data::text(block.clone());
-            if let Err(difference) = snapbox::Assert::new().normalize_paths(false).try_eq(
-                None,
-                snapbox::Data::text(actual),
-                expected,
-            ) {
-                let _ = writeln!(wrong, "{}:\n{difference}", source.display());
-            }
+    for block in &blocks {
+        let actual = snapbox::Data::text(replay(block, folder.path()));
+        let expected = snapbox::Data::text(block.clone());
+        if let Err(difference) = snapbox::Assert::new().normalize_paths(false).try_eq(None, actual, expected)
+        {
+            let _ = writeln!(wrong, "{}:\n{difference}", source.display());
         }
     }
-    // A command may have none that runs by itself.
-    assert!(run > 0 || !is_whole, "no examples found");
-    assert!(wrong.is_empty(), "\n{wrong}");
+    (blocks.len(), wrong)
+}
+
+/// Returns the command lines of a block.
+fn prompts(block: &str) -> impl Iterator<Item = &str> {
+    block.lines().filter_map(|line| line.strip_prefix("$ "))
 }
 
 /// The console blocks of a Markdown text or of a source's header.
@@ -63,8 +80,7 @@ fn blocks(text: &str) -> Vec<String> {
 fn replay(block: &str, folder: &Path) -> String {
     let path = format!("{}:{}", common::bin_dir().display(), std::env::var("PATH").unwrap_or_default());
     let mut actual = String::new();
-    for line in block.lines() {
-        let Some(command) = line.strip_prefix("$ ") else { continue };
+    for command in prompts(block) {
         let done = Command::new("bash")
             .args(["-c", &format!("exec 2>&1; {command}")])
             .current_dir(folder)
@@ -72,7 +88,7 @@ fn replay(block: &str, folder: &Path) -> String {
             .env("TZ", "UTC")
             .output()
             .expect("bash starts");
-        let _ = write!(actual, "{line}\n{}", String::from_utf8_lossy(&done.stdout));
+        let _ = write!(actual, "$ {command}\n{}", String::from_utf8_lossy(&done.stdout));
     }
     actual
 }

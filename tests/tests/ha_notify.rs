@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 #[test]
 fn an_event_is_kept_and_its_hook_runs_in_turn_while_the_hook_before_is_still_busy() {

@@ -8,7 +8,7 @@ use std::process::Command;
 use serde_json::Value;
 
 #[allow(dead_code, reason = "a few commands are enough here")]
-mod common;
+use crate::common;
 
 /// The checks that judge a node's tree by the document.
 const OF_A_TREE: [&str; 4] = ["node-prep", "runtime-config", "hosts-render", "repo-setup"];

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 fn terminate(command: &Child) {
     let told = Command::new("sh").args(["-c", &format!("kill -TERM {}", command.id())]).status();

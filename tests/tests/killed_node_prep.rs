@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 /// Each is counted on its own.

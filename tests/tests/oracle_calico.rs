@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 /// Prints every scalar of two streams that is only in one of them, by its path;
 /// variables go by their name, not their number.

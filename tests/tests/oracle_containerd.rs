@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 const PAUSE: &str = "registry.k8s.io/pause:3.10.2";

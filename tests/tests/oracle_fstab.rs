@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 const GENERATORS: [&str; 2] = [

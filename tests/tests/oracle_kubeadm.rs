@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 #[allow(dead_code, reason = "commands by path are enough here")]
-mod common;
+use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 /// The cluster a dry run of join invents (kubeadm, app/util/apiclient/dryrun.go) lets in this token,

@@ -10,7 +10,7 @@ use proptest::test_runner::TestRunner;
 use version::Scheme;
 
 #[allow(dead_code, reason = "nothing is built for this")]
-mod common;
+use crate::common;
 
 /// Pairs that begin alike, so that their ends decide.
 fn pairs(count: usize, start: &'static str, end: &'static str) -> Vec<(String, String)> {

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 fn start(words: &[&str]) -> Child {
     let mut command = Command::new(common::binary("record-clean"));
@@ -26,7 +26,8 @@ fn a_row_is_out_before_the_next_is_waited_for_and_a_signal_loses_none() {
     assert_eq!(row, "{\"id\":1}\n");
     let rejected = std::fs::read_to_string(&bad).expect("it is there");
     assert!(rejected.contains("\"line\":1") && rejected.ends_with('\n'), "{rejected}");
-    let kill = Command::new("kill").arg(child.id().to_string()).status().expect("kill starts");
+    let kill =
+        Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("kill starts");
     assert!(kill.success());
     let status = child.wait().expect("it ends");
     assert_eq!(status.code(), Some(3));

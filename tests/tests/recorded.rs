@@ -6,9 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-#[path = "common/answers.rs"]
-mod answers;
-mod common;
+use crate::common::{self, answers};
 
 #[test]
 fn recorded_runs_hold() {

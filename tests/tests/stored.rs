@@ -4,17 +4,28 @@ use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
 
-mod common;
+use crate::common;
 
 #[test]
 fn every_sample_goes_on() {
     let samples = common::root().join("tests/fixtures/stored");
+    if !test_support::has_programs(&["jq", "python3"]) {
+        return;
+    }
+    let tools = common::all_tools();
     let mut went = 0;
     for sample in fs::read_dir(&samples).expect("there are samples").flatten() {
         let name = sample.file_name().to_string_lossy().into_owned();
         if !sample.path().is_dir() {
             continue;
         }
+        let script = fs::read_to_string(sample.path().join("goes-on")).expect("a sample has a script");
+        if common::uses_skipped_tool(&script) {
+            continue;
+        }
+        common::build(
+            tools.iter().map(|tool| tool.name.as_str()).filter(|name| common::mentions(&script, name)),
+        );
         let folder = tempfile::tempdir().expect("a temporary folder");
         copy(&sample.path(), &folder.path().join(&name));
         std::os::unix::fs::symlink(samples.join("kit.sh"), folder.path().join("kit.sh")).expect("a link");

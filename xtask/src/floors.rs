@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::workspace::{Package, Workspace};
-use crate::{Report, words};
+use crate::{Report, test_targets, words};
 
 /// Foreign crates that have one home.
 const HOMES: &[(&str, &[&str])] = &[
@@ -84,6 +84,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
     for package in &workspace.packages {
         let mut say = |what: String| breaches.push(format!("{}: {what}", package.name));
         floor(package, workspace, &mut say);
+        test_targets::check(package, &mut say);
         if package.is_default == DEAR.contains(&package.name.as_str()) {
             say("default-members in Cargo.toml and the dear ones in xtask disagree about it".into());
         }
@@ -105,6 +106,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
             say("src/lib.rs has no `//!` header".into());
         }
     }
+    test_targets::check_fuzz(workspace, &mut |what| breaches.push(format!("fuzz-check: {what}")));
     let well = breaches.is_empty();
     if well {
         breaches.push(format!("{} crates keep to their floors", workspace.packages.len()));
@@ -148,6 +150,10 @@ fn area_records<'a>(package: &Package, workspace: &'a Workspace) -> BTreeSet<&'a
 }
 
 fn foreign(package: &Package, say: &mut impl FnMut(String)) {
+    // It mirrors the dependencies of the fuzz targets.
+    if package.name == "fuzz-check" {
+        return;
+    }
     for (foreign, homes) in HOMES {
         if package.uses.iter().any(|used| used == foreign) && !homes.contains(&package.name.as_str()) {
             say(format!("uses {foreign}, which lives in {}", homes.join(" or ")));

@@ -17,6 +17,7 @@ mod new;
 mod readme;
 mod schemas;
 mod size;
+mod test_targets;
 mod words;
 mod workspace;
 mod written;

@@ -5,13 +5,23 @@ use std::process::Command;
 use crate::workspace::Workspace;
 use crate::{Report, Result, written};
 
-/// Writes `man/TOOL.1` for every command, or for one.
+/// Writes `man/TOOL.1` for every command, or for one. The pages of the commands
+/// in `BAREPLANE_SKIP` are left alone, unless one is requested by name.
 pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> Result<Report> {
+    let skip = std::env::var("BAREPLANE_SKIP").unwrap_or_default();
+    let is_skipped = |name: &str| skip.split_whitespace().any(|skipped| skipped == name);
     let mut pages = Vec::new();
-    for tool in workspace.tools().filter(|tool| only.is_none_or(|name| name == tool.name)) {
+    for tool in
+        workspace.tools().filter(|tool| only.map_or(!is_skipped(&tool.name), |name| name == tool.name))
+    {
         let binary = workspace.binary(&tool.name);
         let done = Command::new(&binary).args(["--generate", "man"]).output().map_err(|error| {
-            format!("running {}: {error}; `cargo build --workspace` builds it", binary.display())
+            let selection = if tool.is_default { "--bin" } else { "--package" };
+            format!(
+                "running {}: {error}; `cargo build {selection} {}` builds it",
+                binary.display(),
+                tool.name
+            )
         })?;
         if !done.status.success() {
             return Err(format!("{} --generate man: {}", tool.name, String::from_utf8_lossy(&done.stderr)));
@@ -22,6 +32,7 @@ pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> R
         return Err(format!("no such command: {name}"));
     }
     written::files(&workspace.root, &pages, check, |path| {
-        only.is_none() && std::path::Path::new(path).extension().is_some_and(|ending| ending == "1")
+        let name = path.strip_prefix("man/").and_then(|file| file.strip_suffix(".1"));
+        only.is_none() && name.is_some_and(|name| !is_skipped(name))
     })
 }

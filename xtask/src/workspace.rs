@@ -22,11 +22,21 @@ pub(crate) struct Package {
     /// Names of the crates it uses, those for tests left out.
     pub(crate) uses: Vec<String>,
     pub(crate) has_lib: bool,
+    pub(crate) targets: Vec<Target>,
     /// Whether a plain `cargo build` makes it.
     pub(crate) is_default: bool,
     /// Records it reads and writes; for commands.
     pub(crate) reads: Vec<String>,
     pub(crate) writes: Vec<String>,
+}
+
+/// A Cargo target: a library, binary, integration test or example.
+pub(crate) struct Target {
+    pub(crate) kind: String,
+    pub(crate) source: PathBuf,
+    /// Whether `cargo test` builds a test program of it.
+    pub(crate) is_tested: bool,
+    pub(crate) runs_doc_tests: bool,
 }
 
 impl Workspace {
@@ -100,6 +110,15 @@ impl From<&Value> for Package {
             uses: uses.map(|dependency| text(&dependency["name"])).collect(),
             is_default: false,
             has_lib: kinds.into_iter().any(|kind| kind == "lib"),
+            targets: targets
+                .iter()
+                .map(|target| Target {
+                    kind: text(&target["kind"][0]),
+                    source: path(&target["src_path"]),
+                    is_tested: target["test"] == true,
+                    runs_doc_tests: target["doctest"] == true,
+                })
+                .collect(),
             reads: list(&ours["reads"]).iter().map(text).collect(),
             writes: list(&ours["writes"]).iter().map(text).collect(),
         }

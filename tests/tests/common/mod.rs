@@ -1,9 +1,16 @@
 //! Where the project and its built commands are.
 
+pub(crate) mod answers;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+/// Commands outside the workspace's default members, each built with its own features.
+pub(crate) const BUILT_APART: &[&str] = &["lake-query"];
 
 /// One command of the project.
 #[derive(Debug)]
@@ -11,7 +18,6 @@ pub(crate) struct Tool {
     /// Its name, as typed.
     pub(crate) name: String,
     /// Its crate's folder.
-    #[allow(dead_code, reason = "not every test file looks into it")]
     pub(crate) path: PathBuf,
 }
 
@@ -22,8 +28,7 @@ pub(crate) fn root() -> PathBuf {
     Path::new(&tests).join("..").canonicalize().expect("the project's root exists")
 }
 
-/// All commands, by name, built; or those that `BAREPLANE_ONLY` names.
-#[allow(dead_code, reason = "not every test file goes through them")]
+/// All commands, by name, built; or those that `BAREPLANE_ONLY` names. Without those of `BAREPLANE_SKIP`.
 pub(crate) fn tools() -> Vec<Tool> {
     let only = std::env::var("BAREPLANE_ONLY").ok();
     let wanted = |name: &str| only.as_ref().is_none_or(|only| only.split_whitespace().any(|one| one == name));
@@ -34,7 +39,22 @@ pub(crate) fn tools() -> Vec<Tool> {
     tools
 }
 
-/// All commands, by name.
+/// Returns the commands that `BAREPLANE_SKIP` names.
+fn skipped_tools() -> Vec<String> {
+    std::env::var("BAREPLANE_SKIP").unwrap_or_default().split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns whether a shell script mentions a command of `BAREPLANE_SKIP`.
+pub(crate) fn uses_skipped_tool(script: &str) -> bool {
+    skipped_tools().iter().any(|name| mentions(script, name))
+}
+
+/// Returns whether a text contains a command's name as a whole word.
+pub(crate) fn mentions(text: &str, name: &str) -> bool {
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').any(|word| word == name)
+}
+
+/// All commands but those of `BAREPLANE_SKIP`, by name.
 pub(crate) fn all_tools() -> Vec<Tool> {
     let areas = std::fs::read_dir(root().join("tools")).expect("the folder of tools exists");
     let mut tools: Vec<_> = areas
@@ -43,19 +63,33 @@ pub(crate) fn all_tools() -> Vec<Tool> {
         .filter(|tool| tool.path().join("Cargo.toml").exists())
         .map(|tool| Tool { name: tool.file_name().to_string_lossy().into_owned(), path: tool.path() })
         .collect();
+    let skipped = skipped_tools();
+    tools.retain(|tool| !skipped.contains(&tool.name));
     tools.sort_by(|a, b| a.name.cmp(&b.name));
     tools
 }
 
-/// Builds these commands, so that no test ever judges an older one. Of the whole
-/// workspace, since one package alone would ask for other features of what it needs.
+/// Builds these commands so that no test runs a stale one, unless `BAREPLANE_BIN` provides them.
 pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
     static BUILT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let mut built = BUILT.lock().expect("no build panicked");
-    let missing: Vec<_> = names.filter(|name| !built.contains(*name)).collect();
-    if missing.is_empty() {
+    if prebuilt_dir().is_some() {
         return;
     }
+    let mut built = BUILT.lock().expect("no build panicked");
+    let missing: Vec<_> = names.filter(|name| !built.contains(*name)).collect();
+    let (apart, default): (Vec<&str>, Vec<&str>) =
+        missing.iter().partition(|name| BUILT_APART.contains(name));
+    if !default.is_empty() {
+        // `--bin` keeps the default members selected, and so their features; `--package` would not.
+        cargo_build(default.into_iter().flat_map(|name| ["--bin", name]));
+    }
+    for name in apart {
+        cargo_build(["--package", name]);
+    }
+    built.extend(missing.into_iter().map(ToOwned::to_owned));
+}
+
+fn cargo_build<'a>(selection: impl IntoIterator<Item = &'a str>) {
     let mut cargo = Command::new(std::env::var_os("CARGO").expect("cargo runs the tests"));
     // What cargo says of this test's package, build scripts would take for a change of their own.
     for (name, _) in std::env::vars()
@@ -63,23 +97,49 @@ pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
     {
         cargo.env_remove(name);
     }
-    cargo.current_dir(root()).args(["build", "--quiet", "--workspace"]);
+    cargo.current_dir(root()).args(["build", "--quiet"]);
     cargo.arg("--target-dir").arg(bin_dir().parent().expect("target/debug has a parent"));
-    cargo.args(missing.iter().flat_map(|name| ["--bin", name]));
+    cargo.args(selection);
     assert!(cargo.status().expect("cargo starts").success(), "the commands do not build");
-    built.extend(missing.into_iter().map(ToOwned::to_owned));
 }
 
-/// The folder of built commands: where this test's own binary was built.
+/// Returns `BAREPLANE_BIN`; a relative path starts at the project's root.
+fn prebuilt_dir() -> Option<PathBuf> {
+    std::env::var_os("BAREPLANE_BIN").filter(|path| !path.is_empty()).map(|path| root().join(path))
+}
+
+/// The folder of built commands: `BAREPLANE_BIN`, or where this test's own binary was built.
 pub(crate) fn bin_dir() -> PathBuf {
+    if let Some(directory) = prebuilt_dir() {
+        return directory;
+    }
     let test = std::env::current_exe().expect("a test has a binary");
-    // target/debug/deps/recorded-… → target/debug
+    // target/debug/deps/commands-… → target/debug
     test.ancestors().nth(2).expect("tests are built below target").to_owned()
 }
 
 /// A built command.
-#[allow(dead_code, reason = "not every test file starts commands by path")]
 pub(crate) fn binary(name: &str) -> PathBuf {
     build([name].into_iter());
     bin_dir().join(name)
+}
+
+/// Maps the items on one thread per core. The results are in no particular order.
+pub(crate) fn parallel_map<T: Sync, R: Send>(items: &[T], map: impl Fn(&T) -> R + Sync) -> Vec<R> {
+    let next = AtomicUsize::new(0);
+    let work = || {
+        std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).map(&map).collect::<Vec<_>>()
+    };
+    thread::scope(|scope| {
+        // Workers carry the test's name, for panic messages and skips.
+        let spawn = |_| {
+            thread::Builder::new()
+                .name(test_support::test_name())
+                .spawn_scoped(scope, work)
+                .expect("a thread starts")
+        };
+        let workers: Vec<_> =
+            (0..thread::available_parallelism().map_or(1, usize::from)).map(spawn).collect();
+        workers.into_iter().flat_map(|worker| worker.join().expect("no worker panicked")).collect()
+    })
 }

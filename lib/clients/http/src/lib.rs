@@ -42,3 +42,10 @@ pub use quoting::url_part;
 pub use request::Request;
 pub use response::{Reader, Response};
 pub use trust::{Header, Identity, Token, Trust, basic};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as http;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -1,7 +1,5 @@
 //! Calls against small servers of our own, over plain TCP and over TLS.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail anywhere")]
-
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;

@@ -36,3 +36,10 @@ pub use objects::{
     PodTemplate, ReplicaSet, Selector, Service, ServiceSpec, Taint, Version, Volume,
 };
 pub use watch::{Event, Events};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as kube;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

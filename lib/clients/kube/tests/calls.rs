@@ -1,7 +1,5 @@
 //! Calls against a small server of our own that says what an API server would.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail anywhere")]
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;

@@ -84,3 +84,10 @@ impl Fault for Error {
         }
     }
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as probe;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -1,7 +1,5 @@
 //! Servers that fail in every phase, and what a check says of them.
 
-#![expect(clippy::unwrap_used, reason = "a test that cannot be set up fails")]
-
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;

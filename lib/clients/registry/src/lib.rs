@@ -42,3 +42,10 @@ pub use error::{Error, Result};
 pub use push::{Content, Given};
 pub use registries::{Registries, reference};
 pub use repository::{Aim, Repository};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as registry;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

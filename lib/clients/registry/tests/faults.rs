@@ -1,9 +1,5 @@
 //! What registries do to those who trust them.
 
-#![expect(clippy::unwrap_used, reason = "a test may fail anywhere")]
-
-mod stand;
-
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -13,7 +9,7 @@ use oci::{Descriptor, Digest, Index, Layout, Manifest, Sink, Verified, media_typ
 use registry::login::{Login, Logins};
 use registry::{Error, Given, Repository, Target};
 
-use stand::{Asked, Reply, Stand, State, say};
+use super::stand::{Asked, Reply, Stand, State, say};
 
 /// Above what goes in one call.
 const LARGE: usize = 1_600_000;

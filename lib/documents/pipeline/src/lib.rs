@@ -50,6 +50,13 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     }
 }
 
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as pipeline;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;
+
 #[cfg(test)]
 mod tests {
     use super::*;

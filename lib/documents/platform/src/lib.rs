@@ -59,6 +59,13 @@ fn read(text: &str, networks: bool) -> Result<Platform, Vec<Problem>> {
     }
 }
 
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as platform;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;
+
 #[cfg(test)]
 mod tests {
     pub(crate) const EXAMPLE: &str =

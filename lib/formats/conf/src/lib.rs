@@ -34,3 +34,10 @@ pub mod sshd;
 pub mod sysctl;
 
 pub use error::{Error, Problem};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as conf;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -31,3 +31,10 @@ mod trace;
 
 pub use events::{Counts, Events, Open};
 pub use rules::{Rule, RuleError, Rules};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as log_lines;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -37,7 +37,15 @@ fn events() -> Events {
     Events::new(Rules::default(), "2026-01-31T12:00:00Z")
 }
 
+/// Reads and writes regression seeds beside this file.
+fn config() -> ProptestConfig {
+    let seeds = proptest::test_runner::FileFailurePersistence::WithSource("proptest-regressions");
+    ProptestConfig { failure_persistence: Some(Box::new(seeds)), ..ProptestConfig::default() }
+}
+
 proptest! {
+    #![proptest_config(config())]
+
     #[test]
     fn every_line_is_in_a_row_wherever_batches_end(lines in proptest::collection::vec(line(), 1..20), cut in 0_usize..20) {
         let head = LogLines { path: "a".to_owned(), host: "h".to_owned(), id: "AAAAAAAA".to_owned(), ..LogLines::default() };

@@ -33,3 +33,10 @@ pub use named::{Mistaken, Named};
 pub use scan::{Broken, Why, each, items};
 pub use shape::Habit;
 pub use value::{Text, Value, emptied, escape, quote};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as ndjson;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

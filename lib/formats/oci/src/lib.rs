@@ -75,3 +75,10 @@ pub use reference::Reference;
 pub use revise::Revision;
 pub use store::{Sink, Source, Store};
 pub use writer::ArchiveWriter;
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as oci;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -1,7 +1,5 @@
 //! Layers as GNU tar writes them, read from every kind of place, and hostile ones.
 
-#![expect(clippy::unwrap_used, reason = "a step that fails is a test that fails")]
-
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
 use std::io::{Cursor, Read, Write};

@@ -111,3 +111,10 @@ pub fn parse(bytes: &[u8]) -> Result<Keyring, Error> {
     let keys = key::keys(&bytes)?;
     Ok(Keyring { form, blocks, keys, bytes })
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as openpgp;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

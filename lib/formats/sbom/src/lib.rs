@@ -228,3 +228,10 @@ fn pretty(document: &impl serde::Serialize) -> Vec<u8> {
     text.push(b'\n');
     text
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as sbom;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -224,3 +224,10 @@ impl Version<'_> {
         }
     }
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as version;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

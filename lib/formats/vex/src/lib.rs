@@ -52,3 +52,10 @@ impl Fault for Error {
         Kind::Invalid
     }
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as vex;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

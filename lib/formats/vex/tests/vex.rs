@@ -1,6 +1,4 @@
 //! What documents of each form say of a finding.
-#![expect(clippy::unwrap_used, reason = "a test fails by it")]
-
 use image_records::{Package, Vulnerability};
 use records::PackageType;
 use sbom::Bom;

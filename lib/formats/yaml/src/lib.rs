@@ -36,3 +36,10 @@ pub use field::{Field, Keys};
 pub use parse::{LIMIT_BYTES, LIMIT_DEPTH, documents, parse, parse_within};
 pub use problem::{Problem, Problems};
 pub use tree::{Entry, Node, Value};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as yaml;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -133,3 +133,10 @@ pub type Result<T> = std::result::Result<T, Error>;
 fn list(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as change;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

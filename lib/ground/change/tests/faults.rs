@@ -3,8 +3,6 @@
 //! A child (this very test program, told to run one of its tests) applies a plan
 //! under strace, which kills it with SIGKILL at the N-th call of each kind.
 //! Whatever N is, every file must be old or new, and the next run must mend.
-#![expect(clippy::unwrap_used, reason = "a test says so by failing")]
-
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
@@ -107,7 +105,12 @@ fn strace(root: &Path, options: &[&str]) -> ExitStatus {
         .args(["-e", &format!("trace={CALLS}")])
         .args(options)
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "one_apply_makes_every_file_so", "--test-threads=1", "--quiet"])
+        .args([
+            "--exact",
+            "integration::faults::one_apply_makes_every_file_so",
+            "--test-threads=1",
+            "--quiet",
+        ])
         .env("CHANGE_VICTIM_ROOT", root)
         .stdout(std::process::Stdio::null())
         .stderr(std::process::Stdio::null())

@@ -1,7 +1,5 @@
 //! Plan, apply and undo on a real directory, step by step.
 
-#![expect(clippy::unwrap_used, reason = "a test says so by failing")]
-
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};

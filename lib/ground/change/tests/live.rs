@@ -1,7 +1,5 @@
 //! Links, and settings of a machine that runs, changed and taken back with files.
 
-#![expect(clippy::unwrap_used, reason = "a test says so by failing")]
-
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fs;

@@ -59,3 +59,10 @@ pub use join::{Join, Side};
 pub use plan::{Emit, NoPlan, Plan, Windows};
 pub use seal::{Unsealed, open, seal};
 pub use seen::Seen;
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as event_windows;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

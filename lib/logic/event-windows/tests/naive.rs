@@ -226,8 +226,14 @@ fn bring(gatherer: &mut Engine, enders: &mut [Engine; 2], told: &mut Vec<Told>) 
     }
 }
 
+/// Reads and writes regression seeds beside this file.
+fn config() -> ProptestConfig {
+    let seeds = proptest::test_runner::FileFailurePersistence::WithSource("proptest-regressions");
+    ProptestConfig { failure_persistence: Some(Box::new(seeds)), ..ProptestConfig::with_cases(2000) }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(config())]
 
     #[test]
     fn panes_are_those_of_the_model(

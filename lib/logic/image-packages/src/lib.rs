@@ -112,3 +112,10 @@ fn wanted(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
     package.confidence = Confidence::Low;
     package
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as image_packages;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -1,6 +1,4 @@
 //! Images of known content, layer by layer.
-#![expect(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -31,3 +31,10 @@ pub use join::{Join, join};
 pub use judge::{Judge, connects};
 pub use secret::{CertificateKey, Token, token_secret};
 pub use site::{Site, Stage, Verb};
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as kubeadm;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -11,6 +11,10 @@ use nix::unistd::Pid;
 
 #[test]
 fn who_ends_us_ends_kubeadm() {
+    test_support::in_own_process(terminate_during_a_call);
+}
+
+fn terminate_during_a_call() {
     let dir = tempfile::tempdir().unwrap();
     let program = dir.path().join("kubeadm");
     fs::write(&program, "#!/bin/sh\necho $$ >\"$1\"\nexec sleep 600\n").unwrap();

@@ -1,0 +1,5 @@
+//! Tests of the public API, compiled into the same program as the unit tests.
+
+mod faults;
+mod journal;
+mod live;

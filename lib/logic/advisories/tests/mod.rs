@@ -1,0 +1,4 @@
+//! Tests of the public API, compiled into the same program as the unit tests.
+
+mod database;
+mod debian;
