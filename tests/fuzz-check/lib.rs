@@ -6,16 +6,6 @@
 
 extern crate self as libfuzzer_sys;
 
-/// Stands in for the macro of libfuzzer-sys: the body becomes a function that is never called.
-#[macro_export]
-macro_rules! fuzz_target {
-    (|$input:ident: $type:ty| $body:expr) => {
-        fn run($input: $type) {
-            $body
-        }
-    };
-}
-
 /// Declares the modules. Inside a macro, rustfmt does not follow them into the other workspace.
 macro_rules! targets {
     ($($name:ident)*) => {
@@ -77,4 +67,15 @@ targets! {
     vulnerabilities
     yaml_documents
     zabbix
+}
+
+// Defined last, so that the targets have to name it by its path, as they do under cargo-fuzz.
+/// Stands in for the macro of libfuzzer-sys: the body becomes a function that is never called.
+#[macro_export]
+macro_rules! fuzz_target {
+    (|$input:ident: $type:ty| $body:expr) => {
+        fn run($input: $type) {
+            $body
+        }
+    };
 }

@@ -9,9 +9,6 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use version::Scheme;
 
-#[allow(dead_code, reason = "nothing is built for this")]
-use crate::common;
-
 /// Pairs that begin alike, so that their ends decide.
 fn pairs(count: usize, start: &'static str, end: &'static str) -> Vec<(String, String)> {
     let pair = (start, end, end).prop_map(|(start, a, b)| (format!("{start}{a}"), format!("{start}{b}")));
