@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -35,10 +36,18 @@ pub fn corpus() -> Option<PathBuf> {
     None
 }
 
+/// Returns whether a program is on the `PATH`.
+pub fn is_installed(name: &str) -> bool {
+    env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|directory| directory.join(name).is_file())
+}
+
+/// Returns whether the effective user is root.
+pub fn is_root() -> bool {
+    std::fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}
+
 /// Returns whether all programs are on the `PATH`, and reports a skip if not.
 pub fn has_programs(names: &[&str]) -> bool {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let is_installed = |name: &str| env::split_paths(&path).any(|directory| directory.join(name).is_file());
     let missing: Vec<_> = names.iter().copied().filter(|name| !is_installed(name)).collect();
     if !missing.is_empty() {
         skip(&format!("not installed: {}", missing.join(", ")));

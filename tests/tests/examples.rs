@@ -11,6 +11,9 @@ use std::process::Command;
 
 use crate::common;
 
+/// Programs that examples use and a base system lacks.
+const OPTIONAL_PROGRAMS: &[&str] = &["git", "jq", "python3", "sqlite3"];
+
 #[test]
 fn examples_print_what_they_show() {
     let root = common::root();
@@ -33,17 +36,19 @@ fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
     let text = std::fs::read_to_string(source).expect("sources are readable");
     let mut blocks = blocks(&text);
     blocks.retain(|block| !prompts(block).any(common::uses_skipped_tool));
-    if blocks.is_empty() {
+    let is_used = |name: &str| {
+        blocks.iter().flat_map(|block| prompts(block)).any(|prompt| common::mentions(prompt, name))
+    };
+    let programs: Vec<_> = OPTIONAL_PROGRAMS.iter().copied().filter(|name| is_used(name)).collect();
+    if blocks.is_empty() || !test_support::has_programs(&programs) {
         return (0, String::new());
     }
     // A mention in prose is not worth the minutes that a command built apart takes.
-    common::build(tools.iter().map(|tool| tool.name.as_str()).filter(|name| {
-        if common::BUILT_APART.contains(name) {
-            blocks.iter().flat_map(|block| prompts(block)).any(|prompt| common::mentions(prompt, name))
-        } else {
-            text.contains(name)
-        }
-    }));
+    common::build(
+        tools.iter().map(|tool| tool.name.as_str()).filter(|name| {
+            if common::BUILT_APART.contains(name) { is_used(name) } else { text.contains(name) }
+        }),
+    );
     let folder = tempfile::tempdir().expect("a temporary folder");
     copy(&common::root().join("tests/fixtures/examples"), folder.path());
     let mut wrong = String::new();

@@ -53,8 +53,21 @@ fn the_judges_can_refuse() {
     let folder = folder(&[]);
     let broken = render(folder.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
     assert_ne!(judged(folder.path(), "haproxy", &broken).status.code(), Some(0));
+    if !can_run_keepalived() {
+        return;
+    }
     let broken = render(folder.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
     assert_ne!(judged(folder.path(), "keepalived", &broken).status.code(), Some(0));
+}
+
+/// keepalived refuses a track script below a directory that root does not own. In an ordinary
+/// user's namespace, that includes `/`.
+fn can_run_keepalived() -> bool {
+    let is_root = test_support::is_root();
+    if !is_root {
+        test_support::skip("keepalived's check of script ownership needs root");
+    }
+    is_root
 }
 
 /// Asserts that both daemons accept what every balancer of a document gets.
@@ -67,6 +80,9 @@ fn accepted(changes: &[(&str, &str)]) {
         std::fs::read_to_string(folder.path().join("platform.yaml")).expect("the document was written");
     for node in ["lb1", "lb2", "lb3"].into_iter().filter(|node| document.contains(&format!("name: {node}"))) {
         for kind in ["haproxy", "keepalived"] {
+            if kind == "keepalived" && !can_run_keepalived() {
+                continue;
+            }
             let judged = judged(folder.path(), kind, &render(folder.path(), node, kind));
             let said = [judged.stdout, judged.stderr].concat();
             assert_eq!(judged.status.code(), Some(0), "{kind} of {node}: {}", String::from_utf8_lossy(&said));

@@ -8,6 +8,28 @@ use std::path::{Path, PathBuf};
 
 use crate::common::{self, answers};
 
+/// What a recorded run needs besides the commands and a base system.
+enum Need {
+    Root,
+    Program(&'static str),
+}
+
+/// Command, recorded run and its need. A run whose need is not met is reported as skipped.
+const NEEDS: &[(&str, &str, Need)] = &[
+    ("chart-push", "unavailable-nobody-answers", Need::Program("git")),
+    // The journals of the `undo` runs record root as the files' owner.
+    ("hosts-render", "undo", Need::Root),
+    ("lb-apply", "validate-without-ca", Need::Program("haproxy")),
+    ("os-harden", "apply", Need::Root),
+    ("repo-setup", "undo", Need::Root),
+    ("retry", "one-that-left-its-group-is-ended-too", Need::Program("perl")),
+    ("runtime-config", "undo", Need::Root),
+    ("ssh-fan", "refused", Need::Program("ssh")),
+    ("ssh-fan", "resumed", Need::Program("ssh")),
+    ("ssh-fan", "retried", Need::Program("ssh")),
+    ("ssh-fan", "too-many-failed", Need::Program("ssh")),
+];
+
 #[test]
 fn recorded_runs_hold() {
     let root = common::root();
@@ -15,6 +37,17 @@ fn recorded_runs_hold() {
     for tool in common::tools() {
         cases.register_bin(tool.name.clone(), trycmd::schema::Bin::Path(common::binary(&tool.name)));
         cases.case(tool.path.join("tests/cmd/*.toml"));
+        for (name, run, need) in NEEDS.iter().filter(|(name, ..)| *name == tool.name) {
+            let reason = match need {
+                Need::Root if !test_support::is_root() => "needs root".to_owned(),
+                Need::Program(program) if !test_support::is_installed(program) => {
+                    format!("not installed: {program}")
+                }
+                _ => continue,
+            };
+            test_support::skip(&format!("{name}/{run}: {reason}"));
+            cases.skip(tool.path.join(format!("tests/cmd/{run}.toml")));
+        }
     }
     let fixtures = root.join("tests/fixtures");
     cases.env("TZ", "UTC").env("FIXTURES", fixtures.display().to_string());
