@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 #[allow(dead_code, reason = "one command is enough here")]
-mod common;
+use crate::common;
 
 fn terminate(command: &Child) {
     let told = Command::new("sh").args(["-c", &format!("kill -TERM {}", command.id())]).status();
@@ -56,7 +56,7 @@ fn who_ends_a_command_ends_the_program_it_waits_for() {
 #[test]
 fn packages_are_whole_before_a_signal_ends_who_installs_them() {
     if !Path::new("/usr/bin/apt-get").exists() {
-        common::skipped("apt-get is missing");
+        test_support::skip("apt-get is missing");
         return;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");

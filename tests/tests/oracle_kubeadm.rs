@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 #[allow(dead_code, reason = "commands by path are enough here")]
-mod common;
+use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 /// The cluster a dry run of join invents (kubeadm, app/util/apiclient/dryrun.go) lets in this token,
@@ -59,7 +59,7 @@ const KINDS: [(&str, &[(&str, &str)]); 9] = [
 fn kubeadm() -> Option<PathBuf> {
     let found = std::env::var_os("BAREPLANE_KUBEADM").map(PathBuf::from).filter(|path| path.exists());
     if found.is_none() {
-        common::skipped("BAREPLANE_KUBEADM names no kubeadm");
+        test_support::skip("BAREPLANE_KUBEADM names no kubeadm");
     }
     found
 }

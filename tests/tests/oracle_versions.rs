@@ -9,9 +9,6 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use version::Scheme;
 
-#[allow(dead_code, reason = "nothing is built for this")]
-mod common;
-
 /// Pairs that begin alike, so that their ends decide.
 fn pairs(count: usize, start: &'static str, end: &'static str) -> Vec<(String, String)> {
     let pair = (start, end, end).prop_map(|(start, a, b)| (format!("{start}{a}"), format!("{start}{b}")));
@@ -60,7 +57,7 @@ fn debian_versions_stand_as_dpkg_says() {
         .filter(|_| Command::new("dpkg").arg("--version").output().is_ok())
     {
         Some(verdicts) => agrees(Scheme::Deb, &pairs, &verdicts),
-        None => common::skipped("dpkg is missing"),
+        None => test_support::skip("dpkg is missing"),
     }
 }
 
@@ -71,6 +68,6 @@ fn red_hat_versions_stand_as_rpm_says() {
     let pairs = pairs(3000, "([01]:)?[0-2a]", "([.~^_]?[0-2ab]{1,2}){0,4}(-[0-2a][.]?[0-2]?)?");
     match judged("rpm", &["--eval", script], &pairs) {
         Some(verdicts) => agrees(Scheme::Rpm, &pairs, &verdicts),
-        None => common::skipped("rpm is missing"),
+        None => test_support::skip("rpm is missing"),
     }
 }

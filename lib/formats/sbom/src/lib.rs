@@ -23,8 +23,8 @@ mod told;
 use std::io::Read as _;
 
 use fault::{Fault, Kind};
+use image_records::{Package, PackageList};
 use intake::{Foreign, Intake};
-use records::{Package, PackageList};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
@@ -228,3 +228,10 @@ fn pretty(document: &impl serde::Serialize) -> Vec<u8> {
     text.push(b'\n');
     text
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as sbom;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

@@ -3,8 +3,6 @@
 //! A child (this very test program, told to run one of its tests) applies a plan
 //! under strace, which kills it with SIGKILL at the N-th call of each kind.
 //! Whatever N is, every file must be old or new, and the next run must mend.
-#![expect(clippy::unwrap_used, reason = "a test says so by failing")]
-
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
@@ -107,7 +105,12 @@ fn strace(root: &Path, options: &[&str]) -> ExitStatus {
         .args(["-e", &format!("trace={CALLS}")])
         .args(options)
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "one_apply_makes_every_file_so", "--test-threads=1", "--quiet"])
+        .args([
+            "--exact",
+            "integration::faults::one_apply_makes_every_file_so",
+            "--test-threads=1",
+            "--quiet",
+        ])
         .env("CHANGE_VICTIM_ROOT", root)
         .stdout(std::process::Stdio::null())
         .stderr(std::process::Stdio::null())
@@ -115,20 +118,10 @@ fn strace(root: &Path, options: &[&str]) -> ExitStatus {
         .unwrap()
 }
 
-/// Says why a test was left out; under CI that is a failure.
-fn skip(why: &str) {
-    assert!(std::env::var_os("CI").is_none(), "{why}");
-    std::io::Write::write_all(&mut std::io::stderr(), format!("SKIPPED: {why}\n").as_bytes()).unwrap();
-}
-
 #[test]
 fn killed_at_any_system_call_it_leaves_whole_files_and_the_next_run_mends() {
-    if !Command::new("strace")
-        .args(["-e", "trace=none", "true"])
-        .status()
-        .is_ok_and(|status| status.success())
-    {
-        return skip("strace is missing or may not trace: apt-get install strace");
+    if !test_support::can_strace() {
+        return;
     }
     let count = tempfile::tempdir().unwrap();
     old_tree(count.path());
@@ -158,7 +151,7 @@ fn a_full_disk_leaves_whole_files_and_the_next_run_with_space_succeeds() {
     let mounted =
         Command::new("mount").args(["-t", "tmpfs", "-o", "size=160k", "tmpfs"]).arg(dir.path()).output();
     if !mounted.is_ok_and(|done| done.status.success()) {
-        return skip("mounting a small tmpfs needs root");
+        return test_support::skip("mounting a small tmpfs needs root");
     }
     let mut refused = 0;
     let judged = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {

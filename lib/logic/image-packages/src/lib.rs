@@ -42,8 +42,9 @@ mod view;
 
 use std::path::Path;
 
+use image_records::{Confidence, Package};
 use oci::{Image, Result};
-use records::{Confidence, Package, PackageType};
+use records::PackageType;
 use sbom::{Bom, Purl};
 
 pub use told::Told;
@@ -111,3 +112,10 @@ fn wanted(kind: PackageType, name: &str, version: &str, path: &str) -> Package {
     package.confidence = Confidence::Low;
     package
 }
+
+// The tests in `tests/` use the crate by its name.
+#[cfg(test)]
+extern crate self as image_packages;
+#[cfg(test)]
+#[path = "../tests/mod.rs"]
+mod integration;

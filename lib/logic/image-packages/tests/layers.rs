@@ -1,12 +1,10 @@
 //! Images of known content, layer by layer.
-#![expect(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use files::sha256_hex;
+use image_records::{Confidence, Package};
 use oci::{Descriptor, Layout, Sink, media_type};
-use records::{Confidence, Package};
 use sbom::Bom;
 use serde_json::json;
 
