@@ -45,5 +45,7 @@ check_repository() {
   local generated
   step "repository rules" "$BAREPLANE_BIN/xtask" floors
   for generated in man schemas readme; do step "generated $generated" "$BAREPLANE_BIN/xtask" "$generated" --check; done
+  # The build has compiled the fuzz targets, through tests/fuzz-check.
+  step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
   step "test runner" python3 -B -m unittest discover -s tests/runner
 }

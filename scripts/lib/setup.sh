@@ -15,7 +15,7 @@ is_root() { [ "$EUID" = 0 ]; }
 # Without root, the Debian packages that work from any directory are unpacked into the cache.
 UNPACKED=$CACHE/debian
 RELOCATABLE=" apache2-utils busybox-static curl docker-registry etcd-client etcd-server haproxy jq kcat keepalived mandoc openssl
-  shellcheck skopeo snmp snmpd socat sqlite3 strace unzip zstd "
+  redis-server redis-tools shellcheck skopeo snmp snmpd socat sqlite3 strace unzip zstd "
 if ! is_root && [[ :$PATH: != *":$UNPACKED/usr/bin:"* ]]; then
   PATH=$PATH:$UNPACKED/usr/bin:$UNPACKED/usr/sbin:$UNPACKED/bin
   export LD_LIBRARY_PATH=${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}$UNPACKED/usr/lib/$HOSTTYPE-linux-gnu:$UNPACKED/lib/$HOSTTYPE-linux-gnu
