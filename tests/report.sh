@@ -59,11 +59,11 @@ rust_tests() {
   shift
   for word; do if [ "$word" = -- ]; then break; else selection+=("$word"); fi; done
   cargo_test "$@" >"$log" 2>&1 || status=$?
-  # A test that lacks a component returns early: its harness counts it as passed.
-  mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | awk -F ': ' '!seen[$1]++')
+  # A test that lacks a component returns early, and its harness counts it as passed. It may give several reasons.
+  mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | sort -u)
   mapfile -t failures < <(awk '/^failures:$/ {n = 0} /^    [^ ]/ {names[n++] = substr($0, 5)}
     /^test result: FAILED/ {for (i = 0; i < n; i++) print names[i]}' "$log")
-  passed=$(($(harness_count "$log" passed) - ${#skips[@]}))
+  passed=$(($(harness_count "$log" passed) - $(sed -n 's/^SKIPPED: \([^ ]*\) .*/\1/p' "$log" | sort -u | wc -l)))
   record passed "$passed" $((SECONDS - started)) "$name"
   [ $status != 0 ] || echo "ok: $name ($passed tests, $((SECONDS - started)) s)"
   for line in "${skips[@]}"; do skipped "${line%%: *}" "${line#*: }"; done

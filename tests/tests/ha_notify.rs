@@ -5,7 +5,6 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 #[test]

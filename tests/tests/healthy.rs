@@ -7,7 +7,6 @@ use std::process::Command;
 
 use serde_json::Value;
 
-#[allow(dead_code, reason = "a few commands are enough here")]
 use crate::common;
 
 /// The checks that judge a node's tree by the document.

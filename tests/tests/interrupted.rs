@@ -10,7 +10,6 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 fn terminate(command: &Child) {

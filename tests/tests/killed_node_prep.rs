@@ -5,7 +5,6 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");

@@ -8,7 +8,6 @@ use std::process::{Command, Output};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 /// Prints every scalar of two streams that is only in one of them, by its path;

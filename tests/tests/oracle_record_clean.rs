@@ -9,7 +9,6 @@ use std::process::{Command, Stdio};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 const NOW: &str = "2026-05-31T00:00:00Z";

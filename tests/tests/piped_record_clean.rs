@@ -4,7 +4,6 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
 
-#[allow(dead_code, reason = "one command is enough here")]
 use crate::common;
 
 fn start(words: &[&str]) -> Child {
