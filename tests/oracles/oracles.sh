@@ -9,7 +9,7 @@
 
 ORACLES_CACHE=$CACHE/oracles
 # The package managers' own downloads go there too, not into the home directory.
-export RATTLER_CACHE_DIR=$ORACLES_CACHE/downloads/conda npm_config_cache=$ORACLES_CACHE/downloads/npm PIP_NO_CACHE_DIR=1
+export npm_config_cache=$ORACLES_CACHE/downloads/npm PIP_NO_CACHE_DIR=1 UV_NO_CACHE=1
 [[ ${MAVEN_OPTS:-} == *maven.repo.local* ]] || export MAVEN_OPTS="${MAVEN_OPTS:-} -Dmaven.repo.local=$ORACLES_CACHE/downloads/maven"
 ORACLES=$ORACLES_CACHE/bin
 # Debian 12's Go is too old for them.
@@ -39,7 +39,7 @@ wheels() {
   # Judges come in the background while others want linters.
   { flock 7 && { [ -x "$uv/bin/uv" ] || { need_venv && python3 -m venv "$uv" && "$uv/bin/pip" install -q "${uv##*/}"; }; }; } 7>"$ORACLES_CACHE/.uv" || return 1
   "$uv/bin/uv" venv -q --clear --python "$(command -v python3)" "$1" &&
-    "$uv/bin/uv" pip install -q --no-cache --python "$1/bin/python" "${@:2}"
+    "$uv/bin/uv" pip install -q --python "$1/bin/python" "${@:2}"
 }
 
 # need_wheel VARIABLE WHEEL MODULE: in an environment of its own; the variable is its Python.
@@ -66,7 +66,7 @@ need_forge() {
   { flock 6 && need_wheel RATTLER py-rattler==0.28.0 rattler; } 6>"$ORACLES_CACHE/.forge" || return 1
   say "installing ${*:2} from conda-forge into $place"
   rm -rf "$place"
-  { "$RATTLER" "$ROOT/tests/oracles/forge.py" "$place" "${@:2}" && touch "$place/complete"; } >&2 || {
+  { XDG_CACHE_HOME=$ORACLES_CACHE/downloads "$RATTLER" "$ROOT/tests/oracles/forge.py" "$place" "${@:2}" && touch "$place/complete"; } >&2 || {
     say "$2 could not be installed"
     return 1
   }
