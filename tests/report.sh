@@ -49,6 +49,16 @@ step() {
 # Under nohup the tests would inherit ignored signals, and some of them send SIGINT.
 cargo_test() { env --default-signal=INT,QUIT cargo test --quiet --no-fail-fast "$@" </dev/null; }
 
+# Reads the output of cargo test, and prints at most a line every half minute.
+test_progress() {
+  local line printed_at=$SECONDS passed=0
+  while read -r line; do
+    [[ $line =~ ^test\ result:.*\ ([0-9]+)\ passed ]] || continue
+    passed=$((passed + BASH_REMATCH[1]))
+    [ $((SECONDS - printed_at)) -lt 30 ] || { say "$passed tests have passed" && printed_at=$SECONDS; }
+  done
+}
+
 # harness_count LOG OUTCOME: the sum over all test programs.
 harness_count() { sed -En "s/^test result: .* ([0-9]+) $2;.*/\1/p" "$1" | awk '{sum += $1} END {print sum + 0}'; }
 
@@ -58,7 +68,7 @@ rust_tests() {
   log=$(log_of "$name")
   shift
   for word; do if [ "$word" = -- ]; then break; else selection+=("$word"); fi; done
-  cargo_test "$@" >"$log" 2>&1 || status=$?
+  cargo_test "$@" 2>&1 | tee "$log" | test_progress || status=$?
   # A test that lacks a component returns early, and its harness counts it as passed. It may give several reasons.
   mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | sort -u)
   mapfile -t failures < <(awk '/^failures:$/ {n = 0} /^    [^ ]/ {names[n++] = substr($0, 5)}
