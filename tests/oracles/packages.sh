@@ -32,6 +32,7 @@ packages_debian() (
   uses hosts
   is_root && need_hosts && build_root >&2 && root_tree
 )
+need_debian_tree() { packages_debian >/dev/null; }
 
 packages_python() {
   python3 -m venv "$PACKAGES/pip"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # scripts/base-image: from a fresh Debian to a signed image, and from the same rules to an account of AWS.
 # Weight: 1
-# Needs: root, need_registry, need_moto, packages_debian
+# Needs: root, need_registry, need_moto, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "root trees need root"
 expect 0 "$ROOT/scripts/base-image"

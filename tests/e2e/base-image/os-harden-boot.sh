@@ -2,7 +2,7 @@
 # A machine that runs is prepared as a node, hardened and rebooted: sshd and containerd work, the
 # administrator still gets in, and an undo takes it back.
 # Weight: 0.5
-# Needs: root, packages_debian
+# Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 requires jq ssh

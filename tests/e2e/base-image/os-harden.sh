@@ -2,7 +2,7 @@
 # A real Debian is hardened, audited clean, and put back byte for byte; Ansible and a shell make the
 # same of it; node-prep and os-harden want the same of a node.
 # Weight: 0.75
-# Needs: root, need shellcheck=shellcheck, need_ansible, packages_debian
+# Needs: root, need shellcheck=shellcheck, need_ansible, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Names, container runtime and repositories are set up on a real host, hold after a reboot, and are put back byte for byte.
 # Weight: 0.5
-# Needs: root, packages_debian
+# Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpfiles "$ROOT/tests/labs/hosts-lab" "$@"; }

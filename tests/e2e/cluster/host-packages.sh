@@ -1,7 +1,7 @@
 #!/bin/bash
 # Kubernetes' packages come from a signed mirror, in the document's version though a newer one is there, and stay.
 # Weight: 0.75
-# Needs: root, packages_debian, need gpg=gpg dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils, need_kubernetes
+# Needs: root, need_debian_tree, need gpg=gpg dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 uses oracles kubernetes

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A host is prepared, prepared again without a write, rebooted, and put back byte for byte.
 # Weight: 0.5
-# Needs: root, packages_debian
+# Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpprep "$ROOT/tests/labs/hosts-lab" "$@"; }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # One host hangs, one refuses, one has another key, one fills its disk, one drops in the middle: the others go on.
 # Weight: 0.5
-# Needs: root, packages_debian
+# Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpfan "$ROOT/tests/labs/hosts-lab" "$@"; }

@@ -2,7 +2,7 @@
 # A bare Debian with nothing but our packages does what the README shows; removed, they leave nothing.
 # They also become an image, by our own commands.
 # Weight: 1
-# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, packages_debian
+# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # What img-sbom finds is what the tools say that installed it: dpkg, rpm, pip, npm, go, in trees and in images.
 # Weight: 0.75
-# Needs: root, packages_debian, need gpg=gpg, need_registry, need_packages, need_sbom_judges, need_go
+# Needs: root, need_debian_tree, need gpg=gpg, need_registry, need_packages, need_sbom_judges, need_go
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry
 { need_registry && need_packages && need_sbom_judges; } || skip "the packages are missing"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # img-scan and Trivy know the same advisories and see the same image: they find the same, or it is said why not.
 # Weight: 0.75
-# Needs: need_registry, need_yaml, packages_debian, need_packages, need_trivy
+# Needs: need_registry, need_yaml, need_debian_tree, need_packages, need_trivy
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry scanners
 { need_packages && need_trivy && python3 -c 'import yaml'; } || skip "Trivy or the packages are missing"
