@@ -1,6 +1,6 @@
 #!/bin/bash
 # Who asks Amazon's services is found as their own tools do: variables, profiles, roles that are taken, those of pods, containers and instances. All of them are stand-ins on loopback.
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need_moto
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"

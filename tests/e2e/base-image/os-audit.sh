@@ -1,7 +1,7 @@
 #!/bin/bash
 # os-audit reads a real Debian as its own programs do: sshd itself says what it would go by,
 # OpenSCAP judges the same, and an image is no other system than its tree.
-# Weight: 0.75
+# Weight: 1
 # Needs: root, need_hardening_judges, need ssh-keygen=openssh-client, need_packages, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A real Debian is hardened, audited clean, and put back byte for byte; Ansible and a shell make the
 # same of it; node-prep and os-harden want the same of a node.
-# Weight: 0.75
+# Weight: 1.5
 # Needs: root, need shellcheck=shellcheck, need_ansible, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Labels of the platform document, as real Ansible sees them.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_ansible
 . "$(dirname "$0")/../lib.sh"
 uses oracles

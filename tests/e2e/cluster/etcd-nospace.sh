@@ -1,6 +1,6 @@
 #!/bin/bash
 # A database at its quota is announced, the alarm reported, and a backup can still be taken.
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd

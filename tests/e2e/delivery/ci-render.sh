@@ -1,6 +1,6 @@
 #!/bin/bash
 # ci-render: Groovy reads the Jenkinsfile and GitLab's schema the other one, both with the commands of the document to the letter.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_yaml, need busybox=busybox-static, need_groovy, need_gitlab_schema
 . "$(dirname "$0")/../lib.sh"
 uses oracles

@@ -1,7 +1,7 @@
 #!/bin/bash
 # helm-bump on real charts: one line changes, PyYAML reads the rest as before, and what Helm and Kustomize render differs
 # in the image alone.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_yaml, need_forge HELM kubernetes-helm, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
 uses oracles kubernetes

@@ -1,7 +1,7 @@
 #!/bin/bash
 # junit-gate and lint-gate on what Maven's own plugins write: a build with tests that fail, are flaky and are
 # skipped, and with findings of Checkstyle and SpotBugs; other readers of these forms judge what is counted and written.
-# Weight: 1
+# Weight: 1.5
 # Needs: need_wheel JUNITPARSER junitparser==5.0.3 junitparser, need_wheel RUFF ruff==0.17.8 ruff, need_wheel SARIF sarif-tools==3.0.5 sarif, need_maven
 . "$(dirname "$0")/../lib.sh"
 uses oracles maven

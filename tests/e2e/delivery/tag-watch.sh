@@ -1,4 +1,4 @@
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need_registry, judge constraints ., need_olareg
 # shellcheck shell=bash
 # tag-watch on real registries: Masterminds/semver chooses the same versions; what runs is not left

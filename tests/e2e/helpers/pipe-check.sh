@@ -1,6 +1,6 @@
 #!/bin/bash
 # What our own scripts and recipes pipe from command to command fits, and bash agrees on what is a script.
-# Weight: 0.5
+# Weight: 1
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 requires jq

@@ -1,6 +1,6 @@
 #!/bin/bash
 # The recipes of bareplane-recipes(7), run as somebody copies them from the page.
-# Weight: 0.5
+# Weight: 1
 # Needs: need sqlite3=sqlite3 systemd-analyze=systemd, need_gitlab_schema
 . "$(dirname "$0")/../lib.sh"
 uses oracles

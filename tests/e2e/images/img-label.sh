@@ -1,6 +1,6 @@
 #!/bin/bash
 # Labels are changed in layouts and archives of others, and others read what came of it.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_images
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"

@@ -1,4 +1,4 @@
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need_registry, need_olareg
 # shellcheck shell=bash
 # An image on its way: to registries, between them and back, digest by digest;

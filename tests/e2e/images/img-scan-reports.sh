@@ -1,6 +1,6 @@
 #!/bin/bash
 # img-scan's reports are what those who read them expect: GitHub's code scanning, GitLab, Jenkins.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_registry, need_images, need_packages, need_report_judges
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry images scanners

@@ -1,6 +1,6 @@
 #!/bin/bash
 # img-scan and Trivy know the same advisories and see the same image: they find the same, or it is said why not.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_registry, need_yaml, need_debian_tree, need_packages, need_trivy
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry scanners

@@ -1,6 +1,6 @@
 #!/bin/bash
 # fluent-in beside loggers of three languages: each event comes once, whoever sends it, in every mode, with a key, a password and TLS.
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need_fluent_loggers
 . "$(dirname "$0")/../lib.sh"
 uses oracles fluent

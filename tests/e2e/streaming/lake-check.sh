@@ -1,6 +1,6 @@
 #!/bin/bash
 # lake-sink --check finds what is damaged, in a folder and in S3; what lake-query ddl prints is what Hive's dialect can read, and names every folder there is.
-# Weight: 0.75
+# Weight: 1
 # Needs: need_moto, need_sqlglot
 . "$(dirname "$0")/../lib.sh"
 uses oracles s3

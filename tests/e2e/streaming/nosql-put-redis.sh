@@ -1,6 +1,6 @@
 #!/bin/bash
 # nosql-put on a real Redis: only what is newer is put, and killed at random moments the store is the source.
-# Weight: 0.5
+# Weight: 0.75
 # Needs: need_redis
 . "$(dirname "$0")/../lib.sh"
 uses stores
