@@ -21,7 +21,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use change_options::{Objects, Verb, Wanted};
+use change_options::{Objects, Target, Verb, Wanted};
 use clap::Parser;
 use cli::{Context, Input, Out};
 use http_options::{Server, Site, url_part};
@@ -56,6 +56,20 @@ fn path(name: &str) -> String {
 }
 
 impl Objects for Store {
+    fn target(&mut self) -> cli::Result<Target> {
+        Ok(Target::new("url", self.0.at("/objects")))
+    }
+
+    /// The document owns every field except `uid`, which the server adds.
+    fn same(&self, live: &Value, wanted: &Value) -> bool {
+        let managed = |object: &Value| {
+            let mut object = object.clone();
+            object.as_object_mut().map(|fields| fields.remove("uid"));
+            object
+        };
+        managed(live) == managed(wanted)
+    }
+
     fn read(&mut self, name: &str) -> cli::Result<Option<Value>> {
         self.0.find(&path(name))
     }

@@ -63,9 +63,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.emit(&event.rest)?;
             seen.last = event.id;
         }
-        // Printed first, kept then: killed in between, it prints them again rather than never.
-        out.flush()?;
-        args.state.save(VERSION, &seen)?;
+        args.state.commit(out, VERSION, &seen)?;
         Ok(Answer::Yes)
     })
 }

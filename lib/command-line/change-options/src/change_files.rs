@@ -3,20 +3,31 @@
 use change::{Error as Refusal, Report, Taken, Tree, Wanted, Writer};
 
 use cli::{Answer, Context, Out, Result, Steps};
+use records::{Finding, Rule, Severity};
 
 /// Prints every finding: no if one fails or cannot be told.
 ///
 /// # Errors
 /// Fails if standard output does.
-pub fn check(report: &Report, out: &mut Out) -> Result {
+pub fn check(tree: &Tree, report: &Report, out: &mut Out) -> Result {
     let words: Vec<_> = std::env::args().skip(1).collect();
-    out.findings(report.findings.iter().map(|judged| {
+    let findings = report.findings.iter().map(|judged| {
         let mut finding = judged.finding.clone();
         if finding.fix.as_deref() == Some(&format!("`{} apply`", finding.tool)) {
             finding.fix = Some(format!("`{}`", applied(&finding.tool, &words)));
         }
         finding
-    }))
+    });
+    out.findings(findings.chain(unfinished(tree)?))
+}
+
+/// Returns a finding if an interrupted run left a change half done.
+fn unfinished(tree: &Tree) -> Result<Option<Finding>> {
+    let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
+        .fix("apply rolls it back and starts again");
+    let id = tree.unfinished().doing("reading the journals")?;
+    let finding = id.map(|id| rule.holds(tree.target(), false).is(format!("journal {id}")));
+    Ok(finding.map(|finding| Finding { tool: tree.tool().to_owned(), ..finding }))
 }
 
 /// The command that makes what was checked right: of the same tree, host and document.
@@ -44,7 +55,18 @@ pub fn warn_of_the_rest(report: &Report) {
 pub fn plan(tree: &Tree, wanted: &[Wanted], out: &mut Out) -> Result {
     let plan = tree.plan(wanted).doing("comparing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
-    Ok(Answer::from(plan.is_empty()))
+    let answer = out.findings(unfinished(tree)?)?;
+    Ok(if plan.is_empty() { answer } else { Answer::No })
+}
+
+/// Prints the changes that a report asks for, and the failed checks that they do not fix: status 1 if
+/// there are any.
+///
+/// # Errors
+/// Fails if a file cannot be compared.
+pub fn plan_report(tree: &Tree, report: &Report, out: &mut Out) -> Result {
+    let planned = plan(tree, &report.wanted, out)?;
+    Ok(if out.findings(report.left())? == Answer::Yes { planned } else { Answer::No })
 }
 
 /// Takes back what a killed run left unfinished, before the files are looked
@@ -77,8 +99,8 @@ pub fn apply(tree: &Tree, wanted: &[Wanted], keep: usize, out: &mut Out) -> Resu
 }
 
 /// Puts back what the last apply, or the one of this number, replaced.
-/// Refused (status 1, a step record with `changed-since`) if somebody changed
-/// a file since.
+/// Refused (status 1, a step record) if a file was edited since (`changed-since`) or the journal was
+/// written on another host (`other-target`).
 ///
 /// # Errors
 /// Fails if there is nothing to undo, somebody else is at it, or a file
@@ -90,6 +112,12 @@ pub fn undo(tree: &Tree, id: Option<u64>, out: &mut Out) -> Result {
         Err(refusal @ Refusal::ChangedSince(_)) => {
             cli::warn(format!("undoing: {refusal}"));
             Steps::new(out).failed("undo", "changed-since")?;
+            Ok(Answer::No)
+        }
+        Err(Refusal::OtherHost(host)) => {
+            let hint = format!("if this is the same host, add --host {}", quoting::shell(&host));
+            cli::warn_hint(format!("undoing: {}", Refusal::OtherHost(host)), hint);
+            Steps::new(out).failed("undo", "other-target")?;
             Ok(Answer::No)
         }
         taken => {

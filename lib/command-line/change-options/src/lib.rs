@@ -8,9 +8,11 @@
 mod change_files;
 pub mod objects;
 mod place;
+mod remaining;
 mod verb;
 
-pub use change_files::{apply, check, plan, recover, undo, warn_of_the_rest};
-pub use objects::{Journal, Objects, Refused, Wanted, contains};
+pub use change_files::{apply, check, plan, plan_report, recover, undo, warn_of_the_rest};
+pub use objects::{Journal, Objects, Refused, Target, Wanted, contains};
 pub use place::{Keep, Place, Undo};
+pub use remaining::{report_remaining, verify};
 pub use verb::{Document, Verb};

@@ -110,6 +110,7 @@ impl Place {
     pub fn tree(&self, tool: &str, host: &str) -> Result<Tree> {
         let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
         let tree = Tree::new(root, tool, host);
+        let tree = if self.host.is_some() { tree.explicit_target() } else { tree };
         Ok(match &self.journal {
             Some(journal) => tree.journals_in(journal),
             None => tree,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::{Context, Error, Result};
+use crate::{Context, Error, Out, Result};
 
 /// The option `--state FILE` of whatever goes on where its last run ended.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -62,6 +62,22 @@ impl State {
             );
         }
         serde_json::from_slice(&text).map(Some).invalid(doing)
+    }
+
+    /// Saves the state once the reader has consumed all that was printed, and not if the reader exited
+    /// first: state never advances past what was delivered. Returns whether the output was delivered.
+    ///
+    /// # Errors
+    /// Fails if standard output or the file cannot be written.
+    pub fn commit<T: Serialize>(&self, out: &mut Out, version: u32, state: &T) -> Result<bool> {
+        if self.file.is_none() {
+            return out.flush().map(|()| !out.is_closed());
+        }
+        let is_delivered = out.taken()?;
+        if is_delivered {
+            self.save(version, state)?;
+        }
+        Ok(is_delivered)
     }
 
     /// Keeps the state, whole or not at all; it survives a power cut. Does nothing without `--state`.

@@ -7,6 +7,7 @@ use files::Attributes;
 use serde::{Deserialize, Serialize};
 
 use crate::compare::{Face, Snapshot};
+use crate::host::HostIdentity;
 use crate::plan::{Plan, Tree};
 use crate::{Error, Result, compare};
 
@@ -37,6 +38,9 @@ pub(crate) struct Journal {
     pub(crate) state: State,
     /// The host, for change records.
     pub(crate) target: String,
+    /// Empty in the journals of early releases.
+    #[serde(default, skip_serializing_if = "HostIdentity::is_empty")]
+    pub(crate) host: HostIdentity,
     /// The process that wrote last; its temporary files carry this number.
     pub(crate) pid: u32,
     /// Directories made for the files, outermost first, as paths of the tree.
@@ -92,6 +96,7 @@ impl Journal {
         Self {
             state: State::Prepared,
             target: tree.target.clone(),
+            host: HostIdentity::read(tree),
             pid: std::process::id(),
             directories,
             files: files.collect(),

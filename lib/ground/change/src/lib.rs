@@ -47,6 +47,7 @@
 //! extended attributes do not: a file is replaced, not rewritten.
 
 mod compare;
+mod host;
 mod journal;
 mod live;
 mod plan;
@@ -86,6 +87,9 @@ pub enum Error {
     /// Somebody changed these files since they were journalled.
     #[error("changed since by another program: {}", list(.0))]
     ChangedSince(Vec<PathBuf>),
+    /// The journal was written on another host, which is named.
+    #[error("the journal was written on another host, {0}")]
+    OtherHost(String),
     /// There is no journal of this number.
     #[error("no journal {0}")]
     NoJournal(u64),

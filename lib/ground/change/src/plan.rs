@@ -7,6 +7,7 @@ use std::rc::Rc;
 use records::Change;
 
 use crate::compare::{self, Snapshot};
+use crate::journal::{self, Journal, State};
 use crate::wanted::Goal;
 use crate::{Error, Live, Refused, Result, Wanted, Writer};
 
@@ -15,7 +16,9 @@ use crate::{Error, Live, Refused, Result, Wanted, Writer};
 pub struct Tree {
     pub(crate) root: PathBuf,
     pub(crate) journals: PathBuf,
+    tool: String,
     pub(crate) target: String,
+    pub(crate) is_target_explicit: bool,
     live: Option<Rc<dyn Live>>,
 }
 
@@ -25,7 +28,32 @@ impl Tree {
     /// `/var/lib/bareplane/undo/TOOL` in the tree.
     pub fn new(root: impl Into<PathBuf>, tool: &str, target: &str) -> Self {
         let journals = Path::new("/var/lib/bareplane/undo").join(tool);
-        Self { root: root.into(), journals, target: target.to_owned(), live: None }
+        Self {
+            root: root.into(),
+            journals,
+            tool: tool.to_owned(),
+            target: target.to_owned(),
+            is_target_explicit: false,
+            live: None,
+        }
+    }
+
+    /// Declares that the user named the host. undo then compares that name with the journal's, instead
+    /// of the machine ID and hostname.
+    #[must_use]
+    pub fn explicit_target(mut self) -> Self {
+        self.is_target_explicit = true;
+        self
+    }
+
+    /// The command that changes the tree.
+    pub fn tool(&self) -> &str {
+        &self.tool
+    }
+
+    /// The host's name in records.
+    pub fn target(&self) -> &str {
+        &self.target
     }
 
     /// The tree of a running machine, whose settings may be wanted as well.
@@ -127,6 +155,23 @@ impl Tree {
     /// Fails if the links on the way to them go round in circles.
     pub fn has_journals(&self) -> Result<bool> {
         Ok(self.place(&self.journals)?.exists())
+    }
+
+    /// Returns the number of a change that is half applied or half undone. Its files may all look right
+    /// while the services that read them were never reloaded. Takes no lock.
+    ///
+    /// # Errors
+    /// Fails if a journal is damaged.
+    pub fn unfinished(&self) -> Result<Option<u64>> {
+        let directory = self.place(&self.journals)?;
+        // There may be no journals, and an unprivileged plan cannot list them.
+        for id in journal::numbers(&directory).unwrap_or_default().into_iter().rev() {
+            let state = Journal::load(&directory.join(id.to_string()))?.map(|journal| journal.state);
+            if matches!(state, Some(State::Prepared | State::Undoing)) {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
     }
 
     /// Takes the tree's lock, which lies with its journals.

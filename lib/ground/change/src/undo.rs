@@ -68,7 +68,7 @@ impl Writer {
     ///
     /// # Errors
     /// [`Error::ChangedSince`] if somebody changed one of its files since:
-    /// then none is touched. [`Error::NothingToUndo`], [`Error::NoJournal`].
+    /// then none is touched. [`Error::OtherHost`], [`Error::NothingToUndo`], [`Error::NoJournal`].
     pub fn undo(&mut self, id: Option<u64>) -> Result<Option<Taken>> {
         let id = match id {
             Some(id) => id,
@@ -79,6 +79,7 @@ impl Writer {
         if journal.state != State::Done {
             return Ok(None);
         }
+        crate::host::verify(&journal, &self.tree)?;
         let mut foreign = Vec::new();
         for entry in &journal.files {
             let now = self.now(entry)?;

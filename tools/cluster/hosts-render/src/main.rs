@@ -52,7 +52,8 @@
 //! - hosts-localhost: localhost is missing, or is another machine
 //! - hosts-cloud-init: cloud-init rewrites the file at every boot
 //!
-//! `apply` fixes hosts-block and hosts-cloud-init. Change the other lines yourself.
+//! `apply` fixes hosts-block and hosts-cloud-init. It reports the other failures with
+//! status 1; change those lines yourself.
 //! If the file is missing or empty, `apply` also adds lines for localhost.
 //!
 //! # Files
@@ -63,7 +64,8 @@
 //! # Exit status
 //!
 //! 0 no problems found (warnings are allowed), or done; 1 findings, changes
-//! pending, or `undo` refused because the file was changed since; 2 invalid
+//! pending, or `undo` refused because the file was changed since or on another
+//! host; 2 invalid
 //! arguments or document, or damaged markers; 3 another run is active, or a file
 //! cannot be read or written: try again.
 //!
@@ -127,16 +129,19 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Render { file } => render(&file.document(platform::parse)?, out),
-        Verb::Check(job) => change_options::check(&job.look(None)?.report, out),
+        Verb::Check(job) => {
+            let looked = job.look(&job.platform()?, None)?;
+            change_options::check(&looked.tree, &looked.report, out)
+        }
         Verb::Plan(job) => {
-            let looked = job.look(None)?.sound()?;
-            change_options::warn_of_the_rest(&looked.report);
-            change_options::plan(&looked.tree, &looked.report.wanted, out)
+            let looked = job.look(&job.platform()?, None)?.sound()?;
+            change_options::plan_report(&looked.tree, &looked.report, out)
         }
         Verb::Apply { job, keep } => {
-            let looked = job.look(Some(out))?.sound()?;
-            change_options::warn_of_the_rest(&looked.report);
-            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)
+            let platform = job.platform()?;
+            let looked = job.look(&platform, Some(out))?.sound()?;
+            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            change_options::verify(&looked.report, &job.look(&platform, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(judge::TOOL, out),
     }
@@ -155,15 +160,18 @@ struct Looked {
 }
 
 impl Job {
+    fn platform(&self) -> cli::Result<Platform> {
+        self.file.document(platform::parse)
+    }
+
     /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
-        let host = self.place.host_of(&platform)?;
+    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
+        let host = self.place.host_of(platform)?;
         let tree = self.place.tree(judge::TOOL, &host.name)?;
         if let Some(out) = recover {
             change_options::recover(&tree, out)?;
         }
-        let report = judge::look(&Machine::tree(&self.place.root), &platform, host);
+        let report = judge::look(&Machine::tree(&self.place.root), platform, host);
         Ok(Looked { tree, report: report.doing("looking at the machine")? })
     }
 }

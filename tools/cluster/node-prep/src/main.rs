@@ -190,7 +190,10 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Verb::Check(job) => change_options::check(&job.look(None)?.report, out),
+        Verb::Check(job) => {
+            let looked = job.look(None)?;
+            change_options::check(&looked.tree, &looked.report, out)
+        }
         Verb::Plan(job) => {
             upgrade::refuse(job)?;
             let looked = job.look(None)?;

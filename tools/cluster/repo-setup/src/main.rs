@@ -197,13 +197,13 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
-            let mut report = job.look(None)?.report;
+            let Looked { tree, mut report, .. } = job.look(None)?;
             if job.has_programs_alone().doing("looking at the machine")? {
                 report.findings.clear();
                 let why = "the kubelet here is a plain binary, not a package, as kubespray installs it";
                 report.not_applicable("repository", why).file(PROGRAM);
             }
-            change_options::check(&report, out)
+            change_options::check(&tree, &report, out)
         }
         Verb::Plan(job) => {
             let looked = job.look(None)?.with_keys()?;

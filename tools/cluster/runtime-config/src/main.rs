@@ -139,7 +139,10 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Verb::Check(job) => change_options::check(&job.look(None)?.judgement.report, out),
+        Verb::Check(job) => {
+            let looked = job.look(None)?;
+            change_options::check(&looked.tree, &looked.judgement.report, out)
+        }
         Verb::Plan(job) => {
             let looked = job.look(None)?.editable()?;
             change_options::warn_of_the_rest(&looked.judgement.report);

@@ -1,0 +1,135 @@
+//! The journal of the last apply: its target, and each object before and after.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use cli::{Context, Error, Result};
+use records::Change;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+const VERSION: u32 = 1;
+const MAX_JOURNAL_BYTES: u64 = 256 << 20;
+
+/// The `--journal` option.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Journal {
+    /// Save the previous state in FILE, for undo [default: in /var/lib/bareplane/undo]
+    #[arg(id = "journal", long, value_name = "FILE")]
+    pub(super) file: Option<PathBuf>,
+}
+
+impl Journal {
+    pub(super) fn path(&self, tool: &str) -> PathBuf {
+        let default = || Path::new("/var/lib/bareplane/undo").join(tool).join("objects.json");
+        self.file.clone().unwrap_or_else(default)
+    }
+}
+
+/// Identifies a server by named attributes, such as account and region. None of them may be a secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target(BTreeMap<String, String>);
+
+impl Target {
+    /// Creates a target with one attribute.
+    pub fn new(attribute: &str, value: impl Into<String>) -> Self {
+        Self(BTreeMap::new()).with(attribute, value)
+    }
+
+    /// Adds an attribute.
+    #[must_use]
+    pub fn with(mut self, attribute: &str, value: impl Into<String>) -> Self {
+        self.0.insert(attribute.to_owned(), value.into());
+        self
+    }
+
+    /// Whether both have an attribute in common, and agree on all that they have in common. A later
+    /// release may record more attributes, and a login may lack the right to read one.
+    pub fn matches(&self, other: &Self) -> bool {
+        let mut shared =
+            self.0.iter().filter_map(|(name, value)| Some(other.0.get(name)? == value)).peekable();
+        shared.peek().is_some() && shared.all(|is_equal| is_equal)
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let attributes: Vec<_> = self.0.iter().map(|(name, value)| format!("{name} {value}")).collect();
+        formatter.write_str(&attributes.join(", "))
+    }
+}
+
+/// The content of a journal file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Transaction {
+    version: u32,
+    /// Absent in the journals of early releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) target: Option<Target>,
+    #[serde(rename = "done")]
+    pub(super) is_finished: bool,
+    #[serde(rename = "moves")]
+    pub(super) operations: Vec<Operation>,
+}
+
+/// The change of one object; `None` means that it does not exist.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Operation {
+    pub(super) name: String,
+    pub(super) before: Option<Value>,
+    pub(super) after: Option<Value>,
+    /// The object as the server returned it after the write, with the fields that the server adds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) read_back: Option<Value>,
+}
+
+impl Operation {
+    pub(super) fn new(name: &str, before: Option<Value>, after: Option<Value>) -> Self {
+        Self { name: name.to_owned(), before, after, read_back: None }
+    }
+
+    pub(super) fn record(&self) -> Change {
+        let text = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
+        let (before, after) = (text(&self.before), text(&self.after));
+        let change = change::setting(&self.name, &self.name, before.as_deref(), after.as_deref());
+        Change { path: None, ..change }
+    }
+}
+
+impl Transaction {
+    pub(super) fn start(target: Target, operations: Vec<Operation>) -> Self {
+        Self { version: VERSION, target: Some(target), is_finished: false, operations }
+    }
+
+    pub(super) fn load(path: &Path) -> Result<Option<Self>> {
+        if !path.exists() {
+            return Ok(None);
+        }
+        let doing = format!("reading {}", path.display());
+        let text = files::read(path, MAX_JOURNAL_BYTES).doing(&doing)?;
+        let transaction: Self = serde_json::from_slice(&text).invalid(&doing)?;
+        if transaction.version > VERSION {
+            return Err(Error::invalid(doing, "written by a newer release").hint("use the newer release"));
+        }
+        Ok(Some(transaction))
+    }
+
+    pub(super) fn store(&self, path: &Path) -> Result<()> {
+        let doing = format!("writing {}", path.display());
+        if let Some(directory) = path.parent() {
+            std::fs::create_dir_all(directory).doing(&doing)?;
+        }
+        let text = serde_json::to_vec(self).invalid(&doing)?;
+        // Objects may hold secrets.
+        files::replace(path, &text, &files::Attributes::mode(0o600)).doing(doing)
+    }
+}
+
+/// Where the unfinished transaction of `target` waits while another target uses the journal.
+pub(super) fn suspended_path(journal: &Path, target: &Target) -> PathBuf {
+    let hash = files::sha256_hex(target.to_string().as_bytes());
+    let mut path = journal.as_os_str().to_owned();
+    path.push(format!(".{hash:.12}"));
+    path.into()
+}

@@ -1,0 +1,163 @@
+//! check, plan, apply and undo for objects that a server stores by name: templates, dashboards, parameters.
+//!
+//! A command implements [`Objects`] for its server and lists the desired state as [`Wanted`]. This
+//! module guarantees the rest:
+//!
+//! - The journal is written before the first object, so the next apply resumes a killed one.
+//! - apply reads every change back, and reports one that is not in effect.
+//! - The journal records its [`Target`], and undo refuses any other.
+//! - undo reverts only the fields that apply changed.
+
+mod apply;
+mod diff;
+mod journal;
+#[cfg(test)]
+mod tests;
+mod undo;
+
+use std::time::SystemTime;
+
+use cli::Result;
+use records::Finding;
+use serde_json::Value;
+
+pub use apply::apply;
+pub use diff::{check, contains, plan};
+pub use journal::{Journal, Target};
+pub use undo::undo;
+
+/// A server that stores objects by name.
+pub trait Objects {
+    /// Identifies the server: by its own ID where it has one, else by URL, account or region.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn target(&mut self) -> Result<Target> {
+        Ok(Target::new("server", "unknown"))
+    }
+
+    /// Reads an object; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn read(&mut self, name: &str) -> Result<Option<Value>>;
+
+    /// Drops cached responses, so that the next [`Objects::read`] sees the server's current state.
+    fn invalidate_cache(&mut self) {}
+
+    /// Creates or replaces an object.
+    ///
+    /// # Errors
+    /// Fails if the server rejects it.
+    fn write(&mut self, name: &str, object: &Value) -> Result<()>;
+
+    /// Deletes an object; one that is already gone is no error.
+    ///
+    /// # Errors
+    /// Fails if the server rejects the request.
+    fn remove(&mut self, name: &str) -> Result<()>;
+
+    /// Lists managed objects that the document no longer names, and that apply deletes.
+    ///
+    /// # Errors
+    /// Fails if the request fails.
+    fn left_over(&mut self, _wanted: &[Wanted]) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Whether the live object equals the desired one in all managed fields. A managed field that the
+    /// document omits must be absent or at its default, which [`contains`] alone does not check.
+    fn same(&self, live: &Value, wanted: &Value) -> bool {
+        contains(live, wanted)
+    }
+
+    /// Builds the object to write, which keeps the live object's unmanaged fields. The plan shows this
+    /// value, so [`Objects::write`] must send nothing else.
+    ///
+    /// # Errors
+    /// Returns the reason if the live object cannot be changed in this way.
+    fn merged(
+        &self,
+        _name: &str,
+        _live: Option<&Value>,
+        wanted: &Value,
+    ) -> std::result::Result<Value, Refused> {
+        Ok(wanted.clone())
+    }
+
+    /// Returns a reason to leave a live object alone, such as another owner.
+    fn spared(&self, _name: &str, _live: &Value) -> Option<Refused> {
+        None
+    }
+
+    /// Reports differences in the effective state that writing objects does not remove, such as an index
+    /// that still runs the old policy. check and plan call it, and apply after its changes.
+    ///
+    /// # Errors
+    /// Fails if a request fails.
+    fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
+        Ok(Vec::new())
+    }
+
+    /// Whether the object was edited since apply read it back. Override this to ignore fields that the
+    /// server changes by itself, such as a status.
+    fn is_edited(&self, live: &Value, read_back: &Value) -> bool {
+        live != read_back
+    }
+
+    /// For a journal that records no target: whether this object, whose content matches, is the one that
+    /// was written, and not a copy on another server. The apply ended at `applied_at`.
+    ///
+    /// # Errors
+    /// Fails if a request fails.
+    fn is_original(&mut self, _name: &str, _live: &Value, _applied_at: SystemTime) -> Result<bool> {
+        Ok(true)
+    }
+
+    /// The number of changes that [`Objects::make`] gets in one call.
+    fn at_once(&self) -> usize {
+        1
+    }
+
+    /// Applies changes in order, and returns those that the server rejects.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable; the next apply resumes.
+    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
+        for one in changes {
+            match &one.object {
+                Some(object) => self.write(&one.name, object)?,
+                None => self.remove(&one.name)?,
+            }
+        }
+        Ok(Vec::new())
+    }
+}
+
+/// A change that is needed and cannot be made.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// The object's name.
+    pub name: String,
+    /// The reason, in a few words.
+    pub by: String,
+    /// What the user can do, if known.
+    pub fix: Option<String>,
+}
+
+/// The desired state of one object.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Wanted {
+    /// The object's name.
+    pub name: String,
+    /// Its content; `None` if it should not exist.
+    pub object: Option<Value>,
+}
+
+/// [`Objects::same`] for objects that may be absent.
+fn in_sync(objects: &impl Objects, live: Option<&Value>, wanted: Option<&Value>) -> bool {
+    match (live, wanted) {
+        (Some(live), Some(wanted)) => objects.same(live, wanted),
+        (live, wanted) => live.is_none() && wanted.is_none(),
+    }
+}

@@ -1,0 +1,110 @@
+//! Reverts the last apply, on the target that it changed.
+
+use cli::{Answer, Context, Error, Out, Result, Steps};
+use serde_json::Value;
+
+use super::apply::{await_effect, execute, ineffective_findings, remove};
+use super::diff::refusal_findings;
+use super::journal::{Operation, Transaction};
+use super::{Journal, Objects, in_sync};
+
+/// Restores what the last apply replaced. Changes nothing and answers no, with a step record, if the
+/// journal belongs to another target (`other-target`) or an object was edited since (`changed-since`).
+///
+/// # Errors
+/// Fails if there is nothing to undo, a request fails, or the journal cannot be read.
+pub fn undo(tool: &'static str, objects: &mut impl Objects, journal: &Journal, out: &mut Out) -> Result {
+    let path = journal.path(tool);
+    let Some(transaction) = Transaction::load(&path)?.filter(|last| !last.operations.is_empty()) else {
+        return Err(Error::invalid("undoing", format!("nothing to undo in {}", path.display())));
+    };
+    let target = objects.target()?;
+    if let Some(recorded) = transaction.target.as_ref().filter(|recorded| !recorded.matches(&target)) {
+        let why = format!("the last apply changed {recorded}, not {target}");
+        return refuse(&why, "give undo the same connection options as apply", "other-target", out);
+    }
+    let applied_at = path.metadata().and_then(|file| file.modified());
+    let applied_at = applied_at.doing(format!("reading {}", path.display()))?;
+
+    let mut reverts = Vec::new();
+    for operation in transaction.operations.iter().rev() {
+        let name = &operation.name;
+        let live = objects.read(name)?;
+        match inverse(objects, operation, live.as_ref()) {
+            Inverse::AlreadyReverted => continue,
+            Inverse::Conflict => {
+                let why = format!("{name} was changed since by another program");
+                return refuse(&why, "plan shows how it differs from the document", "changed-since", out);
+            }
+            Inverse::Write(object) => reverts.push(Operation::new(name, live.clone(), object)),
+        }
+        if let (None, Some(live)) = (&transaction.target, &live)
+            && !objects.is_original(name, live, applied_at)?
+        {
+            let why =
+                format!("the journal names no target, and cannot prove that it wrote {name} on {target}");
+            return refuse(&why, "give undo the same connection options as apply", "other-target", out);
+        }
+    }
+    let rejected = execute(&reverts, objects, out)?;
+    let accepted = reverts.iter().filter(|revert| rejected.iter().all(|it| it.name != revert.name));
+    let ineffective = await_effect(accepted.collect(), objects)?;
+    if rejected.is_empty() && ineffective.is_empty() {
+        remove(&path)?;
+    }
+    out.findings(refusal_findings(tool, &rejected).chain(ineffective_findings(tool, &ineffective)))
+}
+
+fn refuse(why: &str, hint: &str, error: &str, out: &mut Out) -> Result {
+    cli::warn_hint(format!("undoing: {why}"), hint);
+    Steps::new(out).failed("undo", error)?;
+    Ok(Answer::No)
+}
+
+/// What undo has to do for one operation.
+enum Inverse {
+    AlreadyReverted,
+    /// Reverting would destroy a later edit.
+    Conflict,
+    /// Write this object, or delete it.
+    Write(Option<Value>),
+}
+
+fn inverse(objects: &impl Objects, operation: &Operation, live: Option<&Value>) -> Inverse {
+    // The server may have stored something else than was sent.
+    let written = operation.read_back.as_ref().or(operation.after.as_ref());
+    // `after` is tested first, because `before` may be a subset of it.
+    if !in_sync(objects, live, operation.after.as_ref()) && live != written {
+        let is_reverted = in_sync(objects, live, operation.before.as_ref());
+        return if is_reverted { Inverse::AlreadyReverted } else { Inverse::Conflict };
+    }
+    match (live, &operation.read_back) {
+        (Some(live), Some(read_back)) if objects.is_edited(live, read_back) => match &operation.before {
+            Some(before) => Inverse::Write(revert_fields(Some(before), Some(read_back), Some(live))),
+            None => Inverse::Conflict,
+        },
+        _ => Inverse::Write(operation.before.clone()),
+    }
+}
+
+/// A three-way merge: fields that apply changed get their old value, all others keep the live one.
+fn revert_fields(before: Option<&Value>, written: Option<&Value>, live: Option<&Value>) -> Option<Value> {
+    if before == written {
+        return live.cloned();
+    }
+    let (Some(Value::Object(written)), Some(Value::Object(live))) = (written, live) else {
+        return before.cloned();
+    };
+    let old_fields = match before {
+        Some(Value::Object(fields)) => Some(fields),
+        Some(_) => return before.cloned(),
+        None => None,
+    };
+    let old_names = old_fields.into_iter().flat_map(|fields| fields.keys());
+    let reverted = old_names.chain(live.keys()).filter_map(|name| {
+        let old = old_fields.and_then(|fields| fields.get(name));
+        Some((name.clone(), revert_fields(old, written.get(name), live.get(name))?))
+    });
+    let reverted: serde_json::Map<_, _> = reverted.collect();
+    (before.is_some() || !reverted.is_empty()).then_some(Value::Object(reverted))
+}

@@ -1,0 +1,32 @@
+//! Reports what an apply has left for the user.
+
+use change::Report;
+use cli::{Out, Result};
+use records::{Finding, Status};
+
+/// Prints the findings that remain after `fixed` changes. If one fails, prints both counts and answers no.
+///
+/// # Errors
+/// Fails if standard output does.
+pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> Result {
+    let answer = out.findings(remaining)?;
+    match remaining.iter().filter(|finding| finding.is_bad()).count() {
+        0 => {}
+        1 => cli::warn(format!("{fixed} fixed, 1 needs you")),
+        count => cli::warn(format!("{fixed} fixed, {count} need you")),
+    }
+    Ok(answer)
+}
+
+/// Compares the inspections before and after an apply, and prints the checks that still fail.
+///
+/// # Errors
+/// Fails if standard output does.
+pub fn verify(before: &Report, after: &Report, out: &mut Out) -> Result {
+    let failures = |report: &Report| -> Vec<Finding> {
+        let findings = report.findings.iter().map(|judged| &judged.finding);
+        findings.filter(|finding| finding.status == Status::Fail).cloned().collect()
+    };
+    let remaining = failures(after);
+    report_remaining(failures(before).len().saturating_sub(remaining.len()), &remaining, out)
+}

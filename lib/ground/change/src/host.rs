@@ -1,0 +1,109 @@
+//! Identifies the host of a journal, so that a copy of the journal is not undone on another host.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::journal::Journal;
+use crate::{Error, Result, Tree};
+
+const MAX_FILE_BYTES: u64 = 4096;
+
+/// An image tree may have neither value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HostIdentity {
+    machine_id: Option<String>,
+    hostname: Option<String>,
+}
+
+impl HostIdentity {
+    pub(crate) fn read(tree: &Tree) -> Self {
+        let first_line = |path: &str| {
+            let content = files::read(&tree.place(Path::new(path)).ok()?, MAX_FILE_BYTES).ok()?;
+            let text = String::from_utf8_lossy(&content);
+            text.lines()
+                .map(str::trim)
+                .find(|line| !line.is_empty() && !line.starts_with('#'))
+                .map(str::to_owned)
+        };
+        // systemd writes this word into an image that has not booted yet (machine-id(5)).
+        let machine_id = first_line("/etc/machine-id").filter(|id| id != "uninitialized");
+        Self { machine_id, hostname: first_line("/etc/hostname") }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// Fails with [`Error::OtherHost`] unless the journal was written on this tree's host.
+pub(crate) fn verify(journal: &Journal, tree: &Tree) -> Result<()> {
+    let (recorded, current) = (&journal.host, HostIdentity::read(tree));
+    let is_same_host = if tree.is_target_explicit {
+        is_same_name(&tree.target, &journal.target)
+    } else if let (Some(recorded), Some(current)) = (&recorded.machine_id, &current.machine_id) {
+        recorded == current
+    } else if let (Some(recorded), Some(current)) = (&recorded.hostname, &current.hostname) {
+        // The change itself may have renamed the host.
+        is_same_name(recorded, current) || is_same_name(&journal.target, current)
+    } else {
+        true
+    };
+    if is_same_host { Ok(()) } else { Err(Error::OtherHost(journal.target.clone())) }
+}
+
+/// A short name matches its fully qualified form.
+fn is_same_name(a: &str, b: &str) -> bool {
+    let is_short_for = |short: &str, full: &str| {
+        full.split_once('.').is_some_and(|(label, _)| label.eq_ignore_ascii_case(short))
+    };
+    a.eq_ignore_ascii_case(b) || is_short_for(a, b) || is_short_for(b, a)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::Wanted;
+
+    /// Applies as cp1 on a host with the files `before`, and tries to undo with the files `after`.
+    fn undo(before: &[(&str, &str)], after: &[(&str, &str)], explicit_host: Option<&str>) -> bool {
+        let root = tempfile::tempdir().unwrap();
+        let etc = root.path().join("etc");
+        let write = |files: &[(&str, &str)]| {
+            files.iter().for_each(|(name, text)| fs::write(etc.join(name), text).unwrap())
+        };
+        fs::create_dir(&etc).unwrap();
+        write(before);
+        let tree = Tree::new(root.path(), "t", "cp1");
+        tree.open().unwrap().apply(&tree.plan(&[Wanted::file("/f", "a", 0o644)]).unwrap(), 5).unwrap();
+        write(after);
+        let tree = explicit_host.map_or(tree, |host| Tree::new(root.path(), "t", host).explicit_target());
+        let result = tree.open().unwrap().undo(None);
+        assert!(matches!(result, Ok(Some(_)) | Err(Error::OtherHost(_))), "{result:?}");
+        assert_eq!(root.path().join("f").exists(), result.is_err());
+        result.is_ok()
+    }
+
+    #[test]
+    fn the_machine_id_decides_where_both_have_one() {
+        let host = [("machine-id", "aa\n"), ("hostname", "cp1\n")];
+        assert!(undo(&host, &[("hostname", "renamed\n")], None));
+        assert!(!undo(&host, &[("machine-id", "bb\n")], None));
+    }
+
+    #[test]
+    fn the_hostname_decides_in_an_image() {
+        let image = [("machine-id", "uninitialized\n"), ("hostname", "debian\n")];
+        assert!(undo(&image, &[("machine-id", "aa\n")], None));
+        assert!(undo(&image, &[("hostname", "CP1.example.org\n")], None));
+        assert!(!undo(&image, &[("hostname", "cp2\n")], None));
+    }
+
+    #[test]
+    fn an_explicit_host_must_be_that_of_the_journal() {
+        assert!(undo(&[("machine-id", "aa\n")], &[("machine-id", "bb\n")], Some("cp1")));
+        assert!(!undo(&[], &[], Some("cp2")));
+    }
+}
