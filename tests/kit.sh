@@ -30,7 +30,7 @@ shown() {
 }
 
 # Programs that any end-to-end test may use without declaring them.
-need_basics() { need jq=jq curl=curl openssl=openssl python3=python3 ip=iproute2 pgrep=procps; }
+need_basics() { need jq=jq curl=curl openssl=openssl python3=python3 ip=iproute2 pgrep=procps strace=strace; }
 
 need_yaml() { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
 

@@ -37,7 +37,7 @@ def key(story, commands, common):
 
 def main(folder, *stories):
     packages = subprocess.run(["dpkg-query", "-W"], capture_output=True, text=True, check=False).stdout
-    shared = [ROOT / part for part in ["scripts", "tests/kit.sh", "tests/demo", "tests/fixtures", *KIT]]
+    shared = [ROOT / part for part in ["scripts", "tests/kit.sh", "tests/conformance", "tests/demo", "tests/fixtures", *KIT]]
     common = packages + "".join(map(digest, [*shared, *sorted(ROOT.glob("tests/e2e/*.sh"))]))
     commands = sorted(path for path in pathlib.Path(folder).iterdir() if path.is_file())
     for name in stories:

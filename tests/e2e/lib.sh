@@ -85,6 +85,12 @@ says() {
 
 complains() { grep -q -- "$1" "$ERR" || fail "standard error does not say: $1"; }
 
+# conformance COMMAND…: runs the plug-ins of these commands (tests/conformance). They find their servers
+# in exported variables.
+conformance() {
+  PATH=$BAREPLANE_BIN:$PATH PYTHONPATH=$ROOT/tests TMPDIR=$WORK python3 -B -m conformance "$@" || fail "conformance of $*"
+}
+
 # What is in a directory, hidden files as well, on one line.
 files_in() { find "$1" -mindepth 1 -maxdepth 1 -printf '%f\n' | LC_ALL=C sort | xargs; }
 

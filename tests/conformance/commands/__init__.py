@@ -1,0 +1,1 @@
+"""One plug-in module for each command, named after it with underscores."""
