@@ -22,7 +22,7 @@ pub struct Connection {
 
 /// How long brokers are waited for once somebody has asked for the end: a command has ten seconds
 /// then, and may have to send what it has and to break a transaction off.
-pub(crate) const SOON: Duration = Duration::from_secs(4);
+const SOON: Duration = Duration::from_secs(4);
 
 /// What of transactions a reader sees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,16 +2,16 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use rdkafka::TopicPartitionList;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::producer::{BaseProducer, Producer as _};
 
 use crate::cluster::{after_a_while, patiently};
-use crate::connection::SOON;
 use crate::consumer::listed;
 use crate::hearing::Hearing;
 use crate::native::{Delivery, Queue, Target, Told, hurry};
@@ -471,14 +471,8 @@ impl Producer {
     /// nobody answers in time.
     pub fn commit(&self) -> Result<()> {
         self.flush()?;
-        let since = Instant::now();
-        loop {
-            // What takes longer goes on, and is asked for again.
-            let done = self.client.commit_transaction(SOON.min(self.connection.patience()));
-            if !is_late(&done) || since.elapsed() > self.connection.patience() {
-                return self.transaction(done).map(|()| self.begun.set(None));
-            }
-        }
+        let committed = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
+        self.transaction(committed).map(|()| self.begun.set(None))
     }
 
     /// Breaks the open transaction off, if there is one: nobody will see what was sent in it.
@@ -489,19 +483,45 @@ impl Producer {
         if !self.is_open() {
             return Ok(());
         }
-        let since = Instant::now();
+        let started_at = Instant::now();
         self.settle(self.connection.patience() / 2);
+        // The abort blocks until the delivery reports are read.
+        let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
+        let aborted = self.end_transaction(BaseProducer::abort_transaction, started_at, discard_reports);
+        discard_reports();
+        self.failed.borrow_mut().take();
+        self.delivered.replace(self.before.take());
+        let aborted = aborted.and_then(|aborted| self.transaction(aborted));
+        self.begun.set(None);
+        aborted
+    }
+
+    /// Makes a commit or abort call on another thread, so that a stop signal can shorten the wait.
+    ///
+    /// Short calls that resume each other are not safe: a resumed call can get two results for one step.
+    /// librdkafka hands the spare one to the next `begin_transaction`, which then succeeds without
+    /// starting a transaction.
+    fn end_transaction(
+        &self,
+        call: fn(&BaseProducer<Hearing>, Duration) -> KafkaResult<()>,
+        started_at: Instant,
+        while_waiting: impl Fn(),
+    ) -> Result<KafkaResult<()>> {
+        let (sender, receiver) = mpsc::channel();
+        let (client, timeout) = (Arc::clone(&self.client), self.connection.patience());
+        thread::spawn(move || {
+            let result = call(&client, timeout);
+            // The caller's reference must be the last, so that it is the caller who closes the client.
+            drop(client);
+            sender.send(result)
+        });
         loop {
-            // It waits until the end of all that is under way was told, which we
-            // read: so it waits a little at a time.
-            let done = self.client.abort_transaction(Duration::from_millis(100));
-            while self.queue.poll(Duration::ZERO).is_some() {}
-            if !is_late(&done) || since.elapsed() > self.connection.patience() {
-                self.failed.borrow_mut().take();
-                self.delivered.replace(self.before.take());
-                let done = self.transaction(done);
-                self.begun.set(None);
-                return done;
+            match receiver.recv_timeout(Duration::from_millis(10)) {
+                Ok(result) => return Ok(result),
+                Err(RecvTimeoutError::Timeout) if started_at.elapsed() <= self.connection.patience() => {
+                    while_waiting();
+                }
+                Err(_) => return Err(self.explain(Error::Timeout)),
             }
         }
     }
@@ -532,11 +552,6 @@ fn fenced(open: Duration, connection: &Connection) -> Error {
     let most_ms = connection.config().get("transaction.timeout.ms").and_then(|ms| ms.parse().ok());
     let most = Duration::from_millis(most_ms.unwrap_or(60_000));
     if open >= most { Error::Overdue(most.as_secs()) } else { Error::Fenced }
-}
-
-/// Whether what was asked for goes on.
-fn is_late(done: &std::result::Result<(), KafkaError>) -> bool {
-    matches!(done, Err(KafkaError::Transaction(error)) if error.code() == Code::OperationTimedOut)
 }
 
 #[cfg(test)]
