@@ -10,7 +10,7 @@ export RESULTS=$LOGS/results
 : >"$RESULTS"
 
 record() { printf '%s\t%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4" "${5:-}" >>"$RESULTS"; }
-log_of() { echo "$LOGS/${1// /-}.log"; }
+log_of() { local name=${1%%,*} && echo "$LOGS/${name// /-}.log"; }
 
 # failed NAME SECONDS DETAIL [COUNT]
 failed() {
@@ -79,7 +79,7 @@ rust_tests() {
   for line in "${skips[@]}"; do skipped "${line%%: *}" "${line#*: }"; done
   [ $status != 0 ] || { rm "$log" && return 0; }
 
-  grep -vE '^(running [0-9]+ tests?|test result: ok.*|[.i]*( [0-9]+/[0-9]+)?)$' "$log" | tail -n 60 | sed 's/^/  /'
+  grep -vE '^(running [0-9]+ tests?|test result: ok.*|all doctests ran in .*|[.i]*( [0-9]+/[0-9]+)?)$' "$log" | tail -n 60 | sed 's/^/  /'
   # A program that crashed, or did not compile, has tests that never ran.
   if [ "$(grep -c '^test result: FAILED' "$log")" != "$(grep -cE '^error: (doc)?test failed' "$log")" ] || [ ${#failures[@]} = 0 ]; then
     failed "$name" 0 "a test program ended early; log: $log"

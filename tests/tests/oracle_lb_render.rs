@@ -89,9 +89,14 @@ fn accepted(changes: &[(&str, &str)]) {
     }
 }
 
+/// The daemons are in sbin, or, without root, unpacked into a directory on the PATH.
+fn daemon_path() -> String {
+    format!("/usr/sbin:/sbin:{}", std::env::var("PATH").expect("PATH is set"))
+}
+
 /// Whether a daemon is not installed.
 fn missing() -> bool {
-    let lacks = |name: &str| !Path::new("/usr/sbin").join(name).exists();
+    let lacks = |name: &str| !std::env::split_paths(&daemon_path()).any(|directory| directory.join(name).exists());
     let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| lacks(name)).collect();
     if !missing.is_empty() {
         test_support::skip(&format!("missing: {}", missing.join(", ")));
@@ -166,7 +171,7 @@ fn judged(folder: &Path, kind: &str, text: &str) -> Output {
     Command::new("unshare")
         .args(["--user", "--map-root-user", "--net", "sh", "-c", script, "sh"])
         .arg(file)
-        .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
+        .env("PATH", daemon_path())
         .output()
         .expect("unshare starts")
 }

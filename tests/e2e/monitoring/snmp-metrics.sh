@@ -138,7 +138,7 @@ END
 END
 } | sort -V >data/servers.snmprec
 recorded=127.0.0.1:$(free_port)
-background snmpsim "$SNMPSIM" --process-user="$(id -un)" --process-group="$(id -gn)" --data-dir=data --cache-dir=cache \
+background snmpsim "$SNMPSIM" --data-dir=data --cache-dir=cache \
   --agent-udpv4-endpoint="$recorded"
 within 60 snmpget -v2c -c pdu -r0 "$recorded" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
 while read -r -u 3 machine below; do
