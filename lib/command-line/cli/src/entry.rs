@@ -8,7 +8,7 @@ use clap::{Arg, ArgAction, Command, Parser, value_parser};
 
 use crate::args::COMMON;
 use crate::message::{self, Voice};
-use crate::{Error, Format, Out, Result, header, man};
+use crate::{Error, Format, Out, Result, empty, header, man};
 
 /// Who the command is; made by [`tool!`](crate::tool).
 #[derive(Clone, Copy, Debug)]
@@ -67,13 +67,14 @@ fn answer<A: Parser>(
         return print(&text);
     }
     let words = as_typed(&command, words);
-    let matches = match command.try_get_matches_from(words) {
+    let matches = match command.try_get_matches_from_mut(words) {
         Ok(matches) => matches,
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
             return print(&error.render().to_string().replace(UNBROKEN, " "));
         }
         Err(error) => return Err(usage(tool, &error)),
     };
+    empty::refuse(&command, &matches)?;
     let args = A::from_arg_matches(&matches).map_err(|error| usage(tool, &error))?;
     let text = matches.get_raw("format").is_some_and(|mut given| given.next() == Some("text".as_ref()));
     let mut out = Out::new(if text { Format::Text } else { Format::Json });

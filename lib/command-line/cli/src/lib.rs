@@ -32,6 +32,7 @@ mod aside;
 mod backoff;
 mod batch;
 mod behind;
+mod empty;
 mod entry;
 mod error;
 mod eyes;

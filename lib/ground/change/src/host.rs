@@ -72,7 +72,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let etc = root.path().join("etc");
         let write = |files: &[(&str, &str)]| {
-            files.iter().for_each(|(name, text)| fs::write(etc.join(name), text).unwrap())
+            files.iter().for_each(|(name, text)| fs::write(etc.join(name), text).unwrap());
         };
         fs::create_dir(&etc).unwrap();
         write(before);
