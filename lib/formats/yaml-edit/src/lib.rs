@@ -22,10 +22,12 @@
 
 mod edit;
 mod node;
+mod sops;
 mod stream;
 
 pub use edit::{Edits, quoted, scalar};
 pub use node::{Node, Style, Value};
+pub use sops::is_sops_encrypted;
 pub use stream::{Document, LIMIT_BYTES, LIMIT_DEPTH, Stream};
 
 use fault::{Fault, Kind};
