@@ -34,7 +34,7 @@ def holds(plugin: Plugin, law: str) -> bool:
 
 
 def main(selectors: list[str]) -> int:
-    outcomes = []
+    outcomes: list[bool] = []
     for selector in selectors:
         command, _, only = selector.partition(":")
         count = len(outcomes)

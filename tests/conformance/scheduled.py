@@ -45,9 +45,9 @@ class ScheduledCommand(Plugin):
         """Over runs without input, with input and after a failed output, each item is delivered once."""
         self.reset()
         schedule = ["idle", "input", "idle"]
-        for failure in rng.sample(self.failures, len(self.failures)):
+        for fault in rng.sample(self.failures, len(self.failures)):
             # The run after a failure may find more input, or fail too.
-            schedule += [failure, *rng.choice([["idle"], ["input"], [rng.choice(self.failures), "idle"]])]
+            schedule += [fault, *rng.choice([["idle"], ["input"], [rng.choice(self.failures), "idle"]])]
         schedule += ["idle", "input", "input"]
         pending: Counter[str] = Counter()
         for number, kind in enumerate(schedule, 1):
