@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use change::{Report, Wanted};
 use cidr::Family;
-use conf::hosts::{Entry, Hosts};
+use conf::hosts::{Block, Entry, Hosts};
 use node::Machine;
 use platform::{Host, Named, Platform, Role};
 use records::{Finding, Status};
@@ -134,9 +134,28 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
         let why = "hosts that do not know each other's names cannot join the cluster";
         report.mends("hosts-block", why).file(FILE).line = ours.map(|block| block.first);
     }
+    for block in blocks.iter().filter(|block| block.name != *cluster) {
+        former_name(block, &theirs, platform, report);
+    }
     others(theirs.into_iter(), platform, host, report);
     localhost(&wanted, report);
     (wanted != *now).then_some(wanted)
+}
+
+/// Reports another block that has a control plane node of this cluster: the cluster was renamed.
+fn former_name(block: &Block, entries: &[Entry], platform: &Platform, report: &mut Report) {
+    let is_listed = |line: Named| {
+        let mut inside = entries.iter().filter(|entry| (block.first..=block.last).contains(&entry.line));
+        inside.any(|entry| {
+            entry.address == line.address && entry.names.iter().any(|name| line.names.contains(name))
+        })
+    };
+    if platform.with_role(Role::ControlPlane).flat_map(|host| platform.names_of(host)).any(is_listed) {
+        let why = "this block lists the cluster's nodes under another cluster name, and is no longer updated";
+        let finding = report.fails("hosts-renamed", why).file(FILE).line(block.first);
+        finding.current(&block.name).want(&platform.cluster.name);
+        finding.fix(format!("if the cluster was renamed, delete lines {} to {}", block.first, block.last));
+    }
 }
 
 /// Lines that are somebody else's.
@@ -324,5 +343,16 @@ mod tests {
         assert_eq!(found("10.0.0.1 a\n"), [("hosts-localhost".into(), Status::Warn, None)]);
         assert_eq!(found("10.0.0.1 localhost\n"), [("hosts-localhost".into(), Status::Fail, Some(1))]);
         assert!(found("").is_empty(), "an empty file gets its lines");
+    }
+
+    #[test]
+    fn the_block_of_a_former_cluster_name_is_a_failure_and_that_of_another_cluster_is_not() {
+        let renamed = |line: &str| {
+            let found =
+                found(&format!("127.0.0.1 localhost\n# BEGIN bareplane old\n{line}\n# END bareplane old\n"));
+            found.contains(&("hosts-renamed".into(), Status::Fail, Some(2)))
+        };
+        assert!(renamed("10.77.0.22 cp2"));
+        assert!(!renamed("10.77.0.11 lb1"), "two clusters may share a balancer");
     }
 }

@@ -44,6 +44,7 @@
 //!   and `apply` then refuse to run
 //! - hosts-block: the block does not match the platform document
 //! - hosts-conflict: a line outside the block gives a platform name another address
+//! - hosts-renamed: a block with another cluster name lists this cluster's control plane
 //! - hosts-loopback: the host's own name points to 127.*, as Debian's installer
 //!   sets it; programs that look up their own address then get that one
 //! - hosts-duplicate: a line outside the block repeats the block or another line
