@@ -64,6 +64,18 @@ hosts exec cp1 sh -c 'apt-get -q update && DEBIAN_FRONTEND=noninteractive apt-ge
 [ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "an upgrade brought $(installed)"
 proved "an upgrade of the host leaves them as they are"
 
+# A node that has joined, and has lost its pin.
+hosts exec cp1 sh -c 'mkdir -p /etc/kubernetes && touch /etc/kubernetes/kubelet.conf && mv /etc/apt/preferences.d/kubernetes /root/pin'
+upgrade() { hosts exec cp1 /opt/bareplane/node-prep "$1" --host cp1 --only packages --upgrade all - <"$WORK/platform.yaml"; }
+expect 0 upgrade apply
+complains "kubelet ${KUBERNETES_VERSION%.*}.99-1.1 is left out"
+[ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "node-prep brought $(installed)"
+hosts exec cp1 rm /etc/kubernetes/kubelet.conf
+expect 1 upgrade plan
+says 'any(.[]; .diff | contains("+kubelet"))'
+hosts exec cp1 mv /root/pin /etc/apt/preferences.d/kubernetes
+proved "node-prep --upgrade leaves them as they are once the node has joined"
+
 # Somebody else's signature.
 gpg --batch --quiet --passphrase '' --quick-generate-key other ed25519 sign 1y
 (cd "$MIRROR" && gpg --batch --quiet --yes --local-user other --clearsign --output InRelease Release)

@@ -5,6 +5,7 @@
 use change::Wanted;
 
 use crate::Machine;
+use crate::firewall::runs;
 use crate::machine::UNITS;
 use change::Report;
 
@@ -28,12 +29,25 @@ pub(crate) fn look(machine: &Machine, report: &mut Report) {
         return;
     }
     if let Some(service) = SERVICES.iter().find(|service| machine.is_enabled(service)) {
+        // A daemon's control group may be named after another of its aliases.
+        let is_stopped = machine.kernel_has("/sys/fs/cgroup/system.slice")
+            && !SERVICES.iter().any(|service| runs(machine, service));
+        if is_stopped {
+            let why = "the service that synchronizes the clock is enabled, but not running";
+            report.fails("time", why).current(*service).fix(format!("`systemctl start {service}`"));
+            return;
+        }
         report.pass("time", "a service synchronizes the clock").current(*service);
         synchronised(machine, report);
         return;
     }
     let installed = machine.unit(TIMESYNCD).filter(|_| !machine.is_masked(TIMESYNCD));
     let Some(unit) = installed else {
+        if !machine.is_running() && machine.unit("sysinit.target").is_none() {
+            let why = "no service synchronizes the clock, but this tree has no systemd";
+            report.unknown("time", why).want("chrony, systemd-timesyncd or another");
+            return;
+        }
         report
             .fails("time", "no service synchronizes the clock, which certificates and etcd depend on")
             .want("chrony, systemd-timesyncd or another")

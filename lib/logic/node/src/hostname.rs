@@ -7,9 +7,20 @@ use change::Report;
 
 const FILE: &str = "/etc/hostname";
 const MACHINE_ID: &str = "/etc/machine-id";
+const KUBELET_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 
 pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
-    let name = &want.host.name;
+    let registered = registered_name(machine);
+    let name = registered.as_ref().unwrap_or(&want.host.name);
+    if !is(name, &want.host.name) {
+        report
+            .fails("hostname", "the node has joined under another name, and would lose access to the cluster")
+            .file(KUBELET_CERTIFICATE)
+            .current(name)
+            .want(&want.host.name)
+            .fix("correct --host or the platform document; to rename a node, reset it and join it again");
+        return identity(machine, report);
+    }
     let text = machine.text(FILE)?.unwrap_or_default();
     let written = (1..).zip(text.lines()).find(|(_, line)| {
         let line = line.trim();
@@ -35,6 +46,15 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
         }
     }
     identity(machine, report)
+}
+
+/// Returns the name under which a node has joined, from the kubelet's client certificate.
+fn registered_name(machine: &Machine) -> Option<String> {
+    // Only root can read it, and only root can rename the host.
+    let pem = machine.bytes(KUBELET_CERTIFICATE).ok().flatten().filter(|_| machine.has_joined())?;
+    let certificates = x509::certificates(&pem).ok()?;
+    let (_, name) = certificates.first()?.subject.split_once("CN=system:node:")?;
+    name.split(',').next().map(str::to_owned)
 }
 
 /// Whether a hostname is this host's: the name alone, or with a domain, in the

@@ -40,7 +40,7 @@ pub use modules::MODULES;
 pub use packages::{Upgrade, missing_commands, missing_packages};
 pub use sysctl::{PARAMETERS, Parameter};
 
-use change::Report;
+use change::{Report, Wanted};
 use fault::{Fault, Kind};
 use platform::{Host, Platform, Role};
 
@@ -99,6 +99,14 @@ impl Want<'_> {
     /// The Kubernetes version of this host, as (major, minor).
     pub(crate) fn kubernetes(&self) -> (u32, u32) {
         self.platform.kubernetes_of(self.host)
+    }
+}
+
+/// Removes a file that node-prep wrote while the host was a Kubernetes node.
+fn remove_unneeded(machine: &Machine, path: &str, check: &str, report: &mut Report) {
+    if machine.exists(path) {
+        report.mends(check, "node-prep wrote the file for a role that the host no longer has").file(path);
+        report.wanted.push(Wanted::absent(path));
     }
 }
 

@@ -47,6 +47,11 @@ impl Machine {
         self.running && marks.iter().any(|mark| self.exists(mark))
     }
 
+    /// Whether kubeadm has made it a node of a cluster.
+    pub fn has_joined(&self) -> bool {
+        self.exists("/etc/kubernetes/kubelet.conf")
+    }
+
     /// The release of the kernel that runs; `None` for a tree.
     pub(crate) fn kernel(&self) -> Option<String> {
         self.kernel_text("/proc/sys/kernel/osrelease").map(|text| text.trim().to_owned())

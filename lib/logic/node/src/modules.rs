@@ -42,6 +42,7 @@ enum State {
 pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
     if !want.is_node() {
         report.not_applicable("modules", "no kubelet runs here");
+        crate::remove_unneeded(machine, FILE, "modules-file", report);
         return Ok(());
     }
     let names = needed(want);
@@ -60,8 +61,12 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
     }
     let text: String = names.iter().map(|(name, _)| format!("{name}\n")).collect();
     let text = format!("# By node-prep: what Kubernetes and Calico need of the kernel.\n{text}");
-    if machine.text(FILE)?.as_deref() == Some(&text) {
+    let current = machine.text(FILE)?;
+    if current.as_deref() == Some(&text) {
         report.pass("modules-file", "they are loaded at every boot").file(FILE);
+    } else if current.is_some() {
+        report.mends("modules-file", "the file does not list the modules that the platform needs").file(FILE);
+        report.wanted.push(Wanted::file(FILE, text, 0o644));
     } else {
         // The others come by themselves: with containerd's unit, with the rules of iptables, with
         // the interface that needs them.

@@ -26,22 +26,25 @@ const SERVICES: [&str; 5] = [
     "systemd-swap.service",
     "swapspace.service",
 ];
+const TARGET: &str = "swap.target";
+const CLOUD_INIT: &str = "/etc/cloud/cloud.cfg.d/99-zz-node-prep.cfg";
+const ZRAM: &str = "/etc/systemd/zram-generator.conf";
 const KUBELET: &str = "https://kubernetes.io/docs/concepts/cluster-administration/swap-memory-management/";
 
 pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
     if !want.is_node() {
         report.not_applicable("swap", "no kubelet runs here");
-        return Ok(());
+        return still_disabled(machine, false, report);
     }
     match want.platform.cluster.swap {
         Swap::Off => {}
         Swap::NoSwap => {
             report.pass("swap", "the platform allows swap, but pods do not use it");
-            return Ok(());
+            return still_disabled(machine, false, report);
         }
         Swap::LimitedSwap => {
             limited(machine, report);
-            return Ok(());
+            return still_disabled(machine, true, report);
         }
     }
     fstab(machine, report)?;
@@ -53,6 +56,36 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
     active(machine, report);
     if report.findings.is_empty() {
         report.pass("swap", "no swap, and swap.target is masked");
+    }
+    Ok(())
+}
+
+/// Reports what an earlier apply did against swap. It is not reverted: a kubelet that was set up without
+/// swap does not start with it.
+fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut Report) -> Result<()> {
+    const CHECK: &str = "swap-disabled";
+    const WHY: &str = "node-prep turned this swap off, which the platform no longer asks for";
+    let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT.to_owned(), ZRAM.to_owned()];
+    paths.extend(machine.list(&format!("{ZRAM}.d")).iter().map(|name| format!("{ZRAM}.d/{name}")));
+    paths.extend(machine.files(UNITS, "d").iter().map(|unit| format!("{UNITS}/{unit}/50-node-prep.conf")));
+    let mut is_disabled = false;
+    for path in paths {
+        for (line, text) in (1..).zip(machine.text(&path)?.unwrap_or_default().lines()) {
+            let fix = if text.starts_with(MARK) {
+                "remove the comment mark, or the line"
+            } else if text.starts_with("# By node-prep: no swap") {
+                "remove the file"
+            } else {
+                continue;
+            };
+            is_disabled = true;
+            report.fails(CHECK, WHY).file(&path).line(line).fix(fix);
+        }
+    }
+    if (is_disabled || is_swap_needed) && machine.is_masked(TARGET) {
+        let finding = report.fails(CHECK, "no swap is activated at boot while swap.target is masked");
+        finding.file(format!("{UNITS}/{TARGET}"));
+        finding.fix("`systemctl unmask swap.target`, once the kubelet has failSwapOn: false");
     }
     Ok(())
 }
@@ -187,7 +220,6 @@ fn services(machine: &Machine, report: &mut Report) {
 /// configuration has a `swap` section; a size of 0 makes none.
 fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
     const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
-    const OURS: &str = "/etc/cloud/cloud.cfg.d/99-zz-node-prep.cfg";
     const NONE: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
     let section = |text: Option<String>| -> Option<u32> {
         let text = text.unwrap_or_default();
@@ -195,8 +227,8 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
     };
     let mut files = vec!["/etc/cloud/cloud.cfg".to_owned()];
     files.extend(machine.files(DIRECTORY, "cfg").iter().map(|name| format!("{DIRECTORY}/{name}")));
-    let silenced = machine.text(OURS)?.as_deref() == Some(NONE);
-    for path in files.iter().filter(|path| *path != OURS) {
+    let silenced = machine.text(CLOUD_INIT)?.as_deref() == Some(NONE);
+    for path in files.iter().filter(|path| *path != CLOUD_INIT) {
         if let Some(line) = section(machine.text(path)?)
             && !silenced
         {
@@ -204,8 +236,8 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
                 .mends("swap-cloud-init", "cloud-init creates swap at the first boot")
                 .file(path)
                 .line(line);
-            report.wanted.retain(|wanted| wanted.path().to_str() != Some(OURS));
-            report.wanted.push(Wanted::file(OURS, NONE, 0o644));
+            report.wanted.retain(|wanted| wanted.path().to_str() != Some(CLOUD_INIT));
+            report.wanted.push(Wanted::file(CLOUD_INIT, NONE, 0o644));
         }
     }
     // What the cloud hands over is not ours to edit, and stronger than all files.
@@ -221,7 +253,6 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
 }
 
 fn target(machine: &Machine, report: &mut Report) {
-    const TARGET: &str = "swap.target";
     if machine.is_masked(TARGET) {
         return;
     }

@@ -22,6 +22,8 @@ const FORWARDING6: &str = "net/ipv6/conf/all/forwarding";
 struct Tunable {
     key: String,
     value: u64,
+    /// The value to write if no file has a larger one.
+    default: u64,
     /// Whether more is as good, and from where on it suffices.
     least: Option<u64>,
     why: &'static str,
@@ -94,8 +96,13 @@ const fn exactly(key: &'static str, value: u64, why: &'static str) -> Parameter 
 }
 
 fn tunables(want: &Want) -> Vec<Tunable> {
-    let tunable =
-        |Parameter { key, value, least, why }| Tunable { key: String::from(key), value, least, why };
+    let tunable = |Parameter { key, value, least, why }| Tunable {
+        key: String::from(key),
+        value,
+        default: value,
+        least,
+        why,
+    };
     let mut all: Vec<_> = PARAMETERS.map(tunable).into();
     let network = &want.platform.network;
     if network.pod_cidr6.is_some() || network.node_cidrs.iter().any(|cidr| cidr.family() == Family::V6) {
@@ -124,19 +131,23 @@ fn advertisements(files: &Files, machine: &Machine, want: &Want) -> Vec<Tunable>
         is_ours || machine.kernel_text(&format!("/proc/sys/{key}")).is_some_and(|now| now.trim() == "1")
     };
     let why = "a forwarding host only accepts a default route from router advertisements with 2";
-    keys.filter(only_unforwarded).map(|key| Tunable { key, value: 2, least: None, why }).collect()
+    keys.filter(only_unforwarded).map(|key| Tunable { key, value: 2, default: 2, least: None, why }).collect()
 }
 
 pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
     if !want.is_node() {
         // haproxy listens on every address, so balancers need no ip_nonlocal_bind.
         report.not_applicable("sysctl", "no kubelet runs here; lb-render writes what balancers need");
+        crate::remove_unneeded(machine, FILE, "sysctl-file", report);
         return Ok(());
     }
     let files = Files::read(machine)?;
     let mut wanted = tunables(want);
     if wanted.iter().any(|tunable| tunable.key == FORWARDING6) {
         wanted.extend(advertisements(&files, machine, want));
+    }
+    for tunable in wanted.iter_mut().filter(|tunable| tunable.least.is_some()) {
+        tunable.value = tunable.value.max(files.largest(&tunable.key));
     }
     let mut text = "# By node-prep for Kubernetes. A later file would win.\n".to_owned();
     let tunables: Vec<_> =
@@ -149,8 +160,21 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
         persisted(tunable, *ours, &files, &after, report);
         now(tunable, machine, report)?;
     }
+    outdated(&files, &after, report);
     report.wanted.insert(0, Wanted::file(FILE, text, 0o644));
     Ok(())
+}
+
+/// Reports the lines of node-prep's file that it would no longer write.
+fn outdated(files: &Files, after: &Files, report: &mut Report) {
+    for line in files.ours().filter(|line| !line.key.is_empty()) {
+        let is_wanted = after.ours().any(|wanted| (&wanted.key, &wanted.value) == (&line.key, &line.value));
+        if !is_wanted {
+            let current = format!("{} = {}", line.key.replace('/', "."), line.value.as_deref().unwrap_or(""));
+            let why = "node-prep's file has a setting that the platform does not need";
+            report.mends("sysctl-file", why).file(FILE).line(line.line).current(current);
+        }
+    }
 }
 
 /// What all files assign, in the order they are read.
@@ -187,6 +211,16 @@ impl Files {
         Ok(Self { assignments, last: parsed(LAST)?, ufw })
     }
 
+    fn ours(&self) -> impl Iterator<Item = &Assignment> {
+        self.assignments.iter().filter(|assignment| assignment.file == FILE)
+    }
+
+    /// Returns the largest value that takes effect through the files, with or without node-prep's.
+    fn largest(&self, key: &str) -> u64 {
+        let winners = self.winners(key).into_iter().chain(self.with_ours("").winners(key));
+        winners.filter_map(|(_, winner)| winner?.value?.trim().parse().ok()).max().unwrap_or(0)
+    }
+
     /// The same with our file holding this text.
     fn with_ours(&self, text: &str) -> Self {
         let place = self.assignments.iter().position(|one| one.file == FILE).unwrap_or_default();
@@ -216,7 +250,9 @@ impl Files {
         let by_others = others.winners(&tunable.key).into_iter().filter_map(|(_, winner)| winner);
         let mut values = by_others.filter_map(|winner| winner.value).peekable();
         if values.peek().is_some() {
-            return !values.all(|value| tunable.suffices(&value));
+            // A value that somebody raised in node-prep's file stays there.
+            let is_raised = tunable.value > others.largest(&tunable.key).max(tunable.default);
+            return is_raised || !values.all(|value| tunable.suffices(&value));
         }
         let is_ours = self.assignments.iter().any(|one| one.file == FILE && one.key == tunable.key);
         let by_kernel = machine.kernel_text(&tunable.path()).is_some_and(|value| tunable.suffices(&value));
@@ -257,7 +293,13 @@ fn persisted(tunable: &Tunable, ours: bool, files: &Files, after: &Files, report
             finding.line = winner.map(|one| one.line);
         }
         Some((_, winner)) => {
-            let finding = tunable.wrong("sysctl-file", report);
+            // Once node-prep manages the machine, a missing line is drift.
+            let is_managed = files.ours().any(|line| !line.key.is_empty());
+            let finding = if is_managed {
+                report.mends("sysctl-file", tunable.why)
+            } else {
+                tunable.wrong("sysctl-file", report)
+            };
             finding.want(format!("{name} = {}", wanted())).reference(reference(tunable));
             finding.current = winner.as_ref().and_then(|one| one.value.clone());
             finding.file = winner.as_ref().map(|one| one.file.clone());

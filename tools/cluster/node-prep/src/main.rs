@@ -33,7 +33,9 @@
 //!
 //! - swap: as `cluster.swap` says (off, no-swap or limited-swap). Turns off active
 //!   swap and everything that would bring it back: fstab lines, .swap units,
-//!   zram-generator, swap services, cloud-init and GPT partitions
+//!   zram-generator, swap services, cloud-init and GPT partitions. If the document
+//!   allows swap later, these changes are reported (swap-disabled), not reverted: the
+//!   kubelet must be configured for swap first
 //! - modules: `overlay`, `br_netfilter`, `nf_conntrack` and those that Calico's
 //!   encapsulation needs
 //! - sysctl: the current parameters and those after a reboot; higher values than
@@ -42,14 +44,15 @@
 //! - firewall: opens the ports that the roles need in firewalld, ufw or nftables;
 //!   `--firewall disable` turns the firewall off
 //! - hostname: the name in the platform document; machine-id and product UUID are
-//!   only checked
+//!   only checked. A node that has joined is never renamed
 //! - selinux: `SELinux` and `AppArmor` are only checked; `--selinux permissive`
 //!   changes the mode
 //! - cgroup: version 2, which the kubelet requires from 1.35 on; only checked
 //! - time: a time synchronization service; systemd-timesyncd is enabled if
 //!   installed
 //! - packages: programs that the kubelet needs, and upgrades; only if named with
-//!   `--only`
+//!   `--only`. On a node that has joined, `--upgrade` leaves out kubelet, kubeadm and
+//!   kubectl
 //!
 //! # Files
 //!
@@ -61,14 +64,15 @@
 //! - nftables: `/etc/bareplane/node.nft`, and a line at the end of
 //!   `/etc/nftables.conf`
 //! - ufw: `/etc/ufw/before.rules` and `before6.rules`
-//! - firewalld: the zone's file in `/etc/firewalld/zones`
+//! - firewalld: the zone's file in `/etc/firewalld/zones`, and the list of added
+//!   rules in `/etc/bareplane/node.firewalld`
 //! - `/var/lib/bareplane/undo/node-prep`: journals
 //!
 //! # Exit status
 //!
 //! 0 no problems found (warnings are allowed), or done; 1 findings, changes
-//! pending, or `undo` refused because a file was changed since (`changed-since`); 2
-//! invalid arguments or document; 3 another run is active, or a change failed: try
+//! pending, or `undo` refused because a file was changed since (`changed-since`) or on
+//! another host (`other-target`); 2 invalid arguments or document; 3 another run is active, or a change failed: try
 //! again.
 //!
 //! # Notes
@@ -77,8 +81,12 @@
 //! killed run, the next run does this.
 //!
 //! Some problems cannot be fixed by changing files, such as cgroup version 1 or a
-//! missing kernel module. `check` reports them as findings, `plan` and `apply` as
-//! warnings.
+//! missing kernel module. `plan` and `apply` report them as findings, with status 1;
+//! `apply` still makes the other changes. If something cannot be checked, such as the
+//! modules of a tree without a kernel, `check` fails, and `plan` and `apply` warn.
+//!
+//! Modules, parameters and ports that the document no longer needs are removed from
+//! the files. Loaded modules and current parameters stay until the next boot.
 //!
 //! `undo` does not unload modules or downgrade packages.
 //!
@@ -86,11 +94,12 @@
 //! `/var/lib/bareplane/undo` before you make an image of it.
 //!
 //! In a container, kernel parameters outside the network are only written to the
-//! file, with a warning.
+//! file, with a warning. What the host's kernel lacks fails `check`, and is a warning in
+//! `plan` and `apply`.
 //!
 //! firewalld and ufw are reloaded. Existing nftables rules, such as those of
-//! kube-proxy and Calico, are kept. If a host loses a role, firewalld keeps its
-//! rules until `undo`.
+//! kube-proxy and Calico, are kept. In firewalld, only rules that are listed in
+//! `node.firewalld` are ever removed.
 
 mod upgrade;
 
@@ -102,6 +111,8 @@ use change_options::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
 use node::{Area, Kernel, Machine, Options, Want};
+use platform::Platform;
+use records::Status;
 
 #[derive(Parser)]
 struct Args {
@@ -191,24 +202,42 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
-            let looked = job.look(None)?;
+            let looked = job.look(&job.platform()?, None)?;
             change_options::check(&looked.tree, &looked.report, out)
         }
         Verb::Plan(job) => {
             upgrade::refuse(job)?;
-            let looked = job.look(None)?;
-            change_options::warn_of_the_rest(&looked.report);
-            let files = change_options::plan(&looked.tree, &looked.report.wanted, out)?;
+            let mut looked = job.look(&job.platform()?, None)?;
+            warn_of_unreachable(&mut looked.report, &job.place);
+            let files = change_options::plan_report(&looked.tree, &looked.report, out)?;
             Ok(both(files, upgrade::plan(job, &looked, out)?))
         }
         Verb::Apply { job, keep } => {
             upgrade::refuse(job)?;
-            let looked = job.look(Some(out))?;
-            change_options::warn_of_the_rest(&looked.report);
-            let files = change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
-            Ok(both(files, upgrade::apply(job, &looked, out)?))
+            let platform = job.platform()?;
+            let looked = job.look(&platform, Some(out))?;
+            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            let packages = upgrade::apply(job, &looked, out)?;
+            let mut after = job.look(&platform, None)?.report;
+            warn_of_unreachable(&mut after, &job.place);
+            Ok(both(packages, change_options::verify(&looked.report, &after, out)?))
         }
         Verb::Undo(Undo { place, id }) => change_options::undo(&tree(place, &place.host()?)?, *id, out),
+    }
+}
+
+/// Turns into warnings what plan and apply can do nothing about: checks that cannot be made here, and in
+/// a container the kernel of its host.
+fn warn_of_unreachable(report: &mut Report, place: &Place) {
+    let is_container = machine(place).is_container();
+    for judged in report.findings.iter_mut().filter(|judged| !judged.mended && judged.finding.is_bad()) {
+        let finding = &mut judged.finding;
+        let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
+            && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));
+        if finding.status == Status::Unknown || (is_container && is_kernel) {
+            cli::warn_of(finding);
+            finding.status = Status::Warn;
+        }
     }
 }
 
@@ -222,19 +251,23 @@ struct Looked {
     host: String,
     report: Report,
     packages: Vec<&'static str>,
+    has_joined: bool,
 }
 
 impl Job {
+    fn platform(&self) -> cli::Result<Platform> {
+        self.file.document(platform::parse)
+    }
+
     /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
-        let host = self.place.host_of(&platform)?;
+    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
+        let host = self.place.host_of(platform)?;
         let machine = machine(&self.place);
         let options = Options {
             disable_firewall: self.firewall == Firewall::Disable,
             selinux_permissive: self.selinux.is_some(),
         };
-        let want = Want { platform: &platform, host, options };
+        let want = Want { platform, host, options };
         let tree = tree(&self.place, &host.name)?;
         if let Some(out) = recover {
             change_options::recover(&tree, out)?;
@@ -244,6 +277,7 @@ impl Job {
             host: host.name.clone(),
             report: Report::new(node::TOOL, &host.name),
             packages: Vec::new(),
+            has_joined: machine.has_joined(),
         };
         for area in self.areas() {
             looked.report.add(node::look(area, &machine, &want).doing("looking at the machine")?);

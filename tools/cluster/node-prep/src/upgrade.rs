@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out};
 use process::{End, Finished, Limits};
-use records::{Action, Change};
+use records::{Action, Change, Rule, Severity};
 
 use crate::{Job, Looked, Upgrade};
 
@@ -15,6 +15,8 @@ use crate::{Job, Looked, Upgrade};
 const LOCK_S: u32 = 120;
 /// What `dnf check-update` says when there are updates.
 const UPDATES: i32 = 100;
+const HELD: &str = "a package upgrade must not change the Kubernetes version of a node that has joined";
+const UPGRADE_NODE: &str = "drain the node and follow `kubeadm upgrade`";
 
 /// A package that would come, or come newer.
 struct Pending {
@@ -23,8 +25,15 @@ struct Pending {
     after: String,
 }
 
+/// The packages to install, and those that must keep their version.
+struct Transaction {
+    manager: Manager,
+    pending: Vec<Pending>,
+    held: Vec<Pending>,
+}
+
 pub(crate) fn plan(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
-    let Some((_, pending)) = pending(job, looked)? else { return Ok(Answer::Yes) };
+    let Some(Transaction { pending, .. }) = transaction(job, looked)? else { return Ok(Answer::Yes) };
     pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;
     Ok(Answer::from(pending.is_empty()))
 }
@@ -33,11 +42,18 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     if job.upgrade != Upgrade::None || !looked.packages.is_empty() {
         refresh(*job.timeout);
     }
-    let Some((manager, pending)) = pending(job, looked)? else { return Ok(Answer::Yes) };
+    let Some(Transaction { manager, pending, held }) = transaction(job, looked)? else {
+        return Ok(Answer::Yes);
+    };
     if pending.is_empty() {
         return Ok(Answer::Yes);
     }
-    manager.install(&pending, *job.timeout)?;
+    if let Some(package) = manager.pulls_in(&pending, &held, &Limits::within(*job.timeout))? {
+        let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HELD).fix(UPGRADE_NODE);
+        return out
+            .findings([rule.holds(&looked.host, false).is(format!("other upgrades require {package}"))]);
+    }
+    manager.install(&pending, &held, *job.timeout)?;
     pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;
     cli::warn("undo does not downgrade packages");
     if std::path::Path::new("/run/reboot-required").exists() {
@@ -75,7 +91,7 @@ fn refresh(time: Duration) {
 }
 
 /// What the package manager would do; `None` if it was not asked for.
-fn pending(job: &Job, looked: &Looked) -> cli::Result<Option<(Manager, Vec<Pending>)>> {
+fn transaction(job: &Job, looked: &Looked) -> cli::Result<Option<Transaction>> {
     if !job.is_about_packages() {
         return Ok(None);
     }
@@ -89,10 +105,22 @@ fn pending(job: &Job, looked: &Looked) -> cli::Result<Option<(Manager, Vec<Pendi
         let upgrades = manager.would_upgrade(job.upgrade == Upgrade::Security, &limits)?;
         pending.extend(upgrades);
     }
-    Ok(Some((manager, pending)))
+    let (held, pending): (Vec<_>, Vec<_>) =
+        pending.into_iter().partition(|package| looked.has_joined && package.is_kubernetes());
+    for package in &held {
+        cli::warn_hint(format!("{} {} is left out: {HELD}", package.name, package.after), UPGRADE_NODE);
+    }
+    Ok(Some(Transaction { manager, pending, held }))
 }
 
 impl Pending {
+    /// Whether it has kubelet, kubeadm or kubectl. Fedora calls these `kubernetes1.36`, `kubernetes-node`, ….
+    fn is_kubernetes(&self) -> bool {
+        let name = self.name.split([':', '.']).next().unwrap_or_default();
+        ["kubelet", "kubeadm", "kubectl"].contains(&name)
+            || (name.starts_with("kubernetes") && name != "kubernetes-cni")
+    }
+
     fn change(&self, host: &str) -> Change {
         let Self { name, before, after } = self;
         let minus = before.as_ref().map(|version| format!("-{name} {version}\n")).unwrap_or_default();
@@ -152,17 +180,24 @@ impl Manager {
         }
     }
 
-    fn install(self, pending: &[Pending], time: Duration) -> cli::Result<()> {
+    /// Returns a held package that apt would upgrade as a dependency. dnf is told to exclude them.
+    fn pulls_in(self, pending: &[Pending], held: &[Pending], limits: &Limits) -> cli::Result<Option<String>> {
+        if held.is_empty() || matches!(self, Self::Dnf) {
+            return Ok(None);
+        }
+        let all = simulated(&text(&done(&mut apt_install("-s", pending), limits)?), false);
+        Ok(all.into_iter().find(Pending::is_kubernetes).map(|package| package.name))
+    }
+
+    fn install(self, pending: &[Pending], held: &[Pending], time: Duration) -> cli::Result<()> {
         let mut command = match self {
-            Self::Apt => {
-                let exact: Vec<_> = pending.iter().map(|one| format!("{}={}", one.name, one.after)).collect();
-                apt(&["-y", "install"], &exact.iter().map(String::as_str).collect::<Vec<_>>())
-            }
+            Self::Apt => apt_install("-y", pending),
             Self::Dnf => {
                 let mut command = Command::new("dnf");
                 let (news, olds): (Vec<_>, Vec<_>) = pending.iter().partition(|one| one.before.is_none());
                 // One transaction for what is new, which also upgrades what is named.
                 command.args(["-y", "-q", "install"]);
+                command.args(held.iter().map(|package| format!("--exclude={}", package.name)));
                 command.args(news.iter().chain(&olds).map(|one| one.name.as_str()));
                 command
             }
@@ -170,6 +205,11 @@ impl Manager {
         // Half a package bars every later change.
         done(&mut command, &Limits { finishes: true, ..Limits::within(time) }).map(drop)
     }
+}
+
+fn apt_install(mode: &str, pending: &[Pending]) -> Command {
+    let exact: Vec<_> = pending.iter().map(|one| format!("{}={}", one.name, one.after)).collect();
+    apt(&[mode, "install"], &exact.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// apt-get that asks nobody, keeps configuration files, and waits for another apt.
@@ -301,5 +341,17 @@ mod tests {
         let found: Vec<_> = updates(text).into_iter().map(|one| (one.name, one.after)).collect();
         let expected = [("a-name-too-long-for-its-column.noarch", "1:2.0-1"), ("b.noarch", "3-1")];
         assert_eq!(found, expected.map(|(name, version)| (name.to_owned(), version.to_owned())));
+    }
+
+    #[test]
+    fn kubernetes_is_recognized_by_the_names_of_apt_and_dnf() {
+        let is_held =
+            |name: &str| Pending { name: name.into(), before: None, after: "1".into() }.is_kubernetes();
+        for name in ["kubelet", "kubeadm:arm64", "kubectl.x86_64", "kubernetes1.36-kubeadm.x86_64"] {
+            assert!(is_held(name), "{name}");
+        }
+        for name in ["kubernetes-cni.x86_64", "cri-tools", "kubectx", "libc6"] {
+            assert!(!is_held(name), "{name}");
+        }
     }
 }

@@ -1,5 +1,8 @@
 //! firewalld: elements of its zone files, which it reads again when told to.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use change::Wanted;
 use cidr::{Cidr, Family};
 
@@ -9,6 +12,12 @@ use change::Report;
 
 const CONF: &str = "/etc/firewalld/firewalld.conf";
 const EMPTY: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<zone>\n</zone>\n";
+/// firewalld drops comments when it rewrites a zone, so the elements that node-prep owns are listed here.
+const ADDED: &str = "/etc/bareplane/node.firewalld";
+const ADDED_HEADER: &str = "# By node-prep: its elements in firewalld's zones. It removes no others.\n";
+
+/// XML elements by zone.
+type Elements = BTreeMap<String, Vec<String>>;
 
 pub(super) fn look(
     machine: &Machine,
@@ -18,19 +27,41 @@ pub(super) fn look(
     report: &mut Report,
 ) -> Result<()> {
     let elements: Vec<String> = rules.iter().flat_map(elements).collect();
-    let (mut zones, mut done) = (Vec::new(), true);
-    let mut file = String::new();
-    for zone in taking(machine, want, report)? {
-        let (own, has) = complete(machine, &zone, &elements, report)?;
-        file = own;
-        done &= has;
-        zones.push(zone);
-    }
+    let zones = taking(machine, want, report)?;
+    let mut wanted: Elements = zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
     // What pods send is let in, and on to other pods, as from a trusted network.
-    let sources: Vec<_> = pods.iter().map(|cidr| format!("<source address=\"{cidr}\"/>")).collect();
-    let trusted = sources.is_empty() || complete(machine, "trusted", &sources, report)?.1;
-    super::opened(report, done && trusted, &format!("firewalld, zone {}", zones.join(", ")), &file, rules);
+    let sources = pods.iter().map(|cidr| format!("<source address=\"{cidr}\"/>"));
+    wanted.entry("trusted".to_owned()).or_default().extend(sources);
+    let mut added = read_added(machine)?;
+    for zone in added.keys() {
+        wanted.entry(zone.clone()).or_default();
+    }
+    let mut done = true;
+    for (zone, elements) in &wanted {
+        done &= converge(machine, zone, elements, added.entry(zone.clone()).or_default(), report)?;
+    }
+    let lines = added.iter().flat_map(|(zone, all)| all.iter().map(move |one| format!("{zone} {one}\n")));
+    let lines: String = lines.collect();
+    if !lines.is_empty() || machine.exists(ADDED) {
+        report.wanted.push(Wanted::file(ADDED, format!("{ADDED_HEADER}{lines}"), 0o644));
+    }
+    let file = zones.last().map(|zone| zone_file(zone)).unwrap_or_default();
+    super::opened(report, done, &format!("firewalld, zone {}", zones.join(", ")), &file, rules);
     Ok(())
+}
+
+fn zone_file(zone: &str) -> String {
+    format!("/etc/firewalld/zones/{zone}.xml")
+}
+
+fn read_added(machine: &Machine) -> Result<Elements> {
+    let mut added = Elements::new();
+    let text = machine.text(ADDED)?.unwrap_or_default();
+    let lines = text.lines().filter_map(|line| line.split_once(' '));
+    for (zone, element) in lines.filter(|(_, element)| element.starts_with('<')) {
+        added.entry(zone.to_owned()).or_default().push(element.to_owned());
+    }
+    Ok(added)
 }
 
 /// The zones that take what comes to this host: that of its interface, and those that have a
@@ -123,45 +154,66 @@ fn of_connection(machine: &Machine, interface: &str) -> Result<Option<String>> {
     Ok(value(&text, "ZONE"))
 }
 
-/// Wants a zone to have these elements; its file, and whether it has them.
-fn complete(
+/// Adds the missing elements to a zone, and removes those that node-prep added earlier and no longer
+/// needs. Updates `added`, and returns whether the zone needs no change.
+fn converge(
     machine: &Machine,
     zone: &str,
     elements: &[String],
+    added: &mut Vec<String>,
     report: &mut Report,
-) -> Result<(String, bool)> {
-    let own = format!("/etc/firewalld/zones/{zone}.xml");
-    let text = match machine.text(&own)? {
+) -> Result<bool> {
+    let own = zone_file(zone);
+    let current = match machine.text(&own)? {
         Some(text) => text,
         None => {
             machine.text(&format!("/usr/lib/firewalld/zones/{zone}.xml"))?.unwrap_or_else(|| EMPTY.to_owned())
         }
     };
-    let missing: String = elements
-        .iter()
-        .filter(|element| !has(&text, element))
-        .map(|element| format!("  {element}\n"))
-        .collect();
-    if !missing.is_empty()
-        && let Some(end) = text.rfind("</zone>")
-    {
-        let edited = format!("{}{missing}{}", &text[..end], &text[end..]);
-        report.wanted.push(if machine.exists(&own) {
-            machine.edited(&own, edited)
-        } else {
-            Wanted::file(&own, edited, 0o600)
-        });
+    let mut text = current.clone();
+    for element in added.iter().filter(|element| !elements.contains(element)) {
+        if let Some(found) = find(&text, element) {
+            let start = text[..found.start].trim_end().len();
+            text.replace_range(start..found.end, "");
+        }
     }
-    Ok((own, missing.is_empty()))
+    added.retain(|element| elements.contains(element));
+    for element in elements {
+        if has(&text, element) {
+            continue;
+        }
+        let Some(end) = text.rfind("</zone>") else {
+            report.fails("firewall", "the zone's file does not end with </zone>").file(&own);
+            return Ok(false);
+        };
+        text.insert_str(end, &format!("  {element}\n"));
+        if !added.contains(element) {
+            added.push(element.clone());
+        }
+    }
+    if text == current {
+        return Ok(true);
+    }
+    let wanted =
+        if machine.exists(&own) { machine.edited(&own, text) } else { Wanted::file(&own, text, 0o600) };
+    report.wanted.push(wanted);
+    Ok(false)
 }
 
-/// Whether a zone has an element. What stands in a rich rule holds for that rule alone.
 fn has(zone: &str, element: &str) -> bool {
+    find(zone, element).is_some()
+}
+
+/// Returns the bytes of an element, however it is indented. What is inside a rich rule holds for that
+/// rule alone, and a comment holds for nothing.
+fn find(zone: &str, element: &str) -> Option<Range<usize>> {
+    let visible = zone.char_indices().filter(|(_, character)| !character.is_whitespace());
+    let offsets: Vec<usize> = visible.flat_map(|(at, character)| at..at + character.len_utf8()).collect();
     let (zone, element) = (bare(zone), bare(element));
-    if element.starts_with("<rule") {
-        return zone.contains(&element);
-    }
-    without_rules(&zone).contains(&element)
+    let is_inside = |at: usize, open: &str, close: &str| zone[..at].rfind(open) > zone[..at].rfind(close);
+    let mut found = zone.match_indices(&element).map(|(at, _)| at);
+    let start = found.find(|at| !is_inside(*at, "<rule", "</rule>") && !is_inside(*at, "<!--", "-->"))?;
+    Some(offsets[start]..offsets[start + element.len() - 1] + 1)
 }
 
 /// A zone (without blanks) without its rich rules.
@@ -242,5 +294,15 @@ mod tests {
         let zone = |inside: &str| format!("<zone>\n  <short>Public</short>\n  {inside}\n</zone>\n");
         assert!(!has(&zone(&some), ssh) && has(&zone(&some), &some));
         assert!(has(&zone(&format!("{some}\n  {ssh}")), ssh) && has(&zone(&format!("{ssh}{some}")), ssh));
+    }
+
+    #[test]
+    fn an_element_is_found_as_firewalld_indents_it_but_not_in_a_comment() {
+        let rule = "<rule family=\"ipv4\"><source address=\"10.0.0.0/8\"/><accept/></rule>";
+        let indented =
+            "<rule family=\"ipv4\">\n    <source address=\"10.0.0.0/8\"/>\n    <accept/>\n  </rule>";
+        let zone = format!("<zone>\n  <short>Büro</short>\n  <!-- {rule} -->\n  {indented}\n</zone>\n");
+        assert_eq!(find(&zone, rule).map(|found| &zone[found]), Some(indented));
+        assert!(!has(&zone.replace(indented, ""), rule));
     }
 }

@@ -29,7 +29,7 @@ enum Active {
 }
 
 pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
-    let active = active(machine)?;
+    let active = active(machine, want)?;
     if want.options.disable_firewall {
         return disable(&active, machine, report);
     }
@@ -59,7 +59,7 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
 }
 
 /// The firewall that is really in charge.
-fn active(machine: &Machine) -> Result<Active> {
+fn active(machine: &Machine, want: &Want) -> Result<Active> {
     if machine.is_enabled("firewalld.service") || runs(machine, "firewalld.service") {
         return Ok(Active::Firewalld);
     }
@@ -68,7 +68,8 @@ fn active(machine: &Machine) -> Result<Active> {
     }
     if machine.is_enabled("nftables.service")
         && let Some(ruleset) = nft::Ruleset::read(machine)?
-        && ruleset.stops()
+        // An included file that jumps from chains that are gone keeps the whole ruleset from loading.
+        && (ruleset.stops() || (ruleset.includes_ours() && !want.options.disable_firewall))
     {
         return Ok(Active::Nftables(ruleset));
     }

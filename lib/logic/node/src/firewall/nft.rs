@@ -51,6 +51,10 @@ impl Ruleset {
         self.jumps().next().is_some()
     }
 
+    pub(super) fn includes_ours(&self) -> bool {
+        self.script.includes.iter().any(|path| path == FILE)
+    }
+
     /// The chains that have to let us in: family, table, chain, hook.
     fn jumps(&self) -> impl Iterator<Item = (&str, &str, &str, &str)> {
         ["input", "forward"].into_iter().flat_map(|hook| {
@@ -85,7 +89,7 @@ pub(super) fn look(
     report: &mut Report,
 ) -> Result<()> {
     let (text, version) = rendered(ruleset, rules, pods);
-    let included = ruleset.script.includes.iter().any(|path| path == FILE);
+    let included = ruleset.includes_ours();
     let written = included && machine.text(FILE)?.as_deref() == Some(&text);
     let (mut live, mut settings) = (true, Vec::new());
     for table in tables(ruleset).iter().filter(|_| machine.is_running()) {
