@@ -35,9 +35,12 @@ expect 0 tool hosts-render apply
 [ "$(names W1.lab.example)" = "10.79.3.31 w1.lab.example w1" ] || fail "w1 is $(names W1.lab.example)"
 proved "hosts know each other by name, the name with the domain first"
 
-expect 0 tool runtime-config apply --verify
-says 'length == 1 and .[0].path == "/etc/containerd/config.toml"'
-grep -q 'systemctl restart containerd' "$ERR" || fail "nobody says that containerd has to be restarted"
+expect 1 tool runtime-config apply --verify
+says 'length == 2 and .[0].path == "/etc/containerd/config.toml" and .[1].check == "restart"'
+for verb in check plan; do
+  expect 1 tool runtime-config "$verb"
+  says 'map(select(.status == "fail").check) == ["restart"]'
+done
 was=$(at systemctl show -p MainPID --value containerd)
 expect 0 tool runtime-config apply --restart
 [ "$was" != "$(at systemctl show -p MainPID --value containerd)" ] || fail "containerd keeps what it read before"
@@ -51,6 +54,17 @@ says 'any(.[]; .step == "restart" and .ok)'
 [ "$(at systemctl is-active containerd)" = active ] || fail "containerd does not run with it"
 at containerd config dump | grep -q 'SystemdCgroup = true' || fail "containerd reads it differently"
 proved "containerd agrees with its configuration, and runs with it"
+
+at sh -c 'mkdir -p /run/systemd/system/containerd.service.d && printf "[Service]\nExecStartPre=/bin/false\nRestart=no\n" >/run/systemd/system/containerd.service.d/fail.conf'
+at systemctl daemon-reload
+expect 1 at systemctl restart containerd
+expect 1 tool runtime-config apply
+says 'map(.why) == ["containerd fails to start"]'
+at rm -r /run/systemd/system/containerd.service.d
+at systemctl daemon-reload
+expect 0 tool runtime-config apply --restart
+[ "$(at systemctl is-active containerd)" = active ] || fail "containerd was not started"
+proved "a containerd that failed to start is no success, although its file is right"
 
 expect 0 tool repo-setup apply --key /root/kubernetes.asc
 at apt-get update --print-uris | grep -q "^'https://pkgs.k8s.io/core:/stable:/v1.35/deb/InRelease'" || fail "apt does not go there"

@@ -102,6 +102,8 @@ pub(crate) struct Judgement {
     pub(crate) text: Text,
     /// Why it cannot be edited, a sentence each.
     pub(crate) refusals: Vec<String>,
+    /// The file and those that it imports.
+    pub(crate) files: Vec<String>,
 }
 
 /// Judges the configuration of a machine.
@@ -123,7 +125,7 @@ pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
     let mut report = Report::new(TOOL, &host.name);
     if !host.is(Role::ControlPlane) && !host.is(Role::Worker) {
         report.not_applicable("runtime", "no kubelet runs here");
-        return Judgement { report, text: empty(), refusals: Vec::new() };
+        return Judgement { report, text: empty(), refusals: Vec::new(), files: Vec::new() };
     }
     let mut refusals = Vec::new();
     // Bytes that are no UTF-8 became marks: written back they would be lost.
@@ -137,7 +139,7 @@ pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
         Err(Broken { line, why }) => {
             refusals.push(format!("line {line}: {why}"));
             report.fails("toml", format!("containerd does not start with it: {why}")).file(FILE).line(line);
-            return Judgement { report, text: empty(), refusals };
+            return Judgement { report, text: empty(), refusals, files: Vec::new() };
         }
     };
     let mut editor = Editor { text, report, refusals, want };
@@ -158,7 +160,7 @@ pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
         }
     }
     let Editor { text, report, refusals, .. } = editor;
-    Judgement { report, text, refusals }
+    Judgement { report, text, refusals, files: vec![FILE.to_owned()] }
 }
 
 fn empty() -> Text {
@@ -206,9 +208,12 @@ impl Editor<'_> {
 /// The release is one Kubernetes takes, and the one the platform plans.
 fn release_fits(editor: &mut Editor) {
     let Want { release, minor, planned, .. } = *editor.want;
-    if release.major < 2 && minor >= 36 {
+    if release.major < 2 && minor >= 38 {
         let why = format!("the kubelet of Kubernetes 1.{minor} needs containerd 2.0 or newer");
         editor.report.fails("release", why).current(release.to_string()).fix("install containerd 2.x");
+    } else if release.major < 2 && minor >= 36 {
+        let why = "support for containerd 1.x is due to end with Kubernetes 1.38";
+        editor.report.warns("release", why).current(release.to_string()).fix("install containerd 2.x");
     } else if let Some(planned) = planned.filter(|planned| !planned.is_like(release)) {
         let finding = editor.report.warns("release", "not the containerd version of the platform");
         finding.current(release.to_string()).want(planned.to_string());
@@ -433,8 +438,14 @@ fn registry(layout: &Layout, editor: &mut Editor) {
     let (path, mirrors, configs) = (at("config_path"), at("mirrors"), at("configs"));
     let directory = editor.text.string(&path).is_some_and(|directory| !directory.is_empty());
     let old = [&mirrors, &configs].into_iter().find(|table| !editor.text.keys(table).is_empty());
+    // Logins in `configs` go together with config_path (containerd, ValidateImageConfig).
+    let has_tls = editor.text.names(&configs).into_iter().any(|host| {
+        let tls: Vec<&str> = configs.iter().copied().chain([host, "tls"]).collect();
+        editor.text.get(&tls).is_some()
+    });
+    let is_exclusive = old == Some(&mirrors) || (has_tls && editor.want.release.major < 2);
     match (directory, old) {
-        (true, Some(table)) => {
+        (true, Some(table)) if is_exclusive => {
             let why = "mirrors and configs exclude config_path: the CRI plugin does not load";
             Editor::at(editor.report.fails("registry", why), &editor.text, table)
                 .fix("move them to hosts.toml files below config_path, then remove them")
@@ -442,7 +453,8 @@ fn registry(layout: &Layout, editor: &mut Editor) {
         }
         // They have a config_path by default (containerd/containerd#12612).
         (false, Some(table))
-            if editor.want.release.is_like(Release::new(2, 2))
+            if is_exclusive
+                && editor.want.release.is_like(Release::new(2, 2))
                 && editor.want.release.patch.is_some_and(|patch| patch < 2) =>
         {
             let why = "mirrors and configs exclude the config_path that 2.2.0 and 2.2.1 have by default: the CRI plugin does not load";
@@ -481,6 +493,7 @@ fn imports(machine: &Machine, want: &Want, judgement: &mut Judgement) -> node::R
     let root = text.get(&["version"]).and_then(Item::as_integer).unwrap_or(1);
     for pattern in text.strings(&["imports"]).unwrap_or_default() {
         for (file, found) in matching(machine, pattern)? {
+            judgement.files.push(file.clone());
             let report = &mut judgement.report;
             match found.as_deref().map(Text::parse) {
                 None => {

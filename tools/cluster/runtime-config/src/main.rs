@@ -50,12 +50,17 @@
 //!   use systemd for cgroups
 //! - sandbox-image: the pause image is `cluster.runtime.pause`, or kubeadm's
 //! - cni-bin: CNI plugins are expected in /opt/cni/bin
-//! - registry: `config_path` is not combined with the older `mirrors` and `configs`
+//! - registry: `config_path` is not combined with the older `mirrors`, or in 1.x with
+//!   `configs.*.tls`
 //! - section-ignored: no section has a name from another file version
 //! - import: an imported file does not override these settings; in containerd 1.x,
 //!   its section replaces the whole section of config.toml
 //! - verified (with `--verify`): `containerd config dump` confirms the new
 //!   settings; if not, `apply` refuses
+//! - restart: on the running machine, containerd has not failed, and was started after
+//!   the last change of its files
+//!
+//! `plan` and `apply` report the failures that `apply` cannot fix, with status 1.
 //!
 //! # Files
 //!
@@ -66,14 +71,15 @@
 //!
 //! 0 no problems found (warnings are allowed), or done; 1 findings, changes
 //! pending, settings not confirmed (`--verify`), or `undo` refused because the file
-//! was changed since; 2 invalid arguments or document, or a file that cannot be
+//! was changed since or on another host; 2 invalid arguments or document, or a file that cannot be
 //! edited (invalid TOML, or sections of version 1); 3 another run is active, or a
 //! file cannot be read or written: try again.
 //!
 //! # Notes
 //!
 //! containerd reads the file only when it starts. Use `--restart` to restart it
-//! after a change; running containers keep running.
+//! after a change; running containers keep running. Until it is restarted, the exit
+//! status is 1. It is not restarted while its configuration has other failures.
 
 mod judge;
 mod release;
@@ -88,6 +94,7 @@ use change_options::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use node::Machine;
+use platform::{Platform, Role};
 
 use crate::judge::{Judgement, TOOL, Want};
 use crate::release::Release;
@@ -140,33 +147,46 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
-            let looked = job.look(None)?;
+            let mut looked = job.look(&job.platform()?, None)?;
+            looked.inspect_service();
             change_options::check(&looked.tree, &looked.judgement.report, out)
         }
         Verb::Plan(job) => {
-            let looked = job.look(None)?.editable()?;
-            change_options::warn_of_the_rest(&looked.judgement.report);
-            let planned = change_options::plan(&looked.tree, &looked.judgement.report.wanted, out)?;
-            Ok(if looked.agreed { planned } else { Answer::No })
+            let mut looked = job.look(&job.platform()?, None)?.editable()?;
+            looked.inspect_service();
+            change_options::plan_report(&looked.tree, &looked.judgement.report, out)
         }
-        Verb::Apply { job, restart, keep } => {
-            if *restart && !job.place.is_live() {
-                return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
+        Verb::Apply { job, restart, keep } => apply(job, *restart, keep.keep, out),
+        Verb::Undo(undo) => {
+            let answer = undo.run(TOOL, out)?;
+            if answer == Answer::Yes && undo.place.is_live() && service::is_running() {
+                cli::warn_hint(service::OUTDATED, "`systemctl restart containerd`");
             }
-            let looked = job.look(Some(out))?.editable()?;
-            change_options::warn_of_the_rest(&looked.judgement.report);
-            if !looked.agreed {
-                return Ok(Answer::No);
-            }
-            let wanted = &looked.judgement.report.wanted;
-            let applied = change_options::apply(&looked.tree, wanted, keep.keep, out)?;
-            if !job.place.is_live() || (wanted.is_empty() && !service::is_behind()) {
-                return Ok(applied);
-            }
-            service::activate(*restart, out)
+            Ok(answer)
         }
-        Verb::Undo(undo) => undo.run(TOOL, out),
     }
+}
+
+fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
+    if restart && !job.place.is_live() {
+        return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
+    }
+    let platform = job.platform()?;
+    let before = job.look(&platform, Some(out))?.editable()?;
+    let report = &before.judgement.report;
+    if !before.agreed {
+        return change_options::report_remaining(0, &report.left().cloned().collect::<Vec<_>>(), out);
+    }
+    change_options::apply(&before.tree, &report.wanted, keep, out)?;
+    let mut after = job.look(&platform, None)?;
+    // With the other failures containerd may not come up again.
+    let can_start = after.judgement.report.left().all(|finding| finding.check == "release");
+    let is_due = || !report.wanted.is_empty() || service::problem(&after.judgement.files).is_some();
+    if restart && after.has_service && can_start && is_due() && service::restart(out)? == Answer::No {
+        return Ok(Answer::No);
+    }
+    after.inspect_service();
+    change_options::verify(report, &after.judgement.report, out)
 }
 
 /// What was found on a machine, and what is wanted of it.
@@ -175,13 +195,18 @@ struct Looked {
     judgement: Judgement,
     /// Whether containerd agrees, as far as it was asked.
     agreed: bool,
+    /// Whether this is a running Kubernetes node.
+    has_service: bool,
 }
 
 impl Job {
+    fn platform(&self) -> cli::Result<Platform> {
+        self.file.document(platform::parse)
+    }
+
     /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
-        let host = self.place.host_of(&platform)?;
+    fn look(&self, platform: &Platform, recover: Option<&mut Out>) -> cli::Result<Looked> {
+        let host = self.place.host_of(platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             change_options::recover(&tree, out)?;
@@ -189,17 +214,32 @@ impl Job {
         let machine = Machine::tree(&self.place.root);
         let release = match self.containerd_version {
             Some(release) => release,
-            None => release::of(&machine, self.place.is_live(), &platform)?,
+            None => release::of(&machine, self.place.is_live(), platform)?,
         };
-        let want = Want::new(&platform, host, release);
+        let want = Want::new(platform, host, release);
         let mut judgement = judge::look(&machine, host, &want).doing("looking at the machine")?;
         let ask = self.verify && judgement.refusals.is_empty();
         let agreed = !ask || verify::verify(&mut judgement, self.place.is_live(), host, &want)?;
-        Ok(Looked { tree, judgement, agreed })
+        let has_service = self.place.is_live() && (host.is(Role::ControlPlane) || host.is(Role::Worker));
+        Ok(Looked { tree, judgement, agreed, has_service })
     }
 }
 
 impl Looked {
+    /// Adds a finding if the files are right, but not in effect.
+    fn inspect_service(&mut self) {
+        let Judgement { report, files, .. } = &mut self.judgement;
+        if self.has_service
+            && report.wanted.is_empty()
+            && let Some(why) = service::problem(files)
+        {
+            report
+                .fails("restart", why)
+                .file(judge::FILE)
+                .fix("`systemctl restart containerd`, or apply --restart");
+        }
+    }
+
     /// Refuses a file that cannot be edited.
     fn editable(self) -> cli::Result<Self> {
         if self.judgement.refusals.is_empty() {

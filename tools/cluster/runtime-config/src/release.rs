@@ -111,7 +111,7 @@ pub(crate) fn pause(minor: u32) -> Option<String> {
         26..=30 => "3.9",
         31..=33 => "3.10",
         34 | 35 => "3.10.1",
-        36 => "3.10.2",
+        36..=38 => "3.10.2",
         _ => return None,
     };
     Some(format!("registry.k8s.io/pause:{tag}"))

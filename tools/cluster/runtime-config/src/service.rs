@@ -7,13 +7,21 @@ use cli::{Answer, Context, Out, Steps};
 use nix::time::{ClockId, clock_gettime};
 use process::Limits;
 
-use crate::judge::FILE;
+pub(crate) const OUTDATED: &str = "containerd runs with the old configuration";
 
-/// Whether it started before its configuration was changed: by a run that was
-/// killed, or had no `--restart`.
-pub(crate) fn is_behind() -> bool {
-    let changed = std::fs::metadata(FILE).and_then(|file| file.modified());
-    changed.is_ok_and(|changed| started_before(changed, asked))
+/// Returns why these files are not in effect. A containerd that is stopped reads them when it starts.
+pub(crate) fn problem(files: &[String]) -> Option<&'static str> {
+    match property("SubState")?.trim() {
+        "dead" => return None,
+        "failed" | "auto-restart" => return Some("containerd fails to start"),
+        _ => {}
+    }
+    let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
+    started_before(changed_at, || property("ExecMainStartTimestampMonotonic")).then_some(OUTDATED)
+}
+
+pub(crate) fn is_running() -> bool {
+    property("SubState").is_some_and(|state| state.trim() == "running")
 }
 
 fn started_before(changed: SystemTime, ask: impl FnOnce() -> Option<String>) -> bool {
@@ -25,10 +33,10 @@ fn started_before(changed: SystemTime, ask: impl FnOnce() -> Option<String>) -> 
     runs_for(&said, now).is_some_and(|time| age.is_ok_and(|age| time > age))
 }
 
-/// When it started, as systemd says it.
-fn asked() -> Option<String> {
+/// Reads a property of containerd's unit from systemd.
+fn property(name: &str) -> Option<String> {
     let mut command = Command::new("systemctl");
-    command.args(["show", "--property=ExecMainStartTimestampMonotonic", "--value", "containerd"]);
+    command.args(["show", &format!("--property={name}"), "--value", "containerd"]);
     let done = process::run(&mut command, &Limits::within(Duration::from_secs(10))).ok()?;
     Some(String::from_utf8_lossy(&done.stdout).into_owned())
 }
@@ -39,12 +47,7 @@ fn runs_for(started: &str, now: Duration) -> Option<Duration> {
     now.checked_sub(Duration::from_micros(started))
 }
 
-/// Restarts it, or says that somebody has to.
-pub(crate) fn activate(restart: bool, out: &mut Out) -> cli::Result {
-    if !restart {
-        cli::warn_hint("containerd runs with the old configuration", "`systemctl restart containerd`");
-        return Ok(Answer::Yes);
-    }
+pub(crate) fn restart(out: &mut Out) -> cli::Result {
     let mut steps = Steps::new(out);
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);

@@ -154,12 +154,25 @@ fn an_import_may_name_a_pause_image_where_nobody_knows_the_right_one() {
 }
 
 #[test]
-fn kubernetes_1_36_needs_containerd_2() {
+fn containerd_1_is_a_warning_from_kubernetes_1_36_and_a_failure_from_1_38() {
     let platform = platform::parse(PLATFORM).unwrap();
     let host = platform.host("w1").unwrap();
-    let want = Want::new(&platform, host, "1.7".parse().unwrap());
-    let found = judge(None, host, &want).report.findings.remove(0).finding;
-    assert_eq!((found.check.as_str(), found.status), ("release", Status::Fail));
+    for (minor, status) in [(36, Status::Warn), (37, Status::Warn), (38, Status::Fail)] {
+        let want = Want { minor, ..Want::new(&platform, host, "1.7".parse().unwrap()) };
+        let found = judge(None, host, &want).report.findings.remove(0).finding;
+        assert_eq!((found.check.as_str(), found.status), ("release", status), "{minor}");
+    }
+}
+
+#[test]
+fn a_registry_login_goes_together_with_config_path() {
+    let fails = |release: &str, table: &str| {
+        let registry = "plugins.\"io.containerd.grpc.v1.cri\".registry";
+        let text = format!("version = 2\n[{registry}]\nconfig_path = '/c'\n[{registry}.configs.r.{table}]\n");
+        wrong(release, &text).contains(&"registry".to_owned())
+    };
+    assert!(!fails("1.7", "auth") && !fails("2.1", "auth"));
+    assert!(fails("1.7", "tls"));
 }
 
 proptest! {

@@ -1,0 +1,6 @@
+#!/bin/bash
+# node-prep and runtime-config keep the laws of changing commands, on an image tree.
+# Weight: 0.75
+. "$(dirname "$0")/../lib.sh"
+
+conformance node-prep runtime-config
