@@ -96,6 +96,28 @@ impl Text {
         self.content.strip_prefix('\u{feff}').unwrap_or(&self.content)
     }
 
+    /// The file; none for standard input.
+    pub fn path(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
+    /// Returns why the file must not be edited, and how to change it instead.
+    pub fn protection(&self) -> Option<(&'static str, &'static str)> {
+        let has_signature = |path: &Path| {
+            ["sig", "asc", "minisig", "sigstore", "sigstore.json"].iter().any(|extension| {
+                let mut signature = path.as_os_str().to_owned();
+                signature.push(format!(".{extension}"));
+                Path::new(&signature).exists()
+            })
+        };
+        manifests::protection(self.body()).or_else(|| {
+            let why = "an edit would invalidate the signature file next to it";
+            self.path()
+                .is_some_and(has_signature)
+                .then_some((why, "remove the signature, edit, and sign again"))
+        })
+    }
+
     /// The same file with another text; none if it is the same.
     pub fn edited(&self, body: &str) -> Option<Edited<'_>> {
         let mark = &self.content[..self.content.len() - self.body().len()];
@@ -132,6 +154,15 @@ pub fn apply(edited: &[Edited], out: &mut Out) -> Result {
     Ok(Answer::Yes)
 }
 
+/// Prints the changes that were refused, as findings and as messages: no if there are any.
+///
+/// # Errors
+/// Fails if standard output does.
+pub fn report_refused(refused: &[Finding], out: &mut Out) -> Result {
+    refused.iter().for_each(warn_of);
+    out.findings(refused)
+}
+
 /// Says what a finding says, for who would not see its record.
 pub fn warn_of(finding: &Finding) {
     let file = finding.file.as_deref().unwrap_or(&finding.target);
@@ -155,6 +186,9 @@ impl Edited<'_> {
         };
         // Behind a link the file itself is written.
         let path = fs::canonicalize(file).doing(&doing)?;
+        if files::read(&path, LIMIT_BYTES).doing(&doing)? != self.text.content.as_bytes() {
+            return Err(Error::unavailable(doing, "another program has changed it since it was read"));
+        }
         let attributes = files::Attributes::of(&path).doing(&doing)?;
         files::replace(&path, self.after.as_bytes(), &attributes).doing(doing)
     }
@@ -178,5 +212,16 @@ mod tests {
         assert!(texts[0].edited("a: 1\n").is_none());
         apply(&[texts[0].edited("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json)).unwrap();
         assert_eq!(fs::read_to_string(path("a.yaml")).unwrap(), "\u{feff}a: 2\n");
+    }
+
+    #[test]
+    fn a_file_that_changed_after_it_was_read_is_not_overwritten() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), "a: 1\n").unwrap();
+        let texts = Files { files: vec![Input::File(file.path().into())] }.read_to_edit().unwrap();
+        fs::write(file.path(), "a: 1\nb: 1\n").unwrap();
+        let applied = apply(&[texts[0].edited("a: 2\n").unwrap()], &mut Out::new(cli::Format::Json));
+        assert_eq!(applied.unwrap_err().status(), 3);
+        assert_eq!(fs::read_to_string(file.path()).unwrap(), "a: 1\nb: 1\n");
     }
 }

@@ -21,10 +21,12 @@
 
 mod editor;
 mod object;
+mod protection;
 mod values;
 
 pub use editor::Editor;
 pub use object::{Object, objects};
+pub use protection::{is_placeholder, protection};
 pub use values::Values;
 
 /// The line of the first `{{` in a text that is no YAML: a template, of which only what it renders is

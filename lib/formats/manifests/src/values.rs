@@ -10,15 +10,21 @@ pub struct Values<'n> {
     /// All of it.
     pub root: &'n Node,
     anchored: HashMap<usize, &'n Node>,
+    /// The number of aliases of each anchor.
+    aliases: HashMap<usize, usize>,
 }
 
 impl<'n> Values<'n> {
     /// Finds what aliases of the document stand for.
     pub fn of(root: &'n Node) -> Self {
         let (mut anchored, mut waiting) = (HashMap::new(), vec![root]);
+        let mut aliases = HashMap::new();
         while let Some(node) = waiting.pop() {
             match &node.value {
-                Value::Alias(_) => continue,
+                Value::Alias(anchor) => {
+                    *aliases.entry(*anchor).or_default() += 1;
+                    continue;
+                }
                 Value::List(items) => waiting.extend(items),
                 Value::Map(entries) => waiting.extend(entries.iter().flat_map(|(key, value)| [key, value])),
                 Value::Scalar(..) => {}
@@ -27,7 +33,35 @@ impl<'n> Values<'n> {
                 anchored.insert(node.anchor, node);
             }
         }
-        Self { root, anchored }
+        Self { root, anchored, aliases }
+    }
+
+    /// Counts the aliases of a value: an edit of it changes them too.
+    pub fn alias_count(&self, node: &Node) -> usize {
+        self.aliases.get(&node.anchor).copied().unwrap_or(0)
+    }
+
+    /// Returns the keys and values of a mapping, merged ones included, with aliases followed.
+    pub fn entries(&self, map: &'n Node) -> Vec<(&'n str, &'n Node)> {
+        let (mut waiting, mut seen) = (vec![map], HashSet::new());
+        let (mut entries, mut keys) = (Vec::new(), HashSet::from(["<<"]));
+        while let Some(map) = waiting.pop() {
+            let map = self.follow(map);
+            if map.anchor > 0 && !seen.insert(map.anchor) {
+                continue;
+            }
+            for (key, value) in map.entries().iter().rev() {
+                entries
+                    .extend(key.text().filter(|key| keys.insert(key)).map(|key| (key, self.follow(value))));
+            }
+            if let Some(merged) = map.get("<<") {
+                match merged.items() {
+                    [] => waiting.push(merged),
+                    several => waiting.extend(several.iter().rev()),
+                }
+            }
+        }
+        entries
     }
 
     /// The value itself, or what it stands for as an alias.

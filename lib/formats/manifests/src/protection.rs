@@ -1,0 +1,65 @@
+//! Content that an edit would break for its reader.
+
+use yaml_edit::{Node, Stream, Value};
+
+use crate::{Values, objects};
+
+/// Returns why no edit of this text is safe, and how to change it instead.
+pub fn protection(text: &str) -> Option<(&'static str, &'static str)> {
+    if yaml_edit::is_sops_encrypted(text) {
+        return Some((
+            "encrypted by SOPS, which cannot decrypt it after an edit",
+            "change it with `sops edit`",
+        ));
+    }
+    // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
+    let stream = Stream::parse(text).ok().filter(|_| text.contains("/signature"))?;
+    let is_signed = stream.documents.iter().any(|document| {
+        let values = Values::of(&document.root);
+        objects(&values).iter().any(|object| {
+            values.at(object.node, &["metadata", "annotations", "cosign.sigstore.dev/signature"]).is_some()
+        })
+    });
+    is_signed.then_some((
+        "signed, and an edit would invalidate the signature",
+        "change the original and sign it again",
+    ))
+}
+
+/// Returns whether a value is filled in later: by Helm or Jinja (`{{ … }}`), by Flux or envsubst
+/// (`${…}`), or by Kustomize (`$(…)`). Without quotes, `{{ … }}` parses as a mapping.
+pub fn is_placeholder(node: &Node) -> bool {
+    match &node.value {
+        Value::Scalar(text, _) => ["{{", "${", "$("].iter().any(|start| text.contains(start)),
+        Value::Map(entries) => entries.iter().any(|(key, _)| matches!(key.value, Value::Map(_))),
+        Value::List(_) | Value::Alias(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signature_protects_the_file_and_a_policy_about_signatures_does_not() {
+        let object = |rest: &str| format!("apiVersion: v1\nkind: ConfigMap\n{rest}\n");
+        let signature = "{cosign.sigstore.dev/signature: MEUCIQ==}";
+        assert!(protection(&object(&format!("metadata: {{annotations: {signature}}}"))).is_some());
+        assert_eq!(protection(&object(&format!("data: {signature}"))), None);
+    }
+
+    #[test]
+    fn a_placeholder_is_recognized_with_and_without_quotes() {
+        for (value, expected) in [
+            ("{{ toYaml .Values.labels }}", true),
+            ("\"{{ .Chart.AppVersion }}\"", true),
+            ("v${VERSION}", true),
+            ("{app: api}", false),
+            ("Always", false),
+        ] {
+            let text = format!("a: {value}");
+            let stream = Stream::parse(&text).unwrap();
+            assert_eq!(is_placeholder(stream.documents[0].root.get("a").unwrap()), expected, "{value}");
+        }
+    }
+}
