@@ -4,12 +4,18 @@ use std::collections::BTreeMap;
 
 use cli::{Context, Result};
 use manifest_options::Text;
-use manifests::{Editor, Object, Values, objects};
+use manifests::{Editor, Object, Values, objects, template_line};
+use records::Finding;
 use yaml_edit::{Node, Stream};
 
+use crate::judge;
 use crate::place::{Place, places};
-use crate::selectors::Selector;
+use crate::selectors::{Labels, Selectors};
 use crate::wish::Wanted;
+
+/// Sealed Secrets encrypts with a scope that these annotations name.
+const SEALING_SCOPES: [&str; 2] =
+    ["sealedsecrets.bitnami.com/cluster-wide", "sealedsecrets.bitnami.com/namespace-wide"];
 
 /// A file with its new labels.
 #[derive(Debug, Default)]
@@ -17,7 +23,7 @@ pub(crate) struct Relabelled {
     /// What it says then.
     pub(crate) body: String,
     /// What stays as it is although it should not, and why.
-    pub(crate) refused: Vec<String>,
+    pub(crate) refused: Vec<Finding>,
     /// Objects whose pods are other ones once this is applied.
     pub(crate) restarted: Vec<String>,
 }
@@ -27,42 +33,42 @@ pub(crate) fn relabel(
     text: &Text,
     wanted: &Wanted,
     with_template: bool,
-    selectors: &[Selector],
+    selectors: &Selectors,
 ) -> Result<Relabelled> {
     let doing = format!("editing {}", text.name);
     let mut made = Relabelled { body: text.body().to_owned(), ..Relabelled::default() };
-    // A template was told already.
-    let Ok(stream) = Stream::parse(text.body()) else { return Ok(made) };
+    let Ok(stream) = Stream::parse(text.body()) else {
+        let line = template_line(text.body()).unwrap_or(1);
+        made.refused.push(judge::refused(&text.name, line, &text.name, "a template cannot be edited"));
+        return Ok(made);
+    };
+    let protection = text.protection();
     let mut editor = Editor::of(&stream);
     for document in &stream.documents {
         let values = Values::of(&document.root);
+        for (line, why) in overridden_by_kustomize(&values, &wanted.labels) {
+            made.refused.push(judge::refused(&text.name, line, "Kustomization", &why));
+        }
         for object in objects(&values) {
             if let Some(line) = foreign_pods(&values, &object).filter(|_| with_template) {
-                made.refused.push(format!(
-                    "{}: line {line}: {}: Kubernetes itself does not know how its pods are made",
-                    text.name,
-                    object.title()
-                ));
+                let why = "Kubernetes itself does not know how its pods are made";
+                made.refused.push(judge::refused(&text.name, line, &object.title(), why));
             }
             for place in places(&values, &object, with_template) {
-                let at =
-                    |line: u32, why: &str| format!("{}: line {line}: {}: {why}", text.name, place.target);
+                let refusal = |why: &str| judge::refused(&text.name, place.line, &place.target, why);
                 let mut labels = differing(&values, &place, "labels", &wanted.labels);
-                let annotations = differing(&values, &place, "annotations", &wanted.annotations);
-                let annotations = if place.is_template { BTreeMap::new() } else { annotations };
+                let mut annotations = differing(&values, &place, "annotations", &wanted.annotations);
+                annotations.retain(|_, _| !place.is_template);
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
-                if let Some(why) = place.fixed.or_else(|| barred(&place)) {
-                    made.refused.push(at(place.line, why));
+                if let Some((why, fix)) = protection {
+                    made.refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(why) });
                     continue;
                 }
-                // The others are set.
-                while let Some((key, there, by)) = lost(&values, &place, &labels, selectors) {
-                    let why = format!("{by} selects the current {key}={there}, and would lose it");
-                    made.refused.push(at(place.line, &why));
-                    labels.remove(&key);
-                }
+                let reasons =
+                    remove_unsafe(&values, &object, &place, selectors, &mut labels, &mut annotations);
+                made.refused.extend(reasons.iter().map(|why| refusal(why)));
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
@@ -80,6 +86,48 @@ pub(crate) fn relabel(
     Ok(made)
 }
 
+/// Removes the changes that would break something, and returns the reasons. The others are made.
+fn remove_unsafe<'n>(
+    values: &Values<'n>,
+    object: &Object,
+    place: &Place<'n>,
+    selectors: &Selectors,
+    labels: &mut Labels,
+    annotations: &mut Labels,
+) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for (kind, changes) in [("labels", &mut *labels), ("annotations", annotations)] {
+        changes.retain(|key, _| {
+            let is_scope = object.kind == "SealedSecret" && SEALING_SCOPES.contains(&key.as_str());
+            let scope = is_scope.then_some("it cannot be decrypted with another scope: seal it again");
+            let obstacle = scope.or_else(|| place.obstacle(values, kind, key));
+            reasons.extend(obstacle.map(str::to_owned));
+            obstacle.is_none()
+        });
+    }
+    let before = place.labels(values);
+    while let Some((key, why)) = selectors.conflict(place, &before, labels) {
+        labels.remove(&key);
+        reasons.push(why);
+    }
+    reasons.dedup();
+    reasons
+}
+
+/// Returns the lines of a Kustomize file that give a wanted label another value in all objects.
+fn overridden_by_kustomize(values: &Values, wanted: &Labels) -> Vec<(u32, String)> {
+    let pairs = values.items(values.root, "labels").filter_map(|labels| values.get(labels, "pairs"));
+    let is_kustomization = values.text(values.root, "kind") == Some("Kustomization")
+        || values.items(values.root, "resources").next().is_some();
+    let maps = values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
+    let overridden = maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
+        let (wanted, current) = (wanted.get(key)?, value.text()?);
+        (wanted != current)
+            .then(|| (value.line, format!("it overrides {key} with {current}: change it here")))
+    });
+    overridden.collect()
+}
+
 /// What is not so yet.
 fn differing(
     values: &Values,
@@ -91,37 +139,16 @@ fn differing(
     let is_so = |key: &str, text: &str| {
         there
             .and_then(|there| values.get(there, key))
-            .is_some_and(|value| value.text() == Some(text) && !crate::judge::is_no_text(value))
+            .is_some_and(|value| value.text() == Some(text) && !judge::is_no_text(value))
     };
     let differing = wanted.iter().filter(|(key, text)| !is_so(key, text));
     differing.map(|(key, text)| (key.clone(), text.clone())).collect()
-}
-
-/// Metadata that is merged in from elsewhere cannot be added to here.
-fn barred(place: &Place) -> Option<&'static str> {
-    let is_merged = place.holder.get("metadata").is_none() && place.holder.get("<<").is_some();
-    is_merged.then_some("its metadata is merged in from elsewhere: write it out")
 }
 
 /// The line of a template of pods in an object of a kind that others have made.
 pub(crate) fn foreign_pods(values: &Values, object: &Object) -> Option<u32> {
     let template = values.at(object.node, &["spec", "template"]).filter(|_| object.template().is_none())?;
     values.at(template, &["spec", "containers"]).map(|_| template.line)
-}
-
-/// A label that would change, its value, and who looks for it.
-fn lost(
-    values: &Values,
-    place: &Place,
-    labels: &BTreeMap<String, String>,
-    selectors: &[Selector],
-) -> Option<(String, String, String)> {
-    let there = values.at(place.holder, &["metadata", "labels"]).filter(|_| place.is_selected)?;
-    labels.keys().find_map(|key| {
-        let value = values.get(there, key)?.text()?;
-        let selector = selectors.iter().find(|selector| selector.finds(key, value))?;
-        Some((key.clone(), value.to_owned(), selector.by.clone()))
-    })
 }
 
 /// Writes them where labels and annotations are, or will be.
@@ -131,7 +158,7 @@ fn set(
     labels: &BTreeMap<String, String>,
     annotations: &BTreeMap<String, String>,
 ) -> std::result::Result<(), yaml_edit::Error> {
-    let Some(metadata) = place.holder.get("metadata").filter(|metadata| !metadata.is_null()) else {
+    let Some(metadata) = place.holder.get("metadata") else {
         // Only a template goes without, and it gets no annotations.
         return editor.add(place.holder, None, &["metadata", "labels"], &entries(labels));
     };

@@ -17,6 +17,7 @@ const NO_TEXT: &str = "without quotes this is a number, a boolean or null, which
 pub(crate) const MISSING: &str = "label-required";
 const REQUIRED: Rule = Rule::new(TOOL, MISSING, Severity::Medium, "it is set").reference(COMMON);
 const VALUE: Rule = Rule::new(TOOL, "label-value", Severity::High, "").reference(SYNTAX);
+const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
 const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 /// Whether all keys are there, and what the API server would refuse.
@@ -95,6 +96,14 @@ pub(crate) fn is_no_text(value: &Node) -> bool {
     let is_number = text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first))
         && (is_hex || text.replace('_', "").parse::<f64>().is_ok_and(f64::is_finite));
     is_number || ["true", "false", "yes", "no", "on", "off", "y", "n"].contains(&word.as_str())
+}
+
+/// A change that plan and apply leave out.
+pub(crate) fn refused(file: &str, line: u32, target: &str, why: &str) -> Finding {
+    let mut finding = REFUSED.found(target, Status::Fail);
+    finding.file(file).line(line);
+    let object = if target == file { String::new() } else { format!("{target}: ") };
+    Finding { why: format!("left as it is: {object}{why}"), ..finding }
 }
 
 /// A file that was not judged.

@@ -38,8 +38,14 @@
 //! this restarts the pods when you apply the manifest. The pods of a Job and the volume claims of a
 //! `StatefulSet` are never changed.
 //!
-//! Selectors, and labels that a selector in one of the files uses, are never changed. Neither are labels that
-//! are used elsewhere through a YAML alias.
+//! Selectors are never changed. `plan` and `apply` leave out a change, and report it with status 1, if:
+//!
+//! - a selector in one of the files would lose the object, or a Service would gain pods beside its own
+//! - the label is shared through a YAML alias, or a template fills it in
+//! - the file is encrypted by SOPS, or signed: by a sigstore annotation, or a signature such as `FILE.sig`
+//! - a Kustomize file overrides the label
+//!
+//! Name all files of an application together: selectors in other files are not seen.
 //!
 //! `--image-from` sets the labels `app.kubernetes.io/version` and `org.opencontainers.image.revision`, and
 //! the annotation `org.opencontainers.image.source`.
@@ -49,7 +55,7 @@
 //!
 //! ```console
 //! $ cp shop.yaml mine.yaml; k8s-label apply --set team=shop mine.yaml >changes
-//! $ jq -j .diff changes | git apply -R && cmp shop.yaml mine.yaml && echo as it was
+//! $ jq -j '.diff // empty' changes | git apply -R && cmp shop.yaml mine.yaml && echo as it was
 //! as it was
 //! ```
 //!
@@ -58,6 +64,7 @@
 //!   recommends
 //! - label-value: the API server would refuse the label, such as `version: 1.4` without quotes, which is a
 //!   number; with `--template`, also pods that lack a label which their own workload selects
+//! - refused: `plan` or `apply` left out a change
 //! - read: the file is a template; check the rendered output instead. With `--template`, also the pods of a
 //!   kind that is not built in
 //!
@@ -83,7 +90,7 @@ use manifests::{Values, objects, template_line};
 use records::Finding;
 use yaml_edit::Stream;
 
-use crate::selectors::Selector;
+use crate::selectors::Selectors;
 use crate::wish::Wish;
 
 #[derive(Parser)]
@@ -164,7 +171,6 @@ struct Sight {
     findings: Vec<Finding>,
     /// Pods whose labels were asked for, and not judged.
     unseen: Vec<Finding>,
-    selectors: Vec<Selector>,
 }
 
 impl Sight {
@@ -184,7 +190,6 @@ impl Sight {
                 sight.findings.push(judge::added(name, line));
             }
             for object in objects(&values) {
-                sight.selectors.extend(selectors::of(&values, &object));
                 if let Some(line) = change::foreign_pods(&values, &object).filter(|_| with_template) {
                     sight.unseen.push(judge::foreign(name, line, &object));
                 }
@@ -230,7 +235,12 @@ impl Job {
         if sights.iter().all(|sight| !sight.findings.is_empty()) {
             judged(&sights.iter().flat_map(|sight| sight.findings.clone()).collect::<Vec<_>>())?;
         }
-        let selectors: Vec<_> = sights.into_iter().flat_map(|sight| sight.selectors).collect();
+        let mut selectors = Selectors::default();
+        for text in &texts {
+            for document in Stream::parse(text.body()).iter().flat_map(|stream| &stream.documents) {
+                selectors.add(&text.name, &Values::of(&document.root));
+            }
+        }
         let wanted = self.wish.wanted()?;
         let (mut edited, mut refused, mut restarted, mut missing) =
             (Vec::new(), Vec::new(), Vec::new(), false);
@@ -241,15 +251,15 @@ impl Job {
             restarted.extend(made.restarted);
             edited.extend(text.edited(&made.body));
         }
-        refused.iter().for_each(|why| cli::warn(format!("left as it is: {why}")));
         if missing {
+            manifest_options::report_refused(&refused, out)?;
             return Ok(Answer::No);
         }
         if !restarted.is_empty() {
             cli::warn(format!("applying this restarts the pods of: {}", restarted.join(", ")));
         }
         let answer = hand_over(&edited, out)?;
-        Ok(if refused.is_empty() { answer } else { Answer::No })
+        Ok(if manifest_options::report_refused(&refused, out)? == Answer::Yes { answer } else { Answer::No })
     }
 
     /// Whether anything that is required would be missing, or what is there is wrong; tells it.

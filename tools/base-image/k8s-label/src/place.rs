@@ -1,9 +1,9 @@
 //! Where an object has labels: its own, and those of its pods.
 
-use std::collections::HashSet;
-
-use manifests::{Object, Values};
+use manifests::{Object, Values, is_placeholder};
 use yaml_edit::{Node, Value};
+
+use crate::selectors::Labels;
 
 /// Labels of an object, or of the pods it makes.
 #[derive(Clone, Debug)]
@@ -16,70 +16,80 @@ pub(crate) struct Place<'n> {
     pub(crate) holder: &'n Node,
     /// Whether it is the template of pods.
     pub(crate) is_template: bool,
+    /// Whether these are the labels of pods.
+    pub(crate) is_pod: bool,
     /// Why nothing is changed there; none if that may be.
-    pub(crate) fixed: Option<&'static str>,
+    fixed: Option<&'static str>,
     /// Whether selectors look for these labels: those of workloads are looked at by people.
     pub(crate) is_selected: bool,
 }
 
 const IMMUTABLE: &str = "a Job's pods cannot be changed: delete it and apply it again";
 const SHARED: &str = "an alias uses the same labels elsewhere, perhaps as a selector: write them out";
+const MERGED: &str = "its metadata is merged in from elsewhere: write it out";
+const PLACEHOLDER: &str = "a template fills this in: change the template's values";
 
 /// The places of an object; none if the cluster keeps no such thing: what has no metadata configures a
 /// program.
 pub(crate) fn places<'n>(values: &Values<'n>, object: &Object<'n>, with_template: bool) -> Vec<Place<'n>> {
     let Some(metadata) = values.get(object.node, "metadata") else { return Vec::new() };
-    let aliases = aliases(values.root);
+    if object.group() == Some("kustomize.config.k8s.io") {
+        return Vec::new();
+    }
     let template = object.template().filter(|path| !path.is_empty());
-    let fixed = |holder: &'n Node| is_shared(holder, &aliases).then_some(SHARED);
     let own = Place {
         target: object.title(),
         line: metadata.line,
         holder: object.node,
         is_template: false,
-        fixed: fixed(object.node),
+        is_pod: object.template().is_some_and(<[_]>::is_empty),
+        fixed: None,
         is_selected: template.is_none(),
     };
     let template = template.filter(|_| with_template).and_then(|path| {
         let holder = values.at(object.node, path)?;
-        let immutable = (object.kind == "Job").then_some(IMMUTABLE);
         Some(Place {
             target: format!("{} {}", object.title(), path.join(".")),
             line: values.get(holder, "metadata").unwrap_or(holder).line,
             holder,
             is_template: true,
-            fixed: immutable.or_else(|| fixed(holder)),
+            is_pod: true,
+            fixed: (object.kind == "Job").then_some(IMMUTABLE),
             is_selected: true,
         })
     });
     [own].into_iter().chain(template).collect()
 }
 
-/// The anchors that aliases use.
-fn aliases(root: &Node) -> HashSet<usize> {
-    let (mut found, mut waiting) = (HashSet::new(), vec![root]);
-    while let Some(node) = waiting.pop() {
-        match &node.value {
-            Value::Alias(anchor) => {
-                found.insert(*anchor);
+impl<'n> Place<'n> {
+    /// Returns the labels that are there now.
+    pub(crate) fn labels(&self, values: &Values<'n>) -> Labels {
+        let labels = values.at(self.holder, &["metadata", "labels"]).map(|labels| values.entries(labels));
+        let entries = labels.into_iter().flatten();
+        entries.filter_map(|(key, value)| Some((key.to_owned(), value.text()?.to_owned()))).collect()
+    }
+
+    /// Returns why this key of `labels` or `annotations` cannot be set here.
+    pub(crate) fn obstacle(&self, values: &Values<'n>, kind: &str, key: &str) -> Option<&'static str> {
+        if self.fixed.is_some() {
+            return self.fixed;
+        }
+        let mut node = self.holder;
+        for step in ["metadata", kind, key] {
+            if values.alias_count(node) > 0 {
+                return Some(SHARED);
             }
-            Value::List(items) => waiting.extend(items),
-            Value::Map(entries) => waiting.extend(entries.iter().map(|(_, value)| value)),
-            Value::Scalar(..) => {}
+            match node.get(step) {
+                Some(next) if matches!(next.value, Value::Alias(_)) => return Some(SHARED),
+                Some(next) if is_placeholder(next) => return Some(PLACEHOLDER),
+                Some(next) => node = next,
+                // A new mapping would hide the merged one; a new value may override a merged one.
+                None => return (step != key && values.get(node, step).is_some()).then_some(MERGED),
+            }
+        }
+        match node.text() {
+            None => Some("the current value is not a single text"),
+            Some(_) => (values.alias_count(node) > 0).then_some(SHARED),
         }
     }
-    found
-}
-
-/// Whether a change of the labels would be one elsewhere too.
-fn is_shared(holder: &Node, aliases: &HashSet<usize>) -> bool {
-    let metadata = holder.get("metadata");
-    let labels = metadata.and_then(|metadata| metadata.get("labels"));
-    let texts = labels.map(Node::entries).unwrap_or_default().iter().map(|(_, value)| value);
-    // An alias has the number of its anchor.
-    [Some(holder), metadata, labels]
-        .into_iter()
-        .flatten()
-        .chain(texts.filter(|text| !matches!(text.value, Value::Alias(_))))
-        .any(|node| aliases.contains(&node.anchor))
 }

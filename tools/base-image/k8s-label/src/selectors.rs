@@ -1,54 +1,204 @@
-//! What selects objects by their labels: who changes a label must not lose them.
+//! The label selectors of the manifests. A change of labels must not change what they select.
 
-use manifests::{Object, Values};
+use std::collections::BTreeMap;
+
+use manifests::{Values, objects};
 use yaml_edit::{Node, Value};
 
-/// A label that somebody looks for.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Selector {
-    /// Who does.
-    pub(crate) by: String,
+use crate::place::{Place, places};
+
+pub(crate) type Labels = BTreeMap<String, String>;
+
+#[derive(Clone, Debug)]
+enum Operator {
+    In(Vec<String>),
+    NotIn(Vec<String>),
+    Exists,
+    DoesNotExist,
+}
+
+#[derive(Clone, Debug)]
+struct Requirement {
     key: String,
-    value: String,
+    operator: Operator,
+}
+
+impl Requirement {
+    fn matches(&self, labels: &Labels) -> bool {
+        let value = labels.get(&self.key);
+        match &self.operator {
+            Operator::In(values) => value.is_some_and(|value| values.contains(value)),
+            Operator::NotIn(values) => value.is_none_or(|value| !values.contains(value)),
+            Operator::Exists => value.is_some(),
+            Operator::DoesNotExist => value.is_none(),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Selector {
+    /// The object or file that has it.
+    owner: String,
+    requirements: Vec<Requirement>,
+    /// The words of a selector that is written as text, in the syntax of kubectl or of Calico.
+    words: Vec<String>,
+    is_service: bool,
 }
 
 impl Selector {
-    /// Whether objects with this label are found by it.
-    pub(crate) fn finds(&self, key: &str, value: &str) -> bool {
-        self.key == key && self.value == value
+    fn matches(&self, labels: &Labels) -> bool {
+        self.requirements.iter().all(|requirement| requirement.matches(labels))
+    }
+
+    fn requires(&self, key: &str, value: &str) -> bool {
+        self.requirements.iter().any(|requirement| {
+            requirement.key == key
+                && matches!(&requirement.operator, Operator::In(values) if values.iter().any(|one| one == value))
+        })
+    }
+
+    fn mentions(&self, key: &str, value: &str) -> bool {
+        [key, value].iter().all(|wanted| self.words.iter().any(|word| word == wanted))
     }
 }
 
-/// Every label an object looks for: in `matchLabels` and `matchExpressions` wherever they are, and in
-/// the selectors of services and replication controllers.
-pub(crate) fn of(values: &Values, object: &Object) -> Vec<Selector> {
-    let by = object.title();
-    let mut found = Vec::new();
-    let mut select = |key: &Node, value: &Node| {
-        if let (Some(key), Some(value)) = (key.text(), values.follow(value).text()) {
-            found.push(Selector { by: by.clone(), key: key.to_owned(), value: value.to_owned() });
+/// The selectors of all files, and the labels of their pods.
+#[derive(Debug, Default)]
+pub(crate) struct Selectors {
+    selectors: Vec<Selector>,
+    pods: Vec<Labels>,
+}
+
+impl Selectors {
+    /// Adds those of a document. A Kustomize file need not be an object.
+    pub(crate) fn add(&mut self, file: &str, values: &Values) {
+        let objects = objects(values);
+        if objects.is_empty() {
+            self.search(values, values.root, file, false);
         }
-    };
-    if let Some(selector) = values.at(object.node, &["spec", "selector"]) {
-        selector.entries().iter().for_each(|(key, value)| select(key, value));
-    }
-    let mut waiting = vec![object.node];
-    while let Some(node) = waiting.pop() {
-        if let Some(labels) = values.get(node, "matchLabels") {
-            labels.entries().iter().for_each(|(key, value)| select(key, value));
-        }
-        for expression in values.items(node, "matchExpressions") {
-            if let Some(key) = expression.get("key") {
-                values.items(expression, "values").for_each(|value| select(key, value));
+        for object in &objects {
+            self.search(
+                values,
+                object.node,
+                &object.title(),
+                object.group().is_none() && object.kind == "Service",
+            );
+            for place in places(values, object, true).iter().filter(|place| place.is_pod) {
+                let labels = place.labels(values);
+                // The API server defaults this selector to the labels of the pods.
+                if object.kind == "ReplicationController"
+                    && values.at(object.node, &["spec", "selector"]).is_none()
+                {
+                    let requirements = labels.iter().map(|(key, value)| equals(key, value)).collect();
+                    let owner = object.title();
+                    self.selectors.push(Selector {
+                        owner,
+                        requirements,
+                        words: Vec::new(),
+                        is_service: false,
+                    });
+                }
+                self.pods.push(labels);
             }
         }
-        match &node.value {
-            Value::Map(entries) => waiting.extend(entries.iter().map(|(_, value)| value)),
-            Value::List(items) => waiting.extend(items),
-            Value::Scalar(..) | Value::Alias(_) => {}
+    }
+
+    fn search<'n>(&mut self, values: &Values<'n>, root: &'n Node, owner: &str, is_service: bool) {
+        let mut found = |requirements: Vec<Requirement>, words: Vec<String>| {
+            if !requirements.is_empty() || !words.is_empty() {
+                self.selectors.push(Selector { owner: owner.to_owned(), requirements, words, is_service });
+            }
+        };
+        let mut waiting = vec![root];
+        while let Some(node) = waiting.pop() {
+            let labels = values.get(node, "matchLabels").map(|labels| equalities(values, labels));
+            let expressions =
+                values.items(node, "matchExpressions").filter_map(|one| expression(values, one));
+            found(labels.into_iter().flatten().chain(expressions).collect(), Vec::new());
+            // Istio routes to the pods that have the labels of a subset.
+            for labels in values.items(node, "subsets").filter_map(|subset| values.get(subset, "labels")) {
+                found(equalities(values, labels), Vec::new());
+            }
+            for (_, value) in node.entries().iter().filter(|(key, _)| key.text().is_some_and(is_selector)) {
+                let value = values.follow(value);
+                let labels =
+                    values.get(value, "labels").filter(|labels| matches!(labels.value, Value::Map(_)));
+                found(equalities(values, labels.unwrap_or(value)), words(value.text().unwrap_or_default()));
+            }
+            waiting.extend(node.entries().iter().map(|(_, value)| value).chain(node.items()));
         }
     }
-    found
+
+    /// Returns a key of `changes` that must not be set at this place, and why.
+    pub(crate) fn conflict(
+        &self,
+        place: &Place,
+        before: &Labels,
+        changes: &Labels,
+    ) -> Option<(String, String)> {
+        let after: Labels = before.clone().into_iter().chain(changes.clone()).collect();
+        for selector in &self.selectors {
+            let owner = &selector.owner;
+            let is_lost = place.is_selected && selector.matches(before) && !selector.matches(&after);
+            // A Service without pods may be waiting for this label.
+            let is_captured = selector.is_service
+                && place.is_pod
+                && !selector.matches(before)
+                && selector.matches(&after)
+                && self.pods.iter().any(|pod| selector.matches(pod));
+            for (key, new) in changes {
+                let old = before.get(key).filter(|old| *old != new);
+                let is_violated = |one: &Requirement| one.key == *key && !one.matches(&after);
+                let why = if let Some(old) = old.filter(|old| {
+                    selector.mentions(key, old) || (place.is_selected && selector.requires(key, old))
+                }) {
+                    format!("{owner} selects the current {key}={old}, and would lose it")
+                } else if is_lost && selector.requirements.iter().any(is_violated) {
+                    format!("{owner} would no longer select it with {key}={new}")
+                } else if is_captured && selector.requires(key, new) {
+                    format!("{owner} would send its traffic to these pods too with {key}={new}")
+                } else {
+                    continue;
+                };
+                return Some((key.clone(), why));
+            }
+        }
+        None
+    }
+}
+
+/// `selector`, `workloadSelector`, `labelSelector` and their kin, unless they select by something else.
+fn is_selector(key: &str) -> bool {
+    (key == "selector" || key.ends_with("Selector"))
+        && !["nodeSelector", "fieldSelector", "annotationSelector"].contains(&key)
+}
+
+fn equals(key: &str, value: &str) -> Requirement {
+    // Cilium writes the source of a label before its key.
+    let key = key.rsplit(':').next().unwrap_or(key).to_owned();
+    Requirement { key, operator: Operator::In(vec![value.to_owned()]) }
+}
+
+fn equalities<'n>(values: &Values<'n>, map: &'n Node) -> Vec<Requirement> {
+    let entries = values.entries(map).into_iter().filter(|(_, value)| !value.is_null());
+    entries.filter_map(|(key, value)| Some(equals(key, value.text()?))).collect()
+}
+
+fn expression<'n>(values: &Values<'n>, node: &'n Node) -> Option<Requirement> {
+    let listed = values.items(node, "values").filter_map(Node::text).map(str::to_owned).collect();
+    let operator = match values.text(node, "operator")? {
+        "NotIn" => Operator::NotIn(listed),
+        "Exists" => Operator::Exists,
+        "DoesNotExist" => Operator::DoesNotExist,
+        _ => Operator::In(listed),
+    };
+    Some(Requirement { key: values.text(node, "key")?.to_owned(), operator })
+}
+
+fn words(text: &str) -> Vec<String> {
+    let words =
+        text.split(|character: char| !character.is_ascii_alphanumeric() && !"-_./".contains(character));
+    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -56,19 +206,69 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
+    /// Whether setting a label of a pod with `app: api` is refused beside these documents.
+    fn is_refused(documents: &str, key: &str, value: &str) -> bool {
+        let text =
+            format!("{{apiVersion: v1, kind: Pod, metadata: {{labels: {{app: api}}}}}}\n---\n{documents}");
+        let stream = Stream::parse(&text).unwrap();
+        let mut selectors = Selectors::default();
+        stream.documents.iter().for_each(|document| selectors.add("f", &Values::of(&document.root)));
+        let values = Values::of(&stream.documents[0].root);
+        let place = places(&values, &objects(&values)[0], true).remove(0);
+        selectors
+            .conflict(&place, &place.labels(&values), &Labels::from([(key.into(), value.into())]))
+            .is_some()
+    }
+
     #[test]
-    fn labels_are_looked_for_in_three_ways() {
-        for text in [
+    fn a_selected_label_is_kept_however_the_selector_is_written() {
+        for document in [
             "{apiVersion: v1, kind: Service, spec: {selector: {app: api}}}",
+            "{apiVersion: v1, kind: Service, x: &x {app: api}, spec: {selector: {<<: *x}}}",
             "{apiVersion: apps/v1, kind: Deployment, spec: {selector: {matchLabels: {app: api}}}}",
             "{apiVersion: policy/v1, kind: PodDisruptionBudget, spec: {selector: {matchExpressions: [{key: app, operator: In, values: [web, api]}]}}}",
+            "{apiVersion: v1, kind: ReplicationController, metadata: {}, spec: {template: {metadata: {labels: {app: api}}}}}",
+            "{apiVersion: networking.istio.io/v1, kind: Sidecar, spec: {workloadSelector: {labels: {app: api}}}}",
+            "{apiVersion: networking.istio.io/v1, kind: DestinationRule, spec: {subsets: [{labels: {app: api}}]}}",
+            "{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, spec: {endpointSelector: {matchLabels: {'k8s:app': api}}}}",
+            "{apiVersion: projectcalico.org/v3, kind: NetworkPolicy, spec: {selector: \"app == 'api'\"}}",
+            "patches: [{path: p.yaml, target: {labelSelector: 'app in (api, web)'}}]",
         ] {
-            let stream = Stream::parse(text).unwrap();
-            let values = Values::of(&stream.documents[0].root);
-            let object = manifests::objects(&values)[0];
-            let found = of(&values, &object);
-            assert!(found.iter().any(|selector| selector.finds("app", "api")), "{text}");
-            assert!(!found.iter().any(|selector| selector.finds("app", "db")), "{text}");
+            assert!(is_refused(document, "app", "shop"), "{document}");
+            assert!(!is_refused(document, "team", "shop"), "{document}");
+            assert!(
+                !is_refused(
+                    &document
+                        .replace("api}", "db}")
+                        .replace("api]", "db]")
+                        .replace("api'", "db'")
+                        .replace("(api", "(db"),
+                    "app",
+                    "shop"
+                ),
+                "{document}"
+            );
         }
+    }
+
+    #[test]
+    fn a_new_label_must_not_take_a_pod_out_of_a_policy() {
+        let policy = |expression: &str| {
+            format!(
+                "{{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, spec: {{podSelector: {{matchExpressions: [{expression}]}}}}}}"
+            )
+        };
+        assert!(is_refused(&policy("{key: tier, operator: DoesNotExist}"), "tier", "web"));
+        assert!(is_refused(&policy("{key: tier, operator: NotIn, values: [web]}"), "tier", "web"));
+        assert!(!is_refused(&policy("{key: tier, operator: NotIn, values: [web]}"), "tier", "db"));
+        assert!(!is_refused(&policy("{key: app, operator: Exists}"), "app", "shop"));
+    }
+
+    #[test]
+    fn a_new_label_must_not_add_a_pod_to_the_service_of_other_pods() {
+        let service = "{apiVersion: v1, kind: Service, spec: {selector: {tier: web}}}";
+        let pod = "{apiVersion: v1, kind: Pod, metadata: {labels: {tier: web}}}";
+        assert!(is_refused(&format!("{service}\n---\n{pod}"), "tier", "web"));
+        assert!(!is_refused(service, "tier", "web"));
     }
 }

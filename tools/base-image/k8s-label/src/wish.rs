@@ -33,6 +33,9 @@ pub(crate) struct Wish {
     /// Set an annotation; may be repeated
     #[arg(long = "annotation", value_name = "KEY=VALUE")]
     annotations: Vec<Pair>,
+    /// Accept empty values, which are otherwise taken for unset variables
+    #[arg(long)]
+    allow_empty: bool,
     /// Copy version, revision and source from the labels of this image
     #[arg(long, value_name = "IMAGE")]
     image_from: Option<Place>,
@@ -62,6 +65,11 @@ impl Wish {
             .collect();
         if !wrong.is_empty() {
             return Err(Error::invalid_all("reading arguments", wrong));
+        }
+        let mut pairs = self.labels.iter().chain(&self.annotations);
+        if let Some(Pair(key, _)) = pairs.find(|Pair(_, value)| value.is_empty() && !self.allow_empty) {
+            let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
+            return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
         }
         let mut wanted =
             self.image_from.as_ref().map(|image| self.image(image)).transpose()?.unwrap_or_default();
