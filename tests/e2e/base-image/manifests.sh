@@ -53,7 +53,7 @@ END
 helm template shop chart >old
 expect 1 pull-policy check chart
 says 'map(select(.check == "read")) | length == 1 and .[0].status == "unknown" and (.[0].file | endswith("pod.yaml"))'
-expect 0 pull-policy apply --policy Always chart
+expect 1 pull-policy apply --policy Always chart
 complains 'pod.yaml line 1: a template'
 helm template shop chart >new
 diff old new >difference && fail "Helm renders the same"

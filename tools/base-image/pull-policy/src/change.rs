@@ -2,14 +2,17 @@
 
 use cli::{Answer, Context, Error, Out, Result};
 use manifest_options::{Edited, Files, Text};
-use manifests::{Editor, Values};
+use manifests::{Editor, Values, is_placeholder};
+use oci::Digest;
 use records::{Finding, Status};
 use yaml_edit::{Node, Stream};
 
 use crate::image::{Chooser, Image, Name, Said};
 use crate::pin::Pins;
-use crate::rules::{Policy, Rules};
+use crate::rules::{self, Policy, Rules};
 use crate::sight::{self, Sight};
+use crate::target::Target;
+use crate::templates::Templates;
 
 /// What is to change, and where.
 #[derive(clap::Args)]
@@ -38,50 +41,81 @@ impl Job {
         }
         crate::look(&texts, &self.rules)?;
         let mut pins = if self.pin { Some(Pins::new(&self.registries)?) } else { None };
-        let (mut edited, mut well) = (Vec::new(), true);
+        let (mut edited, mut refused, mut well) = (Vec::new(), Vec::new(), true);
         for text in &texts {
-            let body = self.edit(text, &mut pins)?;
+            let body = self.edit(text, &mut pins, &mut refused)?;
             well &= tell_rest(&text.name, &Sight::of(&text.name, &body, &self.rules)?.findings);
             edited.extend(text.edited(&body));
         }
         let answer = hand_over(&edited, out)?;
+        well &= manifest_options::report_refused(&refused, out)? == Answer::Yes;
         Ok(if well { answer } else { Answer::No })
     }
 
-    /// The text of a file as it should be.
-    fn edit(&self, text: &Text, pins: &mut Option<Pins>) -> Result<String> {
+    /// Returns the text of a file as it should be, and adds the changes that it leaves out to `refused`.
+    fn edit(&self, text: &Text, pins: &mut Option<Pins>, refused: &mut Vec<Finding>) -> Result<String> {
         let doing = format!("editing {}", text.name);
-        // A template was told already.
-        let Ok(stream) = Stream::parse(text.body()) else { return Ok(text.body().to_owned()) };
+        let Ok(stream) = Stream::parse(text.body()) else {
+            let line = (1..).zip(text.body().lines()).find(|(_, line)| line.contains("image:"));
+            let why = "a template cannot be edited: name only the chart's values";
+            refused.extend(line.map(|(line, _)| rules::refused(&text.name, line, &text.name, why)));
+            return Ok(text.body().to_owned());
+        };
+        let protection = text.protection();
+        let mut templates = text.path().filter(|_| self.pin).map(Templates::beside).unwrap_or_default();
+        templates.add(&text.name, text.body(), None);
         let mut editor = Editor::of(&stream);
         for document in &stream.documents {
             let values = Values::of(&document.root);
-            for image in sight::find(&values, &self.rules).images {
-                let pinned = match (image.said(), pins.as_mut()) {
-                    (Said::Image(reference), Some(pins))
-                        if reference.digest.is_none() && reference.tag.is_some() =>
-                    {
-                        let digest = pins.digest(&reference)?;
-                        pin(&mut editor, &image, &digest.to_string()).doing(&doing)?;
-                        Some(digest)
-                    }
-                    (Said::Image(reference), Some(_)) if reference.digest.is_none() => {
-                        cli::warn(format!(
-                            "{} line {}: not pinned: no tag is written here",
-                            text.name, image.line
-                        ));
-                        None
-                    }
+            let images = sight::find(&values, &self.rules).images;
+            for image in &images {
+                let refusal = |why: &str| rules::refused(&text.name, image.line, &image.field, why);
+                let unpinned = match image.said() {
+                    Said::Image(reference) if self.pin && reference.digest.is_none() => Some(reference),
                     _ => None,
                 };
-                if let Some(policy) = self.rules.policy
-                    && image.effect(pinned.as_ref()).policy.as_deref() != Some(policy.word())
-                {
-                    set(&mut editor, &image, policy).doing(&doing)?;
+                if let Some((why, fix)) = protection {
+                    if unpinned.is_some() || self.new_policy(image, None).is_some() {
+                        refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(why) });
+                    }
+                    continue;
+                }
+                let mut pinned = None;
+                if let (Some(reference), Some(pins)) = (unpinned, pins.as_mut()) {
+                    let target =
+                        reference.tag.as_ref().map(|_| Target::of(image, &images, &values, &templates));
+                    match target.unwrap_or_else(|| Err("no tag is written here".to_owned())) {
+                        Ok(target) => {
+                            let digest = pins.digest(&reference)?;
+                            editor.set(target.node, &target.text(&digest)).doing(&doing)?;
+                            pinned = Some(digest);
+                            if target.is_unchecked {
+                                let why = "the digest is added to the tag, whose templates were not found";
+                                let hint =
+                                    "if the chart also uses the tag in a label, the API server refuses it";
+                                cli::warn_hint(format!("{} line {}: {why}", text.name, image.line), hint);
+                            }
+                        }
+                        Err(why) => refused.push(refusal(&format!("not pinned: {why}"))),
+                    }
+                }
+                match self.new_policy(image, pinned.as_ref()) {
+                    Some(_) if image.written.is_some_and(is_placeholder) => {
+                        refused.push(refusal("a template fills in the policy: change the template's values"));
+                    }
+                    Some(policy) => set(&mut editor, image, policy).doing(&doing)?,
+                    None => {}
                 }
             }
         }
         if editor.is_empty() { Ok(text.body().to_owned()) } else { editor.finish().doing(&doing) }
+    }
+
+    /// Returns the policy to write. In a chart's values, only a key that exists is read.
+    fn new_policy(&self, image: &Image, pinned: Option<&Digest>) -> Option<Policy> {
+        let policy =
+            self.rules.policy.filter(|_| image.written.is_some() || image.chooser != Chooser::Chart)?;
+        (image.effect(pinned).policy.as_deref() != Some(policy.word())).then_some(policy)
     }
 }
 
@@ -100,33 +134,17 @@ fn tell_rest(file: &str, findings: &[Finding]) -> bool {
     !bad.iter().any(is_asked_for)
 }
 
-/// Names an image by its digest as well.
-fn pin(editor: &mut Editor, image: &Image, digest: &str) -> std::result::Result<(), yaml_edit::Error> {
-    match &image.name {
-        Name::Whole(node) => editor.set(node, &format!("{}@{digest}", node.text().unwrap_or_default())),
-        Name::Parts { digest: Some(node), .. } => editor.set(node, digest),
-        // Templates put `:` before a tag, and take what follows as it is.
-        Name::Parts { tag: Some(node), .. } => {
-            editor.set(node, &format!("{}@{digest}", node.text().unwrap_or_default()))
-        }
-        Name::Parts { .. } | Name::Elsewhere => Ok(()),
-    }
-}
-
 /// Writes a policy where there is one, or where a pod may have one.
 fn set(editor: &mut Editor, image: &Image, policy: Policy) -> std::result::Result<(), yaml_edit::Error> {
     let named = match &image.name {
         Name::Whole(node) => Some(*node),
         _ => None,
     };
-    match image.written {
-        Some(node) => editor.set(node, policy.word()),
-        None if image.chooser == Chooser::Chart => Ok(()),
-        None => {
-            // Behind the image, unless that came from elsewhere.
-            let own = |node: &&Node| image.map.entries().iter().any(|(_, value)| value.range == node.range);
-            let entry = (image.key.to_owned(), policy.word().to_owned());
-            editor.add(image.map, named.filter(own), &[], &[entry])
-        }
+    if let Some(node) = image.written {
+        return editor.set(node, policy.word());
     }
+    // Behind the image, unless that came from elsewhere.
+    let own = |node: &&Node| image.map.entries().iter().any(|(_, value)| value.range == node.range);
+    let entry = (image.key.to_owned(), policy.word().to_owned());
+    editor.add(image.map, named.filter(own), &[], &[entry])
 }

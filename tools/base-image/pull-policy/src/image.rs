@@ -30,9 +30,18 @@ pub(crate) enum Name<'n> {
     /// In one text.
     Whole(&'n Node),
     /// In several, as charts have it.
-    Parts { repository: String, tag: Option<&'n Node>, digest: Option<&'n Node> },
+    Parts { repository: String, tag: Option<&'n Node>, digest: Option<DigestKey<'n>> },
     /// In another file.
     Elsewhere,
+}
+
+/// The key in which a chart takes an image's digest.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DigestKey<'n> {
+    pub(crate) key: &'static str,
+    pub(crate) node: &'n Node,
+    /// False with `useDigest: false`.
+    pub(crate) is_used: bool,
 }
 
 /// Who chooses a policy that is not written.
@@ -75,7 +84,12 @@ impl Image<'_> {
             Name::Whole(node) => text(Some(node)).map(str::to_owned),
             Name::Parts { repository, tag, digest } => {
                 let tag = text(*tag).map(|tag| format!(":{tag}")).unwrap_or_default();
-                let digest = text(*digest).map(|digest| format!("@{digest}")).unwrap_or_default();
+                let digest = text(digest.filter(|digest| digest.is_used).map(|digest| digest.node));
+                let digest = digest.map_or_else(String::new, |digest| {
+                    // Some templates write the algorithm themselves.
+                    let is_bare = digest.bytes().all(|byte| byte.is_ascii_hexdigit());
+                    format!("@{}{digest}", if is_bare { "sha256:" } else { "" })
+                });
                 Some(format!("{repository}{tag}{digest}"))
             }
             Name::Elsewhere => None,
@@ -129,7 +143,7 @@ impl Image<'_> {
     }
 
     /// Whether a tag is written, rather than understood.
-    fn is_tagged(&self) -> bool {
+    pub(crate) fn is_tagged(&self) -> bool {
         let name = self.written_name().unwrap_or_default();
         let last = name.split('@').next().and_then(|name| name.rsplit('/').next());
         last.is_some_and(|last| last.contains(':'))

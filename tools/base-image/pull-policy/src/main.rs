@@ -37,6 +37,7 @@
 //! - moving-tag: the tag is `latest` or missing; this fails if nodes would keep an old version
 //! - tag, digest: the image violates `--forbid-tag` or `--require-digest`; with a digest, the tag is ignored
 //! - image: the kubelet would refuse the name, or a chart's tag is a number: `1.20` without quotes is 1.2
+//! - refused: `plan` or `apply` left out a change
 //! - read: something could not be checked, such as a template or a container in an unknown kind
 //!
 //! The templates of a chart, and values that Kustomize or a script fills in later, are `unknown`, and the
@@ -47,17 +48,28 @@
 //! adds the current digest of the tag, for all platforms. Existing digests are kept. If a registry does not
 //! know an image, no file is changed.
 //!
+//! In Helm values, the digest goes into the chart's own key, such as `digest` or `sha`, in the form that the
+//! templates next to the file expect. Otherwise it is added to the tag, with a warning if no template was
+//! found that uses the tag.
+//!
+//! `plan` and `apply` leave out a change, and report it with status 1, if:
+//!
+//! - a template also uses the tag outside the image's name, as in a label, or no tag is written
+//! - the tag is shared with something else through a YAML alias
+//! - the file is a template, or a template fills in the policy
+//! - the file is encrypted by SOPS, or signed: by a sigstore annotation, or a signature such as `FILE.sig`
+//!
 //! The way back is git's, as for all that is kept there: `git restore FILE`. What was not committed yet
 //! comes back by what `apply` printed, unless somebody changed these lines since:
 //!
 //! ```console
 //! $ cp shop.yaml mine.yaml; pull-policy apply --policy Always mine.yaml >changes
-//! $ jq -j .diff changes | git apply -R && cmp shop.yaml mine.yaml && echo as it was
+//! $ jq -j '.diff // empty' changes | git apply -R && cmp shop.yaml mine.yaml && echo as it was
 //! as it was
 //! ```
 //!
 //! # Exit status
-//! 0 no problems found, or done; 1 findings, something could not be checked, or changes pending; 2 invalid
+//! 0 no problems found, or done; 1 findings, something could not be checked or changed, or changes pending; 2 invalid
 //! argument or file, or no image in it; 3 a registry is unavailable: try again.
 
 mod change;
@@ -67,6 +79,8 @@ mod pin;
 mod pods;
 mod rules;
 mod sight;
+mod target;
+mod templates;
 mod values;
 
 use std::process::ExitCode;

@@ -113,7 +113,10 @@ fn of_pod<'n>(values: &Values<'n>, object: &str, place: &str, spec: &'n Node) ->
         }
     };
     let containers = CONTAINERS.iter().flat_map(|list| {
-        let items = values.items(spec, list).enumerate();
+        // In a strategic merge patch, such an item is a directive and no container.
+        let is_container =
+            |(_, item): &(usize, &Node)| item.get("$patch").is_none() || item.get("image").is_some();
+        let items = values.items(spec, list).enumerate().filter(is_container);
         items
             .map(move |(item, map)| image(map, format!("{place}.{list}[{item}]"), "image", "imagePullPolicy"))
     });

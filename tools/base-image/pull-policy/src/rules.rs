@@ -64,6 +64,7 @@ const TAG: Rule = Rule::new(TOOL, "tag", Severity::Medium, "").fix("use another 
 const DIGEST: Rule = Rule::new(TOOL, "digest", Severity::Medium, "a tag can move to another image")
     .fix("add it with `pull-policy apply --pin`");
 const NAME: Rule = Rule::new(TOOL, "image", Severity::High, "").reference(IMAGES);
+const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
 const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 impl Rules {
@@ -188,6 +189,13 @@ pub(crate) fn strange(file: &str, strange: &Strange) -> Finding {
 /// A file whose images are not those that run.
 pub(crate) fn template(file: &str, line: u32, because: &str) -> Finding {
     let mut finding = later_on(why(READ.found(file, Status::Unknown), because));
+    finding.file(file).line(line);
+    finding
+}
+
+/// A change that plan and apply leave out.
+pub(crate) fn refused(file: &str, line: u32, target: &str, because: &str) -> Finding {
+    let mut finding = why(REFUSED.found(target, Status::Fail), because);
     finding.file(file).line(line);
     finding
 }

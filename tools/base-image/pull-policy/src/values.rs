@@ -10,10 +10,13 @@
 use manifests::Values;
 use yaml_edit::{Node, Value};
 
-use crate::image::{Chooser, Image, Name};
+use crate::image::{Chooser, DigestKey, Image, Name};
 
 /// What charts call a policy.
 const KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
+
+/// What charts call a digest.
+const DIGESTS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
 
 /// Every image that the values name.
 pub(crate) fn images<'n>(values: &Values<'n>) -> Vec<Image<'n>> {
@@ -70,8 +73,14 @@ impl<'n> Search<'_, 'n> {
         let last = place.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
         let is_image = last.ends_with("image");
         let has = |keys: &[&str]| keys.iter().any(|key| get(key).is_some());
+        let is_used = text("useDigest") != Some("false");
+        let digests = DIGESTS.iter().filter_map(|key| Some(DigestKey { key, node: get(key)?, is_used }));
+        // Beside an image, `sha` may also be that of a commit.
+        let digest = digests
+            .filter(|digest| digest.key == "digest" || text(digest.key).is_none_or(|text| text.len() >= 64))
+            .min_by_key(|digest| text(digest.key).is_none());
         let repository = text("repository")
-            .filter(|_| has(&["tag", "digest", "registry"]) || policy(map).is_some())
+            .filter(|_| has(&["tag", "digest", "registry"]) || digest.is_some() || policy(map).is_some())
             .or_else(|| text("name").filter(|_| is_image && has(&["tag", "digest"])));
         // Some have the last part of the name on its own: `repository: r.lan/team`, `image: api`.
         let is_rest = |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
@@ -82,17 +91,14 @@ impl<'n> Search<'_, 'n> {
             let registry = self.global.or_else(|| text("registry"));
             let repository = registry.map_or(repository.clone(), |host| format!("{host}/{repository}"));
             let tag = get("tag").or_else(|| rest.and_then(|_| version()));
-            (Name::Parts { repository, tag, digest: get("digest") }, tag.map_or(map.line, |tag| tag.line))
+            (Name::Parts { repository, tag, digest }, tag.map_or(map.line, |tag| tag.line))
         } else {
             let node =
                 get("image").filter(|node| !["true", "false"].contains(&node.text().unwrap_or_default()))?;
             let repository = text("image")?;
             let tag = get("imageTag").or_else(|| get("tag")).filter(|tag| tag.text().is_some());
-            let parts = |tag: &'n Node| Name::Parts {
-                repository: repository.to_owned(),
-                tag: Some(tag),
-                digest: None,
-            };
+            let parts =
+                |tag: &'n Node| Name::Parts { repository: repository.to_owned(), tag: Some(tag), digest };
             (tag.map_or(Name::Whole(node), parts), node.line)
         };
         // What is said beside `image:` is said of it.
@@ -142,5 +148,22 @@ mod tests {
             assert_eq!(found(text), [image], "{text}");
         }
         assert!(found("image: true\nrepository: x\nimages: {a: b}").is_empty());
+    }
+
+    #[test]
+    fn a_digest_counts_under_each_of_its_keys_unless_it_is_switched_off() {
+        let hex = "5e".repeat(32);
+        for (keys, is_pinned) in [
+            (format!("sha: {hex}"), true),
+            (format!("digest: '', sha256: 'sha256:{hex}'"), true),
+            (format!("digest: 'sha256:{hex}', useDigest: false"), false),
+            ("sha: 5e5e5e5".to_owned(), false),
+        ] {
+            let digest = if is_pinned { format!("@sha256:{hex}") } else { String::new() };
+            assert_eq!(
+                found(&format!("image: {{repository: x, tag: v1, {keys}}}")),
+                [format!("image x:v1{digest} ?")]
+            );
+        }
     }
 }
