@@ -32,12 +32,18 @@ pub(crate) struct Edited {
     images: Vec<image_records::Image>,
     /// The platforms that were not asked for.
     others: Vec<String>,
+    /// Whether a changed index has attestations, which name the old digests.
+    has_attestations: bool,
     /// What has been visited: an index may name one many times.
     seen: HashSet<Digest>,
 }
 
 impl Edited {
     pub(crate) fn tell(&self, out: &mut Out) -> cli::Result<()> {
+        if self.has_attestations {
+            let why = "the attestations in the index describe the old digests, not the relabelled images";
+            cli::warn_hint(why, "set the labels in the build, or attest the images again");
+        }
         self.changes.iter().try_for_each(|change| out.emit(change))?;
         self.images.iter().try_for_each(|image| out.emit(image))
     }
@@ -81,11 +87,12 @@ fn visit(
     }
     let bytes = source.document(root)?;
     let mut index = to_edit(&bytes)?;
-    let (mut found, mut is_new) = (false, false);
+    let (mut found, mut is_new, mut has_attestations) = (false, false, false);
     let entries = index.get_mut("manifests").and_then(Value::as_array_mut).into_iter().flatten();
     for (entry, child) in entries.zip(Index::parse(&bytes)?.manifests) {
         // What BuildKit knows of an image stands beside it, for an unknown platform.
         let unknown = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
+        has_attestations |= unknown;
         // Docker saves the index of all platforms with the one that it has pulled.
         if !unknown && (child.is_index() || child.is_manifest()) && !source.store.lacks(&child) {
             if edited.seen.insert(child.digest.clone()) {
@@ -98,6 +105,7 @@ fn visit(
         }
     }
     if is_new {
+        edited.has_attestations |= has_attestations;
         let revision = Revision::new(root, &index)?;
         edited.changes.push(change(which, &revision, None));
         edited.revisions.push(revision);

@@ -35,7 +35,7 @@
 //! Docker archives have no annotations, and compressed archives cannot be changed.
 //!
 //! All platforms of an image are labelled, or only that of `--platform`. Signatures and attestations of
-//! the old digest do not apply to the new one.
+//! the old digest do not apply to the new one; there is a warning if the index has attestations.
 //!
 //! # Checks
 //! Without `--require` these keys must be present as labels or annotations, each after
@@ -118,6 +118,9 @@ struct Job {
     /// Remove the label and the annotation with this key
     #[arg(long, value_name = "KEY")]
     remove: Vec<String>,
+    /// Accept empty values, which are otherwise taken for unset variables
+    #[arg(long)]
+    allow_empty: bool,
     /// Key that must be present after the change; can be repeated
     #[arg(long, value_name = "KEY")]
     require: Vec<String>,
@@ -190,6 +193,11 @@ impl Job {
         let wrong: Vec<_> = pairs.filter_map(|Pair(key, value)| judge::wrong(key, value)).collect();
         if !wrong.is_empty() {
             return Err(Error::invalid_all("reading arguments", wrong));
+        }
+        let mut pairs = self.set.iter().chain(&self.annotation);
+        if let Some(Pair(key, _)) = pairs.find(|Pair(_, value)| value.is_empty() && !self.allow_empty) {
+            let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
+            return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
         }
         if self.set.is_empty() && self.annotation.is_empty() && self.remove.is_empty() {
             let why = "nothing to change: use --set, --annotation or --remove";
