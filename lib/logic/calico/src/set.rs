@@ -2,7 +2,7 @@
 
 use cidr::{Cidr, Family};
 use platform::{Encap, Platform};
-use yaml_edit::{Edits, Stream, quoted};
+use yaml_edit::{Edits, Node, Stream, Value, quoted};
 
 use crate::form::{Form, Name, Setting, Site, State, settings};
 use crate::{Error, words};
@@ -59,10 +59,8 @@ impl Wanted {
             Name::Cidr | Name::Network => cidr.map(|cidr| cidr.to_string()),
             _ if setting.form == Form::Canal => None,
             // Calico wraps IPv6 in VXLAN alone.
-            Name::Encap => {
-                let encap = self.encap.filter(|encap| !six || words::modes(*encap).0 == "Never")?;
-                Some(words::operator_word(encap).to_owned())
-            }
+            Name::Encap if six && words::modes(self.encap?).0 != "Never" => unless("None", "None".to_owned()),
+            Name::Encap => Some(words::operator_word(self.encap?).to_owned()),
             Name::Ipip => self.encap.and_then(|encap| unless("Never", words::modes(encap).0.to_owned())),
             Name::Vxlan => self.encap.and_then(|encap| unless("Never", words::modes(encap).1.to_owned())),
             Name::BlockSize if six => self.block_size6.and_then(|size| unless("122", size.to_string())),
@@ -94,6 +92,14 @@ pub fn set(text: &str, wanted: &Wanted) -> Result<String, Error> {
             if matches!(setting.site, Site::After(..)) && std::mem::replace(&mut added, true) {
                 continue;
             }
+            // A network that is shared through an alias is meant to change everywhere.
+            if let Site::Scalar(node) = setting.site
+                && setting.name != Name::Cidr
+                && stream.documents.iter().any(|document| has_alias(&document.root, node.anchor))
+            {
+                let why = "an alias uses the same value elsewhere";
+                return Err(Error::Fixed { field: setting.field.clone(), line: node.line, why });
+            }
             write(&mut edits, setting, &value)?;
         }
         if edits.is_empty() {
@@ -102,6 +108,13 @@ pub fn set(text: &str, wanted: &Wanted) -> Result<String, Error> {
         text = edits.apply()?;
     }
     Err(Error::Unsettled("the manifest".into()))
+}
+
+fn has_alias(node: &Node, anchor: usize) -> bool {
+    let mut children = node.entries().iter().map(|(_, value)| value).chain(node.items());
+    anchor > 0
+        && (matches!(node.value, Value::Alias(name) if name == anchor)
+            || children.any(|child| has_alias(child, anchor)))
 }
 
 /// Whether a setting says that already, in whatever spelling.
@@ -351,6 +364,14 @@ mod tests {
             assert!(matches!(set(&text, &pods()), Err(Error::Fixed { .. })), "{pools}");
         }
         assert_eq!(set("kind: DaemonSet\n", &pods()), Err(Error::None));
+    }
+
+    #[test]
+    fn a_value_that_an_alias_shares_is_refused() {
+        let anchored = MANIFEST.replace("value: \"Always\"", "value: &mode \"Always\"");
+        assert!(set(&anchored, &all()).is_ok());
+        let shared = anchored.replace(PAIR, "            - {name: OTHER, value: *mode}\n");
+        assert!(matches!(set(&shared, &all()), Err(Error::Fixed { .. })));
     }
 
     /// One of the three forms with some of its lines commented, doubled, gone or without a line end.

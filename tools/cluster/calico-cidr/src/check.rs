@@ -28,7 +28,8 @@ pub(crate) fn is_block_size(size: u8) -> bool {
 
 /// Whether a finding is about the values that set writes: a failure keeps it from writing them.
 pub(crate) fn is_about_set(finding: &Finding) -> bool {
-    let known = ["cidr", "outside", "overlap", "reserved", "private", "pool-size", "backend", "no-effect"];
+    let known =
+        ["cidr", "outside", "family", "overlap", "reserved", "private", "pool-size", "backend", "no-effect"];
     known.contains(&finding.check.as_str())
 }
 

@@ -5,7 +5,7 @@ use cidr::{Cidr, Family};
 use clap::Args;
 use cli::{Context, Error, Input};
 use platform::{Encap, Platform};
-use records::Status;
+use records::{Finding, Status};
 
 use crate::pools::{self, Pool};
 use crate::{LIMIT_BYTES, check, judge, parse, settings};
@@ -64,9 +64,22 @@ impl Source {
     }
 }
 
+/// The manifest before and after, and the failures of its new values.
+pub(crate) struct Edited {
+    pub(crate) before: String,
+    pub(crate) after: String,
+    pub(crate) failures: Vec<Finding>,
+}
+
+impl Edited {
+    /// A setting without effect does no harm.
+    pub(crate) fn is_usable(&self) -> bool {
+        self.failures.iter().all(|finding| finding.check == "no-effect")
+    }
+}
+
 impl Job {
-    /// The manifest before and after; none if its pool would be in the way of something.
-    pub(crate) fn edited(&self) -> cli::Result<Option<(String, String)>> {
+    pub(crate) fn edited(&self) -> cli::Result<Edited> {
         let (values, file) = (&self.values, &self.source.file);
         one_standard_input([Some(file), self.source.pools.as_ref(), values.platform.as_ref()])?;
         let platform = values.platform.as_ref().map(|file| file.document(platform::parse)).transpose()?;
@@ -75,17 +88,21 @@ impl Job {
         let wanted = values.wanted(platform.as_ref())?;
         self.fits(&before, &wanted)?;
         let after = calico::set(&before, &wanted).doing(format!("editing {file}"))?;
+        if let Some((why, hint)) = manifests::protection(&before).filter(|_| after != before) {
+            return Err(Error::invalid(format!("editing {file}"), why).hint(hint));
+        }
         let findings = judge(&after, file, platform.as_ref(), &pools)?;
         let (refused, told): (Vec<_>, Vec<_>) = findings
             .into_iter()
             .filter(check::is_about_set)
+            .filter(|finding| finding.check != "family" || wanted.cidr(Family::V6).is_none())
             .partition(|finding| finding.status == Status::Fail);
         for finding in refused.iter().chain(&told) {
             let about = finding.current.as_deref().unwrap_or_default();
             let message = format!("{} {about}: {}", finding.target, finding.why);
             finding.fix.as_ref().map_or_else(|| cli::warn(&message), |fix| cli::warn_hint(&message, fix));
         }
-        Ok(refused.is_empty().then_some((before, after)))
+        Ok(Edited { before, after, failures: refused })
     }
 
     /// Canal has no place for some values.

@@ -66,6 +66,8 @@
 //! - duplicate: a variable is set twice
 //! - outside, smaller, overlap, reserved, private: the pool against the platform's
 //!   networks
+//! - family: the manifest has an IPv6 pool, but the platform has no `pod_cidr6`; `set`
+//!   does not remove it
 //! - network: flannel uses another network
 //! - block-size, pool-size: outside Calico's limits, or not as in the platform
 //!   document
@@ -81,14 +83,15 @@
 //!
 //! 0 no problems found (warnings are allowed), nothing to change, or set; 1
 //! findings, changes pending (`plan`), or refused: the pool overlaps another
-//! network or lies outside the platform's; 2 invalid arguments or document, no
-//! Calico manifest, or a value that cannot be edited.
+//! network or lies outside the platform's; also if a setting has no effect (`--pools`); 2 invalid arguments
+//! or document, no Calico manifest, a value that cannot be edited, or a manifest that is
+//! signed or encrypted by SOPS.
 //!
 //! # Notes
 //!
 //! Calico reads the pool from the manifest only if it has none yet. With `--pools`
-//! (the output of `kubectl get ippools -o json`), `check` finds settings that come
-//! too late.
+//! (the output of `kubectl get ippools -o json`), a setting that comes too late is a
+//! failure; `set` still prints the manifest.
 //!
 //! While the pool is commented out, Calico uses podSubnet of kubeadm-config, or a
 //! free private network.
@@ -167,23 +170,22 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let findings = judge(&text, &source.file, platform.as_ref(), &pools)?;
             out.findings(findings)
         }
-        Verb::Plan { job } => match job.edited()? {
-            None => Ok(Answer::No),
-            Some((before, after)) => {
-                let changed = before != after;
-                if changed {
-                    out.emit(&change(&job.source.file, &before, &after))?;
-                }
-                Ok(Answer::from(!changed))
+        Verb::Plan { job } => {
+            let edited = job.edited()?;
+            let is_changed = edited.is_usable() && edited.before != edited.after;
+            if is_changed {
+                out.emit(&change(&job.source.file, &edited.before, &edited.after))?;
             }
-        },
-        Verb::Set { job } => match job.edited()? {
-            None => Ok(Answer::No),
-            Some((_, after)) => {
-                out.write(after.as_bytes())?;
-                Ok(Answer::Yes)
+            let answer = out.findings(&edited.failures)?;
+            Ok(if is_changed { Answer::No } else { answer })
+        }
+        Verb::Set { job } => {
+            let edited = job.edited()?;
+            if edited.is_usable() {
+                out.write(edited.after.as_bytes())?;
             }
-        },
+            Ok(Answer::from(edited.failures.is_empty()))
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use calico::{Form, Name, Setting, encap, encap_word, mode, wrappings};
 use cidr::{Cidr, Family};
-use records::{Finding, Severity};
+use records::Finding;
 use serde::Deserialize;
 
 use crate::check::Manifest;
@@ -61,13 +61,20 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
                 found.push(in_vain(manifest, setting, first, live, fix));
             }
             Some(pool) => {
-                let size = manifest.active(Name::BlockSize, setting.family).next();
-                let live = pool.spec.block_size.filter(|live| {
-                    size.and_then(|size| size.value.as_deref()).is_some_and(|size| size != live.to_string())
-                });
-                if let (Some(size), Some(live)) = (size, live) {
+                let mut sizes = manifest.settings.iter().filter(|size| size.name == Name::BlockSize);
+                let size = sizes.find(|size| size.family == setting.family).unwrap_or(setting);
+                let written = manifest.active(Name::BlockSize, setting.family).next();
+                // set does not write Calico's default, even if the platform asks for it.
+                let cni = manifest.platform.and_then(|platform| platform.cluster.cni.as_ref());
+                let is_six = setting.family == Some(Family::V6);
+                let planned = cni.map(|cni| if is_six { cni.block_size6 } else { cni.block_size });
+                let wanted = written.and_then(|size| size.value.as_ref()?.parse().ok()).or(planned);
+                if let (Some(wanted), Some(live)) = (wanted, pool.spec.block_size)
+                    && wanted != live
+                {
                     let fix = "add a new pool, disable the old one, and restart its pods (Calico: change IP pool block size)";
-                    found.push(in_vain(manifest, size, pool, live.to_string(), fix));
+                    let finding = in_vain(manifest, size, pool, live.to_string(), fix);
+                    found.push(Finding { want: Some(wanted.to_string()), ..finding });
                 }
             }
         }
@@ -75,7 +82,13 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
     // The operator writes wrappings into the pools it made.
     for wrapping in wrappings(manifest.settings).iter().filter(|wrapping| wrapping.by.form == Form::Manifest)
     {
-        for pool in of_family(wrapping.by.family) {
+        // Pools that an administrator has added may have their own encapsulation.
+        let family = wrapping.by.family;
+        let cidr =
+            manifest.active(Name::Cidr, family).find_map(|cidr| cidr.value.as_ref()?.parse::<Cidr>().ok());
+        let own = of_family(family).find(|pool| Some(pool.spec.cidr) == cidr);
+        let default = || of_family(family).find(|pool| pool.metadata.name.starts_with("default-ipv"));
+        if let Some(pool) = own.or_else(default).or_else(|| of_family(family).next()) {
             let live =
                 mode(&pool.spec.ipip_mode).zip(mode(&pool.spec.vxlan_mode)).and_then(|(i, v)| encap(i, v));
             if let (Some(live), Some(wanted)) = (live, wrapping.encap)
@@ -96,11 +109,10 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[Pool]) -> Vec<Finding> {
 fn in_vain(manifest: &Manifest, setting: &Setting, pool: &Pool, live: String, fix: &str) -> Finding {
     let why = format!("no effect after the installation: the pool {} already exists", pool.metadata.name);
     Finding {
-        severity: Severity::High,
         current: Some(live),
         want: setting.value.clone(),
         fix: Some(fix.to_owned()),
         reference: Some("projectcalico/calico#1378".into()),
-        ..manifest.warn(setting, "no-effect", why)
+        ..manifest.fail(setting, "no-effect", why)
     }
 }

@@ -72,6 +72,11 @@ impl Manifest<'_, '_> {
             let reference = Some("Calico: CALICO_IPV4POOL_CIDR".to_owned());
             found.push(Finding { want: want.clone(), fix, reference, ..finding });
         }
+        if cidr.family() == Family::V6 && want.is_none() && self.pods(Some(Family::V4)).is_some() {
+            let why = "the manifest has an IPv6 pool, but the platform has no network.pod_cidr6";
+            let fix = Some("start again from the original manifest, or set network.pod_cidr6".to_owned());
+            found.push(Finding { fix, ..self.fail(setting, "family", why) });
+        }
         for (path, other) in self.others() {
             if cidr.overlaps(&other) {
                 let why = format!("it overlaps {path} {other}");
