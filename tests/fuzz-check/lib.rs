@@ -19,6 +19,7 @@ macro_rules! targets {
 targets! {
     advisories
     apt
+    bolt
     bulk
     calico
     certificates

@@ -16,8 +16,10 @@
 
 use std::io;
 
+mod origin;
 mod page;
 
+pub use origin::{Origin, origin};
 use page::{Element, Page};
 
 const MAGIC: u32 = 0xED0C_DAED;

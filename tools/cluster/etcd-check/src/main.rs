@@ -68,7 +68,7 @@
 //! 0 healthy, saved, valid, or nothing to delete; 1 findings other than warnings,
 //! backups to delete (`prune plan`), an invalid backup, no valid backup to keep, or
 //! `save` refused because the data may be wrong (no quorum, no leader, a CORRUPT
-//! alarm, several clusters; `--force` overrides); 2 invalid arguments, certificates
+//! alarm, several clusters) or `--out` is another cluster's backup (`--force` overrides); 2 invalid arguments, certificates
 //! or document; 3 no member answers, the disk is full, or the time limit is
 //! reached: try again.
 //!
@@ -79,11 +79,17 @@
 //! Metrics are read over HTTP from each client URL and from `--metrics-url`.
 //!
 //! `prune` goes by modification time. Invalid backups do not count, and are deleted
-//! once there are enough newer valid ones. There is no undo.
+//! once there are enough newer valid ones. The backup with the latest revision is always
+//! kept. There is no undo.
+//!
+//! `prune` deletes only backups of the cluster that the newest valid one is from, and no
+//! other databases. Clusters are told apart by their member IDs, which a restore may
+//! change, and which are the same for clusters with the same peer URLs and token.
 //!
 //! To restore a backup, use `etcdutl snapshot restore` (before etcd 3.5: `etcdctl
 //! snapshot restore`).
 
+mod cluster;
 mod judge;
 mod part;
 mod prune;
@@ -130,7 +136,7 @@ enum Verb {
         /// Write the backup to FILE, replacing an existing one
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
-        /// Take the backup even if the cluster is unhealthy
+        /// Take the backup even if the cluster is unhealthy, or FILE is from another cluster
         #[arg(long)]
         force: bool,
         /// Time limit for the whole run
@@ -199,7 +205,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             if !save::guard(&survey, *force, out)? {
                 return Ok(Answer::No);
             }
-            save::save(&reach, &survey, target, deadline, out)
+            save::save(&reach, &survey, target, *force, deadline, out)
         }
         Verb::Verify { files } => {
             let mut all = true;

@@ -2,16 +2,18 @@
 //!
 //! Files are looked at from the youngest to the oldest until enough whole
 //! backups are found; what is older goes, whole or broken. A file is known as
-//! a backup by the first page of its database, never by its name.
+//! a backup by its content, never by its name. Only the cluster of the youngest
+//! whole backup is pruned.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use cli::{Answer, Context, Steps};
-use etcd::bolt;
+use etcd::bolt::{self, Origin};
 use records::{Action, Change};
 
+use crate::cluster::{self, Members};
 use crate::verify;
 
 /// What to keep.
@@ -28,6 +30,10 @@ pub(crate) struct Keep {
 struct Found {
     path: PathBuf,
     modified: SystemTime,
+    /// None if it is too damaged to tell.
+    members: Option<Members>,
+    /// Set once it is verified.
+    sha256: Option<String>,
 }
 
 /// What goes, the oldest first, and whether there is any whole backup at all.
@@ -39,7 +45,7 @@ struct Plan {
 pub(crate) fn plan(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Result {
     let plan = planned(directory, keep, SystemTime::now())?;
     for found in &plan.goes {
-        out.emit(&change(found, directory)?)?;
+        out.emit(&change(found, directory))?;
     }
     answer(&plan, plan.goes.is_empty(), out)
 }
@@ -47,11 +53,10 @@ pub(crate) fn plan(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Res
 pub(crate) fn apply(directory: &Path, keep: Keep, out: &mut cli::Out) -> cli::Result {
     let plan = planned(directory, keep, SystemTime::now())?;
     for found in &plan.goes {
-        let change = change(found, directory)?;
         // Whoever wrote to it since wants it.
         if fs::metadata(&found.path).and_then(|now| now.modified()).is_ok_and(|now| now == found.modified) {
             files::remove(&found.path).doing("removing a backup")?;
-            out.emit(&change)?;
+            out.emit(&change(found, directory))?;
         }
     }
     answer(&plan, true, out)
@@ -67,21 +72,39 @@ fn answer(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
 }
 
 fn planned(directory: &Path, keep: Keep, now: SystemTime) -> cli::Result<Plan> {
-    let mut whole = 0;
-    let mut goes = Vec::new();
-    for found in backups(directory)? {
-        if whole >= keep.whole {
-            goes.push(found);
-        } else if verify::file(&found.path)?.ok {
+    let all = backups(directory)?;
+    let mut own: Option<Members> = None;
+    let (mut whole, mut kept_revision, mut others) = (0, None, 0);
+    let mut old = Vec::new();
+    for found in all {
+        if own.as_ref().zip(found.members.as_ref()).is_some_and(|(own, its)| !cluster::is_same(own, its)) {
+            others += 1;
+            continue;
+        }
+        let backup = verify::file(&found.path)?;
+        let revision = backup.revision.filter(|_| backup.ok);
+        let age = now.duration_since(found.modified).unwrap_or_default();
+        if whole >= keep.whole && keep.younger.is_none_or(|younger| age > younger) {
+            old.push((Found { sha256: backup.sha256, ..found }, revision));
+        } else if backup.ok {
             whole += 1;
-        } else {
+            kept_revision = kept_revision.max(revision);
+            own = own.or(found.members);
+        } else if whole < keep.whole {
             cli::warn(format!("{}: damaged, not counted as a backup", found.path.display()));
         }
     }
-    let old = |found: &Found| now.duration_since(found.modified).unwrap_or_default();
-    goes.retain(|found| keep.younger.is_none_or(|younger| old(found) > younger));
-    goes.reverse();
-    Ok(Plan { goes, any_whole: whole > 0 })
+    if others > 0 {
+        let why = format!("backups of another cluster are left alone: {others} in {}", directory.display());
+        cli::warn_hint(why, "give each cluster its own directory");
+        old.retain(|(found, _)| found.members.is_some());
+    }
+    // Copying files or a step of the clock changes their order.
+    let latest = old.iter().map(|(_, revision)| *revision).max().filter(|latest| *latest > kept_revision);
+    if let Some(at) = old.iter().position(|(_, revision)| Some(*revision) == latest) {
+        cli::warn(format!("{}: kept, because it has the latest revision", old.remove(at).0.path.display()));
+    }
+    Ok(Plan { goes: old.into_iter().rev().map(|(found, _)| found).collect(), any_whole: whole > 0 })
 }
 
 /// The backups of a directory, the youngest first.
@@ -91,30 +114,31 @@ fn backups(directory: &Path) -> cli::Result<Vec<Found>> {
     for entry in fs::read_dir(directory).doing(doing())? {
         let entry = entry.doing(doing())?;
         let hidden = entry.file_name().to_string_lossy().starts_with('.');
-        if hidden || !entry.file_type().doing(doing())?.is_file() || !is_backup(&entry.path())? {
+        if hidden || !entry.file_type().doing(doing())?.is_file() {
             continue;
         }
+        let file = fs::File::open(entry.path()).doing(format!("reading {}", entry.path().display()))?;
+        let members = match cluster::origin(&file) {
+            Some(Origin::Snapshot(members)) => Some(members),
+            None if bolt::is_one(&file) => None,
+            _ => continue,
+        };
         let modified = entry.metadata().and_then(|file| file.modified()).doing(doing())?;
-        found.push(Found { path: entry.path(), modified });
+        found.push(Found { path: entry.path(), modified, members, sha256: None });
     }
     found.sort_by(|one, other| (other.modified, &other.path).cmp(&(one.modified, &one.path)));
     Ok(found)
 }
 
-fn is_backup(path: &Path) -> cli::Result<bool> {
-    let file = fs::File::open(path).doing(format!("reading {}", path.display()))?;
-    Ok(bolt::is_one(&file))
-}
-
-fn change(found: &Found, directory: &Path) -> cli::Result<Change> {
-    Ok(Change {
+fn change(found: &Found, directory: &Path) -> Change {
+    Change {
         target: directory.display().to_string(),
         path: Some(found.path.display().to_string()),
         action: Action::Delete,
-        before_sha256: verify::file(&found.path)?.sha256,
+        before_sha256: found.sha256.clone(),
         after_sha256: None,
         diff: None,
-    })
+    }
 }
 
 #[cfg(test)]
@@ -181,5 +205,24 @@ mod tests {
         fs::create_dir(dir.path().join("sub")).unwrap();
         std::os::unix::fs::symlink("a", dir.path().join("link")).unwrap();
         assert_eq!(goes(&dir, 1, None), (vec![], true));
+    }
+
+    #[test]
+    fn a_database_that_is_no_snapshot_is_never_touched() {
+        let dir = directory(&[("a", REAL), ("db", &REAL[..REAL.len() - 32])]);
+        assert_eq!(goes(&dir, 1, None), (vec![], true));
+    }
+
+    #[test]
+    fn no_damaged_byte_makes_the_origin_panic() {
+        assert!(
+            matches!(bolt::origin(REAL, REAL.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
+        );
+        let mut damaged = REAL.to_vec();
+        for at in 0..damaged.len() {
+            damaged[at] ^= 0xff;
+            let _ = bolt::origin(damaged.as_slice(), REAL.len() as u64);
+            damaged[at] ^= 0xff;
+        }
     }
 }

@@ -1,11 +1,13 @@
 //! Taking a backup.
 
 use std::cmp::Reverse;
+use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Steps};
+use etcd::bolt::Origin;
 use etcd::{Snapshot, Trailer};
 use nix::sys::statvfs::fstatvfs;
 use process::Stop;
@@ -13,7 +15,7 @@ use process::Stop;
 use crate::part::Part;
 use crate::reach::Reach;
 use crate::survey::Survey;
-use crate::{judge, verify};
+use crate::{cluster, judge, verify};
 
 /// So long one wait for the member lasts, before signals are looked at.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -40,6 +42,7 @@ pub(crate) fn save(
     reach: &Reach,
     survey: &Survey,
     target: &Path,
+    force: bool,
     deadline: Instant,
     out: &mut cli::Out,
 ) -> cli::Result {
@@ -69,10 +72,25 @@ pub(crate) fn save(
     if let Some(why) = &backup.error_text {
         return Err(Error::unavailable(asking(), format!("the snapshot is incomplete: {why}")));
     }
+    if !force && is_of_another_cluster(target, part.file()) {
+        let why =
+            format!("{} is a backup of another cluster, or of this one before a restore", target.display());
+        cli::warn_hint(why, "choose another name, or replace it with --force");
+        Steps::new(out).failed("save", "guard")?;
+        return Ok(Answer::No);
+    }
     part.place()?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
     Ok(Answer::Yes)
+}
+
+fn is_of_another_cluster(target: &Path, new: &File) -> bool {
+    let old = target.is_file().then(|| File::open(target).ok()).flatten();
+    match (old.as_ref().and_then(cluster::origin), cluster::origin(new)) {
+        (Some(Origin::Snapshot(old)), Some(Origin::Snapshot(new))) => !cluster::is_same(&old, &new),
+        _ => false,
+    }
 }
 
 /// The next piece, unless a signal comes or time is up; else why not.

@@ -123,6 +123,19 @@ impl Page {
         Ok((root, inline))
     }
 
+    /// Returns the leaf that is stored in the value of an inline bucket.
+    pub(super) fn inline<F: ReadAt + ?Sized>(&self, file: &F, element: &Element) -> Result<Self, Damage> {
+        // The leaf follows the bucket's root page and sequence.
+        let at = element.key + u64::from(element.key_bytes) + 16;
+        let length = u64::from(element.value_bytes).saturating_sub(16);
+        let (_, count) = self.bucket(file, element)?;
+        if HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
+            return Err(self.wrong("an inline bucket has more elements than space"));
+        }
+        let offset = self.offset + at;
+        Ok(Self { number: self.number, count, overflow: 0, flags: LEAF, bytes: Vec::new(), offset, length })
+    }
+
     /// Bytes of the page, which it has: of the part that was read, or of the file.
     fn bytes<F: ReadAt + ?Sized>(&self, file: &F, at: u64, length: u32) -> Result<Vec<u8>, Damage> {
         let (start, length) = (usize::try_from(at).unwrap_or(usize::MAX), length as usize);

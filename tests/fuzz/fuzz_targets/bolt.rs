@@ -1,0 +1,7 @@
+//! Any bytes are a bolt database or are refused, without a panic.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    let _ = etcd::bolt::check(bytes, bytes.len() as u64);
+    let _ = etcd::bolt::origin(bytes, bytes.len() as u64);
+});
