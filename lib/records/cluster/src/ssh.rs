@@ -35,6 +35,9 @@ pub struct SshResult {
     pub truncated: bool,
     /// What ssh itself said; null if nothing.
     pub reason: Option<String>,
+    /// The host's cluster; missing in the results of early releases.
+    #[serde(default)]
+    pub cluster: Option<String>,
 }
 
 /// Why a host is not done.

@@ -58,7 +58,9 @@
 //! - ssh: another error of ssh
 //! - skipped: the host was not tried
 //!
-//! `--resume FILE` skips the hosts whose last record in FILE has no error.
+//! `--resume FILE` skips the hosts whose last record in FILE has no error. Results of
+//! another cluster, and records that were cut off, do not count. Append each run to
+//! FILE: skipped hosts are not printed again. A host whose result was lost runs again.
 //!
 //! `--records` passes on the records that the command prints, with `host` as second
 //! field. Other lines go to standard error. The host's own result follows, without
@@ -81,6 +83,7 @@ mod fan;
 mod judge;
 mod options;
 mod remote;
+mod resume;
 mod session;
 
 use std::collections::HashSet;
@@ -207,26 +210,9 @@ fn hosts(pace: &Pace) -> cli::Result<Vec<HostEntry>> {
             format!("{} is listed twice", twice.name),
         ));
     }
-    let mut done = HashSet::new();
-    for line in pace.resume.iter().map(Input::records::<serde_json::Value>) {
-        for record in line? {
-            let record = record?;
-            // Other records of --records stand in between.
-            if record["record"] != "ssh-result" {
-                continue;
-            }
-            // Of a result of another release no more is read than has to be there.
-            let (Some(host), Some(error)) = (record["host"].as_str(), record.get("error")) else {
-                return Err(Error::invalid("reading results", format!("no host or no error in {record}")));
-            };
-            if error.is_null() {
-                done.insert(host.to_owned());
-            } else {
-                done.remove(host);
-            }
-        }
+    if let Some(results) = &pace.resume {
+        resume::skip_done(&mut hosts, results)?;
     }
-    hosts.retain(|host| !done.contains(&host.name));
     Ok(hosts)
 }
 

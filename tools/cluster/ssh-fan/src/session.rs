@@ -111,6 +111,7 @@ impl Sessions<'_> {
             stderr: kept.then(|| String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned()),
             truncated,
             reason: reason(&log, error).or_else(|| outcome.failure.map(|failure| failure.to_string())),
+            cluster: Some(host.cluster.clone()),
         }
     }
 
@@ -162,5 +163,6 @@ pub(crate) fn skipped(host: &HostEntry) -> SshResult {
         stderr: None,
         truncated: false,
         reason: None,
+        cluster: Some(host.cluster.clone()),
     }
 }
