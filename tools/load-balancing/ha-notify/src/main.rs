@@ -41,7 +41,8 @@
 //! - `VRRP_FLAP`: 1 if the instance changes too often, else 0
 //!
 //! A hook that fails or exceeds `--hook-timeout` is reported, and the next one
-//! runs.
+//! runs. If standard output or the state file cannot be written, the hooks of all events
+//! that were read still run, and the exit status is 3.
 //!
 //! # Ending
 //!
@@ -128,6 +129,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     reader.close(&args.metrics)?;
     ended?;
+    reader.failure.take().map_or(Ok(()), Err)?;
     Ok(Answer::from(!args.strict || reader.failed_hooks == 0))
 }
 

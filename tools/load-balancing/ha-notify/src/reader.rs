@@ -34,6 +34,8 @@ pub(crate) struct Reader {
     hooks_until: Option<Instant>,
     /// What the last event of an instance reported, or the state file of one that had not stopped.
     last: Option<VrrpState>,
+    /// The first failure to print an event or to save the state.
+    pub(crate) failure: Option<Error>,
     /// Lines read.
     pub(crate) lines: u64,
     events: u64,
@@ -68,6 +70,7 @@ impl Reader {
             flap: args.flap,
             hooks_until: None,
             last,
+            failure: None,
             lines: 0,
             events: 0,
             rejected: 0,
@@ -89,6 +92,10 @@ impl Reader {
             if stop.requested() && deadline.is_none() {
                 deadline = Some(Instant::now() + STOP_LINES);
                 self.hooks_until = Some(Instant::now() + LAST_HOOKS);
+            }
+            if self.failure.is_some() {
+                // The lines that were already read cannot be read again: their hooks still run.
+                deadline = Some(Instant::now());
             }
             match lines.next(&stop, deadline).doing(format!("reading {name}"))? {
                 Next::Line(line) => {
@@ -120,7 +127,7 @@ impl Reader {
         let text = String::from_utf8_lossy(line);
         match (text.parse::<Event>(), &mut self.reject) {
             (Ok(event), _) => {
-                let told = self.tell(&event, out)?;
+                let told = self.tell(&event, out);
                 self.call_hooks(&told);
                 Ok(Some(event.state))
             }
@@ -145,7 +152,7 @@ impl Reader {
     /// runs before; the next run tells and remembers its own event meanwhile.
     pub(crate) fn only(&mut self, event: &Event, out: &mut Out) -> Result<()> {
         self.lines = 1;
-        let event = self.tell(event, out)?;
+        let event = self.tell(event, out);
         if !self.hooks.iter().any(|hook| hook.is_for(&event)) {
             return Ok(());
         }
@@ -158,15 +165,22 @@ impl Reader {
         Ok(())
     }
 
-    /// Tells an event and remembers it.
-    fn tell(&mut self, event: &Event, out: &mut Out) -> Result<VrrpEvent> {
+    /// Tells an event and remembers it. A full disk must not keep the hooks of a failover from running.
+    fn tell(&mut self, event: &Event, out: &mut Out) -> VrrpEvent {
         let event = ledger::enter(&mut self.states, event, self.flap, SystemTime::now());
         self.events += 1;
         self.flaps += u64::from(event.flap);
         if event.scope == VrrpScope::Instance {
             self.last = Some(event.to);
         }
-        out.emit(&event)?;
+        if self.failure.is_none() {
+            self.failure = self.record(&event, out).err();
+        }
+        event
+    }
+
+    fn record(&self, event: &VrrpEvent, out: &mut Out) -> Result<()> {
+        out.emit(event)?;
         out.flush()?;
         if let Some((path, _)) = &self.state_file {
             let doing = format!("writing {}", path.display());
@@ -175,7 +189,7 @@ impl Reader {
             // It describes processes, so it need not outlive the machine.
             files::replace_with(path, &content, &Attributes::mode(0o644), Durability::Kill).doing(doing)?;
         }
-        Ok(event)
+        Ok(())
     }
 
     fn call_hooks(&mut self, event: &VrrpEvent) {
