@@ -36,8 +36,8 @@
 //!
 //! `release` removes an address from this machine if no running keepalived has it
 //! in its configuration. It refuses (status 1, error `guard`) if one has, if a
-//! keepalived does not answer, or if the interface has no other address. There is
-//! no undo.
+//! keepalived does not answer, if the interface has no other address, or if the kernel
+//! would remove secondary addresses with it. There is no undo.
 //!
 //! # Exit status
 //!

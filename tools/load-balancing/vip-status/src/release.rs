@@ -68,6 +68,28 @@ fn is_last(local: &Local, here: &[Local], all: &[Local]) -> bool {
     })
 }
 
+/// Returns an address that has to stay, and that is secondary to `local`. The primary IPv4 address of a
+/// network is listed first.
+fn secondary_of<'a>(local: &Local, here: &[Local], all: &'a [Local]) -> Option<&'a Local> {
+    let network = |one: &Local| match one.address {
+        IpAddr::V4(address) => Some(u64::from(address.to_bits()) >> (32 - one.prefix.min(32))),
+        IpAddr::V6(_) => None,
+    };
+    let own = network(local)?;
+    let mut neighbours = all.iter().filter(|other| {
+        other.interface == local.interface && other.prefix == local.prefix && network(other) == Some(own)
+    });
+    neighbours.next().filter(|primary| *primary == local)?;
+    neighbours.find(|other| !here.contains(other))
+}
+
+fn promotes_secondaries(interface: &str) -> bool {
+    ["all", interface].iter().any(|name| {
+        let setting = std::fs::read_to_string(format!("/proc/sys/net/ipv4/conf/{name}/promote_secondaries"));
+        setting.is_ok_and(|setting| setting.trim() != "0")
+    })
+}
+
 /// Why nothing may be taken away, with the way out; `None` if all may.
 ///
 /// One that has the address but is not its master counts as well: it may
@@ -76,6 +98,15 @@ fn guard(here: &[Local], all: &[Local], keepalived: &Keepalived) -> Option<(Stri
     if let Some(local) = here.iter().find(|local| local.address.is_loopback() || is_last(local, here, all)) {
         let hint = "a virtual IP is an extra address beside the machine's own";
         return Some((format!("{} is the only address of {}", local.address, local.interface), hint));
+    }
+    for local in here.iter().filter(|local| !promotes_secondaries(&local.interface)) {
+        if let Some(other) = secondary_of(local, here, all) {
+            let hint = "set net.ipv4.conf.all.promote_secondaries to 1";
+            return Some((
+                format!("the kernel would remove {} together with {}", other.address, local.address),
+                hint,
+            ));
+        }
     }
     let hint = "repair or stop that keepalived: its addresses go with it";
     if let Some(local) = here.iter().find(|local| keepalived.instance(local.address).is_some()) {
