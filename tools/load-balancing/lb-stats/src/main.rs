@@ -53,7 +53,8 @@
 //!
 //! `drain B/S` sends the server no new sessions. `maint B/S` also stops its health
 //! checks. `ready B/S` puts it back into service. If the server is already in that
-//! state, nothing is printed.
+//! state, nothing is printed. If haproxy then shows another status, as for a server with
+//! weight 0 or one that tracks another, this is a finding.
 //!
 //! `--wait-sessions N` then waits until the server has at most N sessions. If
 //! `--timeout` is reached first, the exit status is 1, and the server keeps its new
@@ -63,8 +64,8 @@
 //!
 //! # Exit status
 //!
-//! 0 done, or all assertions are true; 1 an assertion is false, or sessions
-//! remained at the time limit; 2 invalid arguments, assertion or name; 3 the socket
+//! 0 done, or all assertions are true; 1 an assertion is false, a server did not
+//! reach its state, or sessions remained at the time limit; 2 invalid arguments, assertion or name; 3 the socket
 //! does not exist, or haproxy does not answer properly in time: try again.
 
 mod expression;

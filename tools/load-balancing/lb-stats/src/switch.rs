@@ -6,12 +6,20 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error};
 use haproxy::{LbServer, ServerStatus, State};
 use process::Stop;
-use records::{Action, Change};
+use records::{Action, Change, Rule, Severity};
 
 use crate::{Haproxy, Switch};
 
 /// Between two looks at the sessions that are left.
 const LOOK: Duration = Duration::from_millis(100);
+
+const STATE: Rule = Rule::new(
+    "lb-stats",
+    "server-state",
+    Severity::High,
+    "haproxy accepted the command, but shows another status",
+)
+.fix("check the server's weight, its DNS name and the server that it tracks");
 
 /// A server, as `BACKEND/SERVER`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,24 +49,26 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
     let Name { backend, server } = &switch.name;
     haproxy.stats()?;
     let before = look(haproxy, &switch.name)?;
-    if !is_so(before.status, state) {
-        haproxy
-            .stats()?
-            .set_server_state(backend, server, state, haproxy.deadline)
-            .doing(format!("setting {backend}/{server} to {state}"))?;
-        // One that is down may have been drained before: haproxy shows no more than that.
-        let known = before.status != ServerStatus::Down || state != State::Ready;
-        if known && before.status.as_str() != state.to_string() {
-            out.emit(&Change {
-                target: format!("{backend}/{server}"),
-                path: None,
-                action: Action::Update,
-                before_sha256: None,
-                after_sha256: None,
-                diff: Some(format!("-{}\n+{state}\n", before.status.as_str())),
-            })?;
-            out.flush()?;
-        }
+    // The status does not tell why a server is in it: its weight or a tracked server may bring it back.
+    haproxy
+        .stats()?
+        .set_server_state(backend, server, state, haproxy.deadline)
+        .doing(format!("setting {backend}/{server} to {state}"))?;
+    let after = look(haproxy, &switch.name)?.status;
+    let target = format!("{backend}/{server}");
+    if !has_reached(after, state) {
+        return out.findings([STATE.holds(&target, false).is(after.as_str()).should_be(state)]);
+    }
+    if is_change(before.status, state) {
+        out.emit(&Change {
+            target,
+            path: None,
+            action: Action::Update,
+            before_sha256: None,
+            after_sha256: None,
+            diff: Some(format!("-{}\n+{state}\n", before.status.as_str())),
+        })?;
+        out.flush()?;
     }
     match switch.wait_sessions {
         Some(few) => wait(haproxy, &switch.name, few),
@@ -90,13 +100,20 @@ fn look(haproxy: &Haproxy, name: &Name) -> cli::Result<LbServer> {
     })
 }
 
-/// Whether a server needs no change to be in a state.
-fn is_so(status: ServerStatus, state: State) -> bool {
+/// Whether a status fits the state that was set. Failed checks hide a drain.
+fn has_reached(status: ServerStatus, state: State) -> bool {
     match state {
-        State::Drain => status == ServerStatus::Drain,
-        // The name service or the server it follows may have taken it out, and would bring it back.
-        State::Maint => false,
-        State::Ready => !matches!(status, ServerStatus::Drain | ServerStatus::Maint | ServerStatus::Down),
+        State::Drain => matches!(status, ServerStatus::Drain | ServerStatus::Down | ServerStatus::Stopping),
+        State::Maint => status == ServerStatus::Maint,
+        State::Ready => !matches!(status, ServerStatus::Drain | ServerStatus::Maint),
+    }
+}
+
+/// Whether setting the state changes a server with this status, as far as haproxy shows it.
+fn is_change(status: ServerStatus, state: State) -> bool {
+    match state {
+        State::Drain => status != ServerStatus::Drain,
+        State::Maint | State::Ready => !has_reached(status, state),
     }
 }
 
@@ -105,16 +122,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_is_down_may_be_drained_and_one_in_maintenance_is_not() {
-        assert!(!is_so(ServerStatus::Down, State::Ready));
-        assert!(is_so(ServerStatus::Up, State::Ready));
-        assert!(!is_so(ServerStatus::Drain, State::Ready));
-        assert!(!is_so(ServerStatus::Maint, State::Drain));
+    fn a_server_that_is_down_may_be_drained_or_ready_and_one_in_maintenance_is_neither() {
+        for state in [State::Drain, State::Ready] {
+            assert!(has_reached(ServerStatus::Down, state) && !has_reached(ServerStatus::Maint, state));
+        }
+        assert!(!has_reached(ServerStatus::Drain, State::Ready));
     }
 
     #[test]
-    fn haproxy_is_told_even_if_a_server_is_out_for_another_reason() {
-        assert!(!is_so(ServerStatus::Maint, State::Maint));
+    fn only_a_visible_difference_is_reported_as_a_change() {
+        assert!(
+            !is_change(ServerStatus::Maint, State::Maint) && !is_change(ServerStatus::Down, State::Ready)
+        );
+        assert!(is_change(ServerStatus::Up, State::Drain) && is_change(ServerStatus::Drain, State::Ready));
     }
 
     #[test]
