@@ -2,27 +2,49 @@
 
 use std::path::{Path, PathBuf};
 
-use change::Plan;
+use change::{Plan, Taken};
 use cli::{Answer, Context, Error, Out};
 use files::Attributes;
 use process::Stop;
 
+use crate::input::Set;
 use crate::job::Job;
 use crate::validate::{self, Daemon, Refusal};
-use crate::{Apply, guard, input};
+use crate::{Apply, guard, input, rendered};
 
 pub(crate) fn run(args: &Apply, stop: &Stop, out: &mut Out) -> cli::Result {
-    let set = input::read(&args.what.input, args.what.node.as_deref())?;
+    let mut set = input::read(&args.what.input, args.what.node.as_deref())?;
     let tree = args.place.tree(&set.node)?;
     let mut job = Job::open(tree, &args.place, &args.service, stop, out)?;
     let recovered = job.recover()?;
+    let refused = if args.what.force { Vec::new() } else { rendered::of_other_nodes(&job.tree, &set)? };
+    if !refused.is_empty() {
+        recovered.iter().try_for_each(|taken| job.tell(taken))?;
+        return job.steps.out.findings(refused);
+    }
+    let stale = rendered::stale(&job.tree, &mut set, args.what.prune)?;
     let plan = job.tree.plan(&set.files).doing("comparing")?;
-    if plan.is_empty() && recovered.is_empty() {
+    if install(&mut job, args, &set, &plan, &recovered)? == Answer::No {
+        return Ok(Answer::No);
+    }
+    job.pending.set(false);
+    change_options::report_remaining(plan.changes().count(), &stale, job.steps.out)
+}
+
+fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Taken]) -> cli::Result {
+    let all = set.files.iter().map(|file| file.path().to_owned());
+    let outdated: Vec<PathBuf> =
+        all.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
+    if job.pending.is_set() && !job.service.can_reload() {
+        cli::warn_hint("an earlier run restored files without a reload", "reload haproxy and keepalived");
+    }
+    if plan.is_empty() && recovered.is_empty() && outdated.is_empty() {
         return Ok(Answer::Yes);
     }
     job.steps.done("lock")?;
     let mut paths: Vec<PathBuf> = plan.contents().map(|(path, _)| path.to_owned()).collect();
-    for taken in &recovered {
+    paths.extend(outdated);
+    for taken in recovered {
         job.tell(taken)?;
         paths.extend(taken.paths.iter().cloned());
         job.steps.done("recover")?;
@@ -39,12 +61,12 @@ pub(crate) fn run(args: &Apply, stop: &Stop, out: &mut Out) -> cli::Result {
         // The files are right, but whoever died may have left the daemons with others.
         return job.serve(&paths).map(Answer::from);
     }
-    check(&mut job, &plan)?;
-    if stop.requested() {
+    check(job, plan)?;
+    if job.stop.requested() {
         return Err(Error::unavailable("applying", "stopped by a signal; nothing was changed"));
     }
-    let id = job.writer.begin(&plan).doing("writing the journal")?;
-    match carry_out(&mut job, args, id, &plan, &paths) {
+    let id = job.writer.begin(plan).doing("writing the journal")?;
+    match carry_out(job, args, id, plan, &paths) {
         Ok(true) => Ok(Answer::Yes),
         Ok(false) => job.roll_back(id),
         Err(error) => {

@@ -15,6 +15,7 @@ use cli::{Answer, Context, Error, Out, Steps};
 use process::Stop;
 
 use crate::job::{self, Job};
+use crate::pending::PendingReload;
 use crate::service::Service;
 use crate::{Apply, Place};
 
@@ -95,7 +96,8 @@ pub(crate) fn watch(
     } else {
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(time)));
     }
-    Job { tree, writer, service, stop, steps: Steps::new(out) }.roll_back(id)
+    let pending = PendingReload::new(&tree, place)?;
+    Job { tree, writer, service, stop, steps: Steps::new(out), pending }.roll_back(id)
 }
 
 /// The time a change has to be confirmed. It runs from the end of the

@@ -1,6 +1,6 @@
 //! The wanted files, from `file` records on standard input.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
 use change::Wanted;
@@ -11,6 +11,8 @@ use records::WantedFile;
 pub(crate) struct Set {
     pub(crate) node: String,
     pub(crate) files: Vec<Wanted>,
+    /// The paths of lb-render's files, each with the node in its header.
+    pub(crate) rendered: BTreeMap<String, String>,
 }
 
 /// Reads the files of one node; records of other types are passed over.
@@ -49,9 +51,12 @@ fn choose(records: &[WantedFile], node: Option<&str>) -> Result<Set, (String, St
         .filter(ours)
         .map(|file| Wanted::file(&file.path, file.content.as_str(), mode(file)))
         .collect();
+    let header =
+        |file: &WantedFile| Some((file.path.clone(), crate::rendered::node_of(&file.content)?.to_owned()));
+    let rendered = records.iter().filter(ours).filter_map(header).collect();
     let node = node.or(nodes.first().copied()).unwrap_or("localhost").to_owned();
     match (files.is_empty(), nodes.is_empty()) {
-        (false, _) => Ok(Set { node, files }),
+        (false, _) => Ok(Set { node, files, rendered }),
         (true, true) => Err(("no file records".to_owned(), "`lb-render --json` prints them".to_owned())),
         (true, false) => Err((format!("no file records for {node}"), format!("there are some for {names}"))),
     }

@@ -8,6 +8,7 @@ use process::Stop;
 
 use crate::Place;
 use crate::patience::Patience;
+use crate::pending::PendingReload;
 use crate::service::Service;
 
 /// The right to change a tree, and whom to tell.
@@ -17,6 +18,7 @@ pub(crate) struct Job<'a> {
     pub(crate) service: &'a Service,
     pub(crate) stop: &'a Stop,
     pub(crate) steps: Steps<'a>,
+    pub(crate) pending: PendingReload,
 }
 
 /// Takes the lock, or says that somebody else has it.
@@ -39,12 +41,26 @@ impl<'a> Job<'a> {
     ) -> cli::Result<Self> {
         let mut steps = Steps::new(out);
         let writer = lock(&tree, place, &mut steps)?;
-        Ok(Self { tree, writer, service, stop, steps })
+        let pending = PendingReload::new(&tree, place)?;
+        Ok(Self { tree, writer, service, stop, steps, pending })
+    }
+
+    /// Records that the daemons have to reload, before their files are restored.
+    pub(crate) fn expect_reload(&self) {
+        if self.service.can_reload() {
+            self.pending.set(true);
+        }
     }
 
     /// Takes back what an earlier run left unfinished.
     pub(crate) fn recover(&mut self) -> cli::Result<Vec<Taken>> {
+        if self.tree.unfinished().is_ok_and(|id| id.is_some()) {
+            self.expect_reload();
+        }
         let recovered = self.writer.recover();
+        if recovered.as_ref().is_ok_and(|taken| !taken.is_empty()) {
+            self.expect_reload();
+        }
         if let Err(error @ change::Error::Unconfirmed(_)) = &recovered {
             self.steps.failed("lock", "unconfirmed")?;
             let hint = "`lb-apply confirm` keeps it, `lb-apply undo` reverts it";
@@ -88,6 +104,8 @@ impl<'a> Job<'a> {
     /// Puts the old files back and sees that they serve. Everything is done
     /// first and told then: a full standard output must not stop it half-way.
     pub(crate) fn roll_back(&mut self, id: u64) -> cli::Result {
+        let was_pending = self.pending.is_set();
+        self.expect_reload();
         let taken = self.writer.roll_back(id);
         let mut wrong = Vec::new();
         match &taken {
@@ -96,6 +114,7 @@ impl<'a> Job<'a> {
                 let mut patience = Patience::to_the_last(self.service.patience(), self.stop);
                 // Two questions: a reload that fails leaves the old worker, which may serve well.
                 wrong.extend(self.service.reload(&self.tree, &taken.paths, &mut patience));
+                self.pending.set(was_pending || !wrong.is_empty());
                 wrong.extend(self.service.verify(&mut patience));
             }
         }

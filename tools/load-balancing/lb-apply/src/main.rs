@@ -37,6 +37,15 @@
 //! Journals are in `/var/lib/bareplane/undo/lb-apply/N`, readable only by their
 //! owner. If two balancers share a file system, give each its own `--journal`.
 //!
+//! # Checks
+//!
+//! - stale-file: a complete render no longer has a file of an earlier one, as after a
+//!   change to `--static-pod`. `apply` installs the others; `--prune` removes it
+//! - other-node: an installed file was rendered for another node; `apply` changes
+//!   nothing without `--force`
+//! - unfinished-change, unconfirmed (`plan`): a run was interrupted, or its change
+//!   awaits confirmation
+//!
 //! # Steps
 //!
 //! Each step prints a record when it ends: lock, recover (undoes an earlier run
@@ -45,7 +54,8 @@
 //!
 //! haproxy is reloaded through its master socket, and must then have a new worker
 //! and no failed reload. keepalived is reloaded with SIGHUP, only if `keepalived
-//! -t` accepts the file.
+//! -t` accepts the file. Even if no file changes, `apply` reloads after an interrupted
+//! run, and if haproxy's worker is older than its file.
 //!
 //! # Confirming
 //!
@@ -57,7 +67,7 @@
 //!
 //! # Exit status
 //!
-//! 0 applied, or nothing to change; 1 changes pending (`plan`), or one of the cases
+//! 0 applied, or nothing to change; 1 findings, changes pending (`plan`), or one of the cases
 //! below; 2 invalid arguments or input, or files that do not validate (`validate`):
 //! nothing was changed; 3 another run is active (`locked`), an earlier change is
 //! not confirmed yet (`unconfirmed`), or a daemon does not answer (`unreachable`):
@@ -68,6 +78,7 @@
 //! - `rolled-back`: the old files are restored and work
 //! - `rollback-failed`: the old files could not be restored, or do not work either
 //! - `changed-since`: `undo` refused, because a file was changed since
+//! - `other-target`: `undo` refused, because the journal is from another host
 //! - `verify`: the service does not work after `undo`
 //!
 //! `confirm` returns 1 if no change is waiting.
@@ -88,6 +99,8 @@ mod guard;
 mod input;
 mod job;
 mod patience;
+mod pending;
+mod rendered;
 mod service;
 mod undo;
 mod validate;
@@ -122,6 +135,9 @@ enum Verb {
     Undo {
         /// Number of the journal
         id: Option<u64>,
+        /// Require a journal of this node [default: one of this machine]
+        #[arg(long, value_name = "NAME")]
+        node: Option<String>,
         #[command(flatten)]
         place: Place,
         #[command(flatten)]
@@ -174,6 +190,12 @@ struct What {
     /// Install the files of this node
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Remove the files of an earlier render that this one does not have
+    #[arg(long)]
+    prune: bool,
+    /// Replace files that were rendered for another node
+    #[arg(long)]
+    force: bool,
 }
 
 /// Where files, journals and the lock are.
@@ -221,7 +243,9 @@ fn run(args: &Command, out: &mut cli::Out) -> cli::Result {
     match &args.verb {
         Verb::Plan { what, place } => plan(what, place, out),
         Verb::Apply(args) => apply::run(args, &stop, out),
-        Verb::Undo { id, place, service } => undo::run(*id, place, service, &stop, out),
+        Verb::Undo { id, node, place, service } => {
+            undo::run(*id, node.as_deref(), place, service, &stop, out)
+        }
         Verb::Confirm { place, keep } => guard::confirm(place, *keep, out),
         Verb::Guard { id, confirm_within, place, service } => {
             guard::watch(*id, **confirm_within, place, service, &stop, out)
@@ -230,8 +254,11 @@ fn run(args: &Command, out: &mut cli::Out) -> cli::Result {
 }
 
 fn plan(what: &What, place: &Place, out: &mut cli::Out) -> cli::Result {
-    let set = input::read(&what.input, what.node.as_deref())?;
-    let plan = place.tree(&set.node)?.plan(&set.files).doing("comparing")?;
-    plan.changes().try_for_each(|change| out.emit(change))?;
-    Ok(Answer::from(plan.is_empty()))
+    let mut set = input::read(&what.input, what.node.as_deref())?;
+    let tree = place.tree(&set.node)?;
+    let mut findings = if what.force { Vec::new() } else { rendered::of_other_nodes(&tree, &set)? };
+    findings.extend(rendered::stale(&tree, &mut set, what.prune)?);
+    findings.extend(pending::findings(&tree, place)?);
+    let planned = change_options::plan(&tree, &set.files, out)?;
+    Ok(if out.findings(findings)? == Answer::Yes { planned } else { Answer::No })
 }

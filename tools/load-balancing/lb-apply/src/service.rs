@@ -91,6 +91,24 @@ impl Service {
         self.socket_for(paths).is_some() || self.keepalived_for(paths).is_some()
     }
 
+    pub(crate) fn can_reload(&self) -> bool {
+        self.haproxy_master.is_some() || self.keepalived_pid.is_some()
+    }
+
+    /// Whether this is haproxy's file, and its newest worker was started before the file was written.
+    pub(crate) fn is_outdated(&self, tree: &Tree, path: &Path) -> bool {
+        let is_older = || {
+            let socket =
+                self.haproxy_master.as_ref().filter(|_| Daemon::of(path) == Some(Daemon::Haproxy))?;
+            let processes = Socket::new(socket).processes(Instant::now() + LOOK).ok()?;
+            let uptime_s = processes.iter().map(|process| process.uptime_s).min()?;
+            let age = tree.place(path).ok()?.metadata().ok()?.modified().ok()?.elapsed().ok()?;
+            // haproxy subtracts whole seconds, so its figure may be one too high.
+            Some(uptime_s > age.as_secs() + 1)
+        };
+        is_older().unwrap_or(false)
+    }
+
     /// Whether there is anything to ask.
     pub(crate) fn can_verify(&self) -> bool {
         self.verify_url.is_some() || self.min_up.is_some() || !self.vip.is_empty()

@@ -10,34 +10,57 @@ use crate::service::Service;
 
 pub(crate) fn run(
     id: Option<u64>,
+    node: Option<&str>,
     place: &Place,
     service: &Service,
     stop: &Stop,
     out: &mut Out,
 ) -> cli::Result {
-    let mut job = Job::open(place.tree("localhost")?, place, service, stop, out)?;
+    let tree = place.tree(node.unwrap_or("localhost"))?;
+    let tree = if node.is_some() { tree.explicit_target() } else { tree };
+    let mut job = Job::open(tree, place, service, stop, out)?;
+    let was_pending = job.pending.is_set();
     // What waits to be confirmed need not wait for its end.
     let waiting = job.writer.unconfirmed().doing("reading the journals")?;
-    let undone = match waiting {
-        Some(waiting) if id.is_none_or(|id| id == waiting) => job.writer.roll_back(waiting).map(Some),
-        _ => {
-            // What a killed run left is not the change to undo.
-            for taken in job.recover()? {
-                job.tell(&taken)?;
-                job.steps.done("recover")?;
-            }
-            job.writer.undo(id)
-        }
-    };
-    if let Err(error @ Error::ChangedSince(_)) = &undone {
-        cli::warn(format!("undoing: {error}"));
-        job.steps.failed("undo", "changed-since")?;
-        return Ok(Answer::No);
+    let waiting = waiting.filter(|waiting| id.is_none_or(|id| id == *waiting));
+    // What a killed run left is not the change to undo.
+    let recovered = if waiting.is_none() { job.recover()? } else { Vec::new() };
+    let mut paths = Vec::new();
+    for taken in recovered {
+        job.tell(&taken)?;
+        job.steps.done("recover")?;
+        paths.extend(taken.paths);
     }
-    let Some(taken) = undone.doing("undoing")? else { return Ok(Answer::Yes) };
-    job.tell(&taken)?;
-    // A change that waited is taken back as far as nobody else has touched it.
-    let whole = taken.foreign.is_empty();
-    job.steps.end("undo", whole, (!whole).then_some("changed-since"))?;
-    Ok(Answer::from(job.serve(&taken.paths)? && whole))
+    job.expect_reload();
+    let undone = match waiting {
+        Some(waiting) => job.writer.roll_back(waiting).map(Some),
+        None => job.writer.undo(id),
+    };
+    if let Ok(Some(taken)) = &undone {
+        job.tell(taken)?;
+        // A change that waited is taken back as far as nobody else has touched it.
+        let whole = taken.foreign.is_empty();
+        job.steps.end("undo", whole, (!whole).then_some("changed-since"))?;
+        paths.extend(taken.paths.iter().cloned());
+    }
+    let is_serving = paths.is_empty() || job.serve(&paths)?;
+    if is_serving {
+        job.pending.set(was_pending);
+    }
+    match undone {
+        Err(error @ Error::ChangedSince(_)) => {
+            cli::warn(format!("undoing: {error}"));
+            job.steps.failed("undo", "changed-since")?;
+            Ok(Answer::No)
+        }
+        Err(error @ Error::OtherHost(_)) => {
+            cli::warn_hint(format!("undoing: {error}"), "if this is the same host, name it with --node");
+            job.steps.failed("undo", "other-target")?;
+            Ok(Answer::No)
+        }
+        undone => {
+            let taken = undone.doing("undoing")?;
+            Ok(Answer::from(is_serving && taken.is_none_or(|taken| taken.foreign.is_empty())))
+        }
+    }
 }
