@@ -127,6 +127,14 @@ impl FromStr for Header {
 }
 
 impl Server {
+    /// The text of a `--header`; none if it is not given, or comes from a variable or a file.
+    pub fn plain_header(&self, name: &str) -> Option<&str> {
+        self.access.way.headers.iter().rev().find_map(|header| match &header.value {
+            Value::Text(text) if header.name.eq_ignore_ascii_case(name) => Some(text.as_str()),
+            _ => None,
+        })
+    }
+
     /// The server, to be asked until the look has to be over.
     ///
     /// # Errors
