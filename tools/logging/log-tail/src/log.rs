@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::lookout::Seen;
 use crate::names::{self, Age};
-use crate::part::{Next, Node, Part, unpacked};
+use crate::part::{Next, Node, Part, last_line_start, unpacked};
 use crate::place::{self, Place};
 
 /// Nobody writes to a deleted file for longer, nor a line so slowly.
@@ -142,7 +142,8 @@ impl Log {
     fn meet(&mut self, file: File, name: Option<String>, is_written: bool, look: &Look) -> io::Result<()> {
         let node = Node::of(&file.metadata()?);
         if look.from_end {
-            let place = Place::of(&file, node.bytes)?;
+            let offset = if is_written { last_line_start(&file, node.bytes)? } else { node.bytes };
+            let place = Place::of(&file, offset)?;
             self.parts.push(Part { place, bytes: node.bytes, name, ..Part::new(look.host, file, node) });
             return Ok(());
         }

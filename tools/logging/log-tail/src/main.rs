@@ -28,6 +28,9 @@
 //! Older files of `app.log` are found as `app.log.1`, `app.log-20260131.gz` or `app.2026-01-31.log`,
 //! and those of the kubelet too. A new log is read from its beginning.
 //!
+//! `--from end` skips the complete lines that exist at the first run, and saves this position in `--state`
+//! at once. Later runs continue from there, and read logs that appeared since from their beginning.
+//!
 //! # Output
 //! Lines are printed unchanged. Before them a `log-lines` record gives their source and the number of
 //! bytes that follow; log-parse needs it. For other commands remove these records:

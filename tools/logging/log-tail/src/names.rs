@@ -78,14 +78,15 @@ pub(crate) fn find(pattern: &str, refused: &mut impl FnMut(&Path, &io::Error)) -
     let mut found: Vec<_> = found.into_iter().map(whole).collect();
     found.sort();
     found.dedup();
-    let is_older = |path: &PathBuf| {
-        let name = path.file_name().and_then(|name| name.to_str());
-        found.iter().filter(|other| *other != path && other.parent() == path.parent()).any(|other| {
-            let log = other.file_name().and_then(|name| name.to_str());
-            name.zip(log).is_some_and(|(name, log)| Age::of(name, log).is_some())
-        })
-    };
-    found.iter().filter(|path| !is_older(path)).cloned().collect()
+    found.iter().filter(|path| !found.iter().any(|log| is_older(path, log))).cloned().collect()
+}
+
+/// Whether `path` is the name of a rotated file of `log`.
+pub(crate) fn is_older(path: &Path, log: &Path) -> bool {
+    let names = || path.file_name()?.to_str().zip(log.file_name()?.to_str());
+    path != log
+        && path.parent() == log.parent()
+        && names().is_some_and(|(name, log)| Age::of(name, log).is_some())
 }
 
 /// A folder and all below it; links are not followed.

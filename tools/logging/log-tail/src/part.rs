@@ -242,6 +242,19 @@ impl Part {
     }
 }
 
+/// The offset of the unfinished line at the end of a file of `length` bytes; `length` if there is none,
+/// or if it is too long to be read in one piece.
+pub(crate) fn last_line_start(file: &File, length: u64) -> io::Result<u64> {
+    let start = length.saturating_sub(LINE_BYTES as u64);
+    let mut tail = vec![0; usize::try_from(length - start).unwrap_or(LINE_BYTES)];
+    let read = fill(file, &mut tail, start)?;
+    Ok(match memchr::memrchr(b'\n', &tail[..read]) {
+        Some(end) => start + end as u64 + 1,
+        None if start == 0 && intake::packing(&tail[..read]).is_none() => 0,
+        None => length,
+    })
+}
+
 /// Reads until the room is full or the file ends.
 fn fill(file: &File, room: &mut [u8], from: u64) -> io::Result<usize> {
     let mut read = 0;

@@ -106,6 +106,10 @@ impl<'a> Run<'a> {
             let is_due = looked.is_none_or(|looked| looked.elapsed() >= LOOK);
             if is_due || self.lookout.has_changed() || self.logs.iter().any(Log::was_cut) {
                 self.look(is_last);
+                // Otherwise the next run would start at the end again, and skip what comes until then.
+                if std::mem::take(&mut self.from_end) {
+                    self.sink.save_start(&self.logs)?;
+                }
                 looked = Some(Instant::now());
             }
             let more = self.sink.has_room() && self.read(&mut room, all)?;
@@ -182,9 +186,12 @@ impl<'a> Run<'a> {
             }
             named.extend(found);
         }
-        self.logs.retain(|log| !log.is_over() || named.contains(&log.path));
+        // A log that no pattern finds may just have been rotated, and must keep its position.
+        self.logs.retain(|log| !log.is_over() || named.contains(&log.path) || !log.path.exists());
         let known: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
-        self.logs.extend(named.difference(&known).cloned().map(Log::new));
+        // Between a rotation and the next line, a pattern such as `app.log*` finds only older files.
+        let new = named.difference(&known).filter(|path| !known.iter().any(|log| names::is_older(path, log)));
+        self.logs.extend(new.cloned().map(Log::new));
         let room =
             self.args.state.as_deref().and_then(Path::parent).filter(|folder| !folder.as_os_str().is_empty());
         let (host, hold_bytes, from_end) = (&*self.host, self.args.hold.bytes, self.from_end);
@@ -196,6 +203,10 @@ impl<'a> Run<'a> {
             let lost = log.look(&look, self.lookout.take(&log.path), &mut refused);
             if log.is_missing() {
                 refused(&log.path, &io::Error::other(MISSING));
+            }
+            // A loss is reported by one run, not by each.
+            if lost != Lost::default() {
+                self.sink.touch();
             }
             self.lost.bytes += lost.bytes;
             self.lost.cuts += lost.cuts;
@@ -215,6 +226,7 @@ impl<'a> Run<'a> {
                 );
             }
         }
+        self.logs.retain(|log| !log.is_over() || named.contains(&log.path));
         if let Some(error) = self.alarm.refused.take() {
             let message = format!("watching folders: {error}; checking them ten times a second instead");
             if self.told.insert(message.clone()) {
@@ -222,7 +234,6 @@ impl<'a> Run<'a> {
             }
             self.alarm.refused = Some(error);
         }
-        self.from_end = false;
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]

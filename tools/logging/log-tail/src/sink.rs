@@ -47,8 +47,22 @@ impl Sink<'_> {
         }
         self.lines += count;
         self.bytes += lines.len() as u64;
-        self.since.get_or_insert_with(Instant::now);
+        self.touch();
         Ok(())
+    }
+
+    /// Saves the state before any line is given.
+    pub(crate) fn save_start(&mut self, logs: &[Log]) -> cli::Result<()> {
+        match (&mut self.into, &self.state) {
+            (Some(into), _) => into.keep(&Content::of(logs)).doing(HANDING),
+            (None, Some(state)) => state.keep(logs),
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Notes that the state has changed, so that it is saved even if no line follows.
+    pub(crate) fn touch(&mut self) {
+        self.since.get_or_insert_with(Instant::now);
     }
 
     /// Reading could go on from here.
