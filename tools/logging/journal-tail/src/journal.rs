@@ -10,7 +10,6 @@ use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::{self, JoinHandle};
-use std::time::UNIX_EPOCH;
 
 use cli::{Context, Error};
 
@@ -31,8 +30,8 @@ pub(crate) enum Begin<'a> {
     At(&'a Cursor),
     /// With what comes after this entry, which is there.
     Behind(&'a Cursor),
-    /// As the options say.
-    First,
+    /// With the oldest entry, or at this time in microseconds since 1970.
+    First(Option<u64>),
     /// With the newest entry.
     Newest,
 }
@@ -59,10 +58,10 @@ impl Journal {
             Begin::At(cursor) => words.push(format!("--cursor={}", cursor.0).into()),
             Begin::Behind(cursor) => words.push(format!("--after-cursor={}", cursor.0).into()),
             Begin::Newest => words.push("--lines=1".into()),
-            Begin::First => words.extend(args.since.map(|since| {
-                let since = std::time::SystemTime::from(since).duration_since(UNIX_EPOCH).unwrap_or_default();
-                OsString::from(format!("--since=@{}.{:06}", since.as_secs(), since.subsec_micros()))
-            })),
+            Begin::First(since_us) => words.extend(
+                since_us
+                    .map(|us| OsString::from(format!("--since=@{}.{:06}", us / 1_000_000, us % 1_000_000))),
+            ),
         }
         let mut child = Command::new("journalctl")
             .args(words)

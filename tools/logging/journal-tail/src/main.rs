@@ -33,6 +33,9 @@
 //! `--into` saves events on disk until the pipeline has taken them; see db-extract(1). Without it an
 //! event is done when the reader has taken it from the pipe.
 //!
+//! To skip what is old, give the present time: `--since "$(date --iso-8601=seconds)"`. The first run saves it
+//! in `--state`, also if it finds no entry, and later runs continue from there.
+//!
 //! The journal deletes its oldest files when it is full (`SystemMaxUse=` in journald.conf(5)). If it
 //! deletes unread entries, a warning says how many are missing, and since when.
 //!

@@ -1,5 +1,7 @@
 //! How far reading came, and whether that is still there.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use serde::{Deserialize, Serialize};
 
 /// The form of the state that is written now.
@@ -50,9 +52,24 @@ pub(crate) struct Place {
     first: Option<Cursor>,
     /// How many there were in it.
     count: u64,
+    /// The `--since` of the first run, in microseconds since 1970, until there is a cursor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) since_us: Option<u64>,
 }
 
 impl Place {
+    /// Records where reading starts while there is no cursor; true if that changed. A later time is ignored,
+    /// since a scheduled `--since "$(date …)"` would skip the entries between two runs.
+    pub(crate) fn start_at(&mut self, since: SystemTime) -> bool {
+        let since_us = since.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+        let since_us = u64::try_from(since_us).unwrap_or(u64::MAX);
+        let is_changed = self.cursor.is_none() && self.since_us.is_none_or(|saved| since_us < saved);
+        if is_changed {
+            self.since_us = Some(since_us);
+        }
+        is_changed
+    }
+
     /// Another entry was given.
     pub(crate) fn pass(&mut self, cursor: Cursor) {
         match self.cursor.take() {
@@ -67,6 +84,7 @@ impl Place {
             }
         }
         self.cursor = Some(cursor);
+        self.since_us = None;
     }
 }
 

@@ -94,6 +94,9 @@ impl<'a> Run<'a> {
     }
 
     fn follow(&mut self) -> cli::Result<()> {
+        if self.args.since.is_some_and(|since| self.place.start_at(since.into())) {
+            self.sink.save_start(&self.place)?;
+        }
         let mut counted = None::<Instant>;
         loop {
             self.look()?;
@@ -113,7 +116,7 @@ impl<'a> Run<'a> {
     fn look(&mut self) -> cli::Result<()> {
         let from = self.place.clone();
         let mut resumed = Resumed::new(&from);
-        let mut begin = from.cursor.as_ref().map_or(Begin::First, Begin::At);
+        let mut begin = from.cursor.as_ref().map_or(Begin::First(from.since_us), Begin::At);
         let mut broken;
         let mut is_empty = true;
         loop {
@@ -135,6 +138,8 @@ impl<'a> Run<'a> {
             };
             broken = Cursor(cursor.to_owned());
             self.pass_over(&broken, &mut resumed, &why);
+            // Saves the position even if no entry follows, so that only this run reports the damage.
+            self.sink.give(&[], 0, &self.place)?;
             is_empty = false;
             begin = Begin::Behind(&broken);
         }

@@ -41,6 +41,14 @@ impl Sink<'_> {
         !self.out.is_closed() && self.into.as_ref().is_none_or(Handover::is_open)
     }
 
+    /// Saves the state before any event is given.
+    pub(crate) fn save_start(&mut self, place: &Place) -> cli::Result<()> {
+        match &mut self.into {
+            Some(into) => into.keep(&Content::of(place)).doing(HANDING),
+            None => self.state.save(VERSION, place),
+        }
+    }
+
     /// Gives so many events; reading could go on behind them from `place`.
     pub(crate) fn give(&mut self, rows: &[u8], events: u64, place: &Place) -> cli::Result<()> {
         if let Some(into) = &mut self.into {
