@@ -42,7 +42,8 @@
 //! ```
 //!
 //! Events are on disk within a second. When 16 batches of 32 MiB wait, nothing more is read. The next
-//! run with the same FILE sends them first; batch-list(1) shows them.
+//! run with the same FILE sends them first; batch-list(1) shows them. If sending fails, events are still
+//! saved until the input ends or pauses for a second, or the spool is full.
 //!
 //! # Exit status
 //! 0 all events are stored, or in the file of `--reject`; 1 more were rejected than `--max-reject`

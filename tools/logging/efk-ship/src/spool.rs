@@ -32,13 +32,18 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
     let mut lines = Lines::new(args.events.rows(&stop)?, LINE_BYTES);
     let doing = format!("reading {}", args.events);
     let mut went = Ok(true);
-    while matches!(went, Ok(true)) && spool.is_open() {
+    while matches!(went, Ok(true)) {
         while let Some(line) = lines.take() {
             spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).doing(SPOOLING)?;
         }
         spool.mark(&state).doing(SPOOLING)?;
         while !lines.input().is_ready() && spool.is_open() && !stop.sleep(TICK) {
             spool.tick(&state).doing(SPOOLING)?;
+        }
+        // The source cannot repeat its events: after a failed delivery, those that it has ready are spooled.
+        let can_continue = spool.is_open() || spool.has_room() && lines.input().is_ready_within(BATCH_AGE);
+        if !can_continue {
+            break;
         }
         went = lines.fill().doing(&doing);
     }
