@@ -48,6 +48,12 @@ complains 'no pod has the label teir'
 says '.[0]."kubernetes.labels" == {app: "web"}'
 proved "events say whose they are; names that match nothing are told"
 
+expect 0 enrich --labels tier some
+says '.[0]."kubernetes.labels" == {tier: "front"}'
+proved "a state that was saved with other --labels is refreshed"
+
+KUBECONFIG_FILE=$API_DIR/super-admin.conf POD_UID=$(jq -rs '.[0]."kubernetes.pod.uid"' some) conformance kube-enrich
+
 # As a pod asks, by its service account.
 role='{"metadata":{"name":"logs"},"rules":[{"apiGroups":[""],"resources":["pods"],"verbs":["list"]}]}'
 api POST /apis/rbac.authorization.k8s.io/v1/clusterroles "$role" >/dev/null

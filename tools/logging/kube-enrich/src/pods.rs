@@ -36,6 +36,9 @@ pub(crate) struct Pods {
 struct Known {
     /// When the API was asked last, in seconds since 1970.
     asked: u64,
+    /// The `--node` and `--labels` of that request; absent in the states of early releases.
+    #[serde(default)]
+    selection: Option<(Option<String>, Vec<String>)>,
     pods: BTreeMap<String, Entry>,
 }
 
@@ -65,6 +68,14 @@ impl Pods {
             .node
             .iter()
             .map(|node| format!("&fieldSelector=spec.nodeName%3D{}", http::url_part(node, "")));
+        let mut known: Known = args.state.load(VERSION)?.unwrap_or_default();
+        let selection = (args.node.clone(), args.labels.clone());
+        let is_other_selection = known.selection.as_ref().is_some_and(|saved| *saved != selection);
+        // After the clock was set back, the age of the cache is unknown.
+        if is_other_selection || known.asked > now() {
+            known.asked = 0;
+        }
+        known.selection = Some(selection);
         Ok(Self {
             client: args.cluster.client()?,
             // What the server has in memory is new enough.
@@ -72,7 +83,7 @@ impl Pods {
             labels: args.labels.clone(),
             wait: *args.wait,
             state: args.state.clone(),
-            known: args.state.load(VERSION)?.unwrap_or_default(),
+            known,
             counts: Counts::default(),
             told: false,
         })
