@@ -10,6 +10,8 @@ Keeps saved objects as the documentation has it, and refuses what they refuse:
 That is: no change without a header of their own (400); an import with errors answers 200, and while one
 of them can be resolved nothing is written, though `successResults` has the others; an identifier that
 another space has leads to a copy under a new one; what a newer version has made is refused (422, 400).
+Such a copy has the original's identifier as `originId`. Kibana takes an object of the same origin for the
+imported one, and points references at it. OpenSearch Dashboards has tenants, chosen by a header, instead.
 What they take they migrate, so that it comes back with other names of references and more fields.
 
 Faults: `migrating=N`: the first N requests find it not ready (503). `taken=ID`: somebody else writes this
@@ -106,8 +108,15 @@ def migrated(found: dict) -> dict:
     return kept | {"attributes": attributes, "references": references} | more
 
 
+def same_origin(objects: dict, kind: str, origin: str, imported: set) -> str | None:
+    """The identifier of the object that Kibana takes for one of this origin."""
+    alike = (key[1] for key, found in objects.items() if key[0] == kind and key not in imported and origin in (key[1], found.get("originId")))
+    return next(alike, None) if KIND == "kibana" else None
+
+
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, form: str, *more: object) -> None:
         pass
@@ -138,7 +147,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         url = urllib.parse.urlsplit(self.path)
         space, path = re.fullmatch(r"(?:/s/([^/]+))?/api/(.*)", url.path).groups()
-        objects = SPACES.setdefault(space or "default", {})
+        objects = SPACES.setdefault((space if KIND == "kibana" else self.headers["securitytenant"]) or "default", {})
         query = dict(urllib.parse.parse_qsl(url.query))
         match self.command, path:
             case "GET", "status":
@@ -183,6 +192,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if missing:
                 self.told(400, "Error fetching objects to export" if KIND == "kibana" else "Bad Request", {"attributes": {"objects": missing}})
                 return
+        elif unknown := [kind for kind in asked["type"] if kind not in FORMS]:
+            self.told(400, f"Trying to export non-exportable type(s): {', '.join(unknown)}")
+            return
         else:
             keys = [key for key, found in objects.items() if key[0] in asked["type"] and words(asked.get("search", "")) <= words(found["attributes"])]
         gone = []
@@ -210,7 +222,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.told(422 if KIND == "kibana" else 400, why)
             return
         keys = {(one["type"], one["id"]) for one in found}
-        errors, made = [], []
+        errors, made, destinations = [], [], {}
+        for one in found:
+            key, others = (one["type"], one["id"]), [other for other in SPACES.values() if other is not objects]
+            if key not in objects and (copy := same_origin(objects, key[0], one.get("originId", key[1]), keys)):
+                destinations[key] = copy
+            elif KIND == "kibana" and any(key in other for other in others):
+                destinations[key] = str(uuid.uuid4())
+        for to in (to for one in found for to in one.get("references", [])):
+            key = (to["type"], to["id"])
+            copy = destinations.get(key) if key in keys or key in objects else same_origin(objects, *key, keys)
+            to["id"] = copy or to["id"]
+        keys |= {(kind, name) for (kind, _), name in destinations.items()}
         for one in found:
             key = (one["type"], one["id"])
             missing = [
@@ -223,25 +246,24 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 errors.append(about | {"error": {"type": "unsupported_type"}})
             elif missing:
                 errors.append(about | {"error": {"type": "missing_references", "references": missing}})
-            elif key in objects and not overwrite:
+            elif (key[0], destinations.get(key, key[1])) in objects and not overwrite:
                 errors.append(about | {"error": {"type": "conflict"}})
             else:
                 made.append((one, about))
         resolvable = any(error["error"]["type"] != "unsupported_type" for error in errors)
         results = []
         for one, about in made:
-            why, others = invalid(one), [other for other in SPACES.values() if other is not objects]
+            why = invalid(one)
             if not resolvable and one["id"] == FAULTS.get("taken"):
                 errors.append(about | {"error": {"type": "conflict"}})
                 continue
             if not resolvable and why:
                 errors.append(about | {"error": {"type": "unknown", "statusCode": 400, "error": "Bad Request", "message": why}})
                 continue
-            name = one["id"]
-            if KIND == "kibana" and any((one["type"], name) in other for other in others):
-                name = str(uuid.uuid4())
-                about = about | {"destinationId": name}
-            results.append(about)
+            name = destinations.get((one["type"], one["id"]), one["id"])
+            if name != one["id"]:
+                about, one = about | {"destinationId": name}, {"originId": one["id"]} | one
+            results.append(about | ({"overwrite": True} if (one["type"], name) in objects else {}))
             if not resolvable:
                 objects[one["type"], name] = migrated(one | {"id": name})
                 self.touch(objects[one["type"], name])
@@ -253,6 +275,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 class Server(http.server.ThreadingHTTPServer):
     daemon_threads = True
+
+    def handle_error(self, request: object, client_address: object) -> None:
+        # A client may be killed at any time.
+        if not isinstance(sys.exc_info()[1], ConnectionError):
+            super().handle_error(request, client_address)
 
 
 Server(("127.0.0.1", PORT), Handler).serve_forever()

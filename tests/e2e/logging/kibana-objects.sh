@@ -77,7 +77,8 @@ for kind in kibana osd; do
   sed -i 's/query: "log.level:error"/query: "log.level:warn"/; s/logs-\*/logs-shop-*/; /Events by level/d' shop.yaml
   expect 1 objects apply --journal $kind.undo shop.yaml
   says 'map("\(.record) \(.target)") == ["change search/bareplane.shop.errors", "change dashboard/bareplane.shop.overview",
-    "finding index-pattern/bareplane.shop.logs", "finding visualization/bareplane.shop.overview.traffic"]'
+    "finding index-pattern/bareplane.shop.logs", "finding visualization/bareplane.shop.overview.traffic",
+    "finding visualization/bareplane.shop.overview.events-by-level"] and .[-1].status == "warn"'
   complains "no longer has visualization/bareplane.shop.overview.events-by-level"
   expect 0 objects apply --journal $kind.undo --overwrite --prune shop.yaml
   says 'map("\(.action) \(.target)") == ["update index-pattern/bareplane.shop.logs", "update visualization/bareplane.shop.overview.traffic",

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use cli::{Answer, Out, Result};
 use serde_json::{Value, json};
 
-use crate::object::{DASHBOARD, VIEW, list, name, packed, text, unpacked};
-use crate::store::Store;
+use crate::client::Client;
+use crate::object::{DASHBOARD, VIEW, list, name, packed, references, text, unpacked};
 
 /// Prints dashboards with all that they refer to: those of these titles, or all.
-pub(crate) fn run(store: &Store, titles: &[String], out: &mut Out) -> Result {
+pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
     let question = json!({"type": [DASHBOARD], "includeReferencesDeep": true});
-    let mut objects = store.export(&question)?.unwrap_or_default();
+    let mut objects = client.export(&question)?.unwrap_or_default();
     let summary = objects.iter().position(|it| it["exportedCount"].is_number()).map(|n| objects.remove(n));
     let mut objects: Vec<_> = objects.into_iter().map(unpacked).collect();
     objects.sort_by_key(name);
@@ -20,7 +20,8 @@ pub(crate) fn run(store: &Store, titles: &[String], out: &mut Out) -> Result {
     unknown.iter().for_each(|title| cli::warn(format!("there is no dashboard `{title}`")));
     let wanted = reached(&objects, titles);
     for missing in summary.iter().flat_map(|it| list(&it["missingReferences"])).map(name) {
-        let by = objects.iter().find(|it| wanted.contains(&name(it)) && refers(it).any(|it| it == missing));
+        let by =
+            objects.iter().find(|it| wanted.contains(&name(it)) && references(it).any(|it| it == missing));
         if let Some(by) = by {
             cli::warn(format!("{} refers to {missing}, which does not exist", name(by)));
         }
@@ -35,10 +36,6 @@ fn is_called(object: &Value, title: &str) -> bool {
     text(object, "type") == DASHBOARD && text(&object["attributes"], "title") == title
 }
 
-fn refers(object: &Value) -> impl Iterator<Item = String> {
-    list(&object["references"]).map(name)
-}
-
 /// The dashboards, and what they refer to, and what that refers to.
 fn reached(objects: &[Value], titles: &[String]) -> BTreeSet<String> {
     let is_wanted = |it: &&Value| titles.is_empty() || titles.iter().any(|title| is_called(it, title));
@@ -48,14 +45,14 @@ fn reached(objects: &[Value], titles: &[String]) -> BTreeSet<String> {
         if let Some(object) = objects.iter().find(|it| name(it) == next)
             && reached.insert(next)
         {
-            open.extend(refers(object));
+            open.extend(references(object));
         }
     }
     reached
 }
 
 /// A view without what it learns by being looked at: the fields of its indexes, and how often each was shown.
-fn still(object: &Value) -> Value {
+pub(crate) fn still(object: &Value) -> Value {
     let mut object = object.clone();
     if text(&object, "type") != VIEW {
         return object;

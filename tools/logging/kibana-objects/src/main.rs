@@ -60,9 +60,14 @@
 //! # Managed objects
 //! The description of its objects ends with `Kept as code (shop …)`. Objects without this mark, or
 //! changed by others since, are reported and stay as they are (status 1), unless you use `--overwrite`.
-//! Data views have no description: changing an existing one always needs `--overwrite`, and keeps its
-//! custom formats and fields. `--prune` deletes objects that are no longer in the document, but never
-//! views.
+//! So are objects that were last written from an export, if you apply a document. Data views have no
+//! description: changing an existing one always needs `--overwrite`, and keeps its custom formats and
+//! fields. Colours and controls that users add to the objects of a document stay too.
+//!
+//! An attribute, panel or reference that you take out of the document or the export is removed. An object
+//! that is no longer in the document stays, with a warning. `--prune` deletes it, but never a view, a copy
+//! that a user saved, or an object that another one still refers to. `undo` does not delete the last
+//! either.
 //!
 //! # Export
 //! `export` prints dashboards with all objects they need, in a form that suits version control. `apply`
@@ -75,7 +80,11 @@
 //!
 //! # Spaces
 //! To use another than the default space, add `--space`. `OpenSearch` Dashboards has tenants instead:
-//! `--header securitytenant=NAME`.
+//! `--header securitytenant=NAME`. `undo` refuses another URL, space or tenant than that of the last apply.
+//!
+//! Kibana takes a copy of an object ("Copy to space", or an import) for the object itself, and would replace
+//! it. If the space has such a copy, the object and those that refer to it are reported and not written,
+//! even with `--overwrite`.
 //!
 //! # Exit status
 //! 0 everything is in line with the document; 1 something differs or was not changed, or there is no
@@ -83,8 +92,11 @@
 //! answer.
 
 mod chart;
+mod client;
+mod compare;
 mod document;
 mod export;
+mod import;
 mod measure;
 mod object;
 mod render;
@@ -100,8 +112,9 @@ use cli::{Answer, Duration, Error, Input, Look, Out};
 use http_options::Server;
 use serde_json::Value;
 
+use crate::client::Client;
 use crate::object::Mark;
-use crate::store::Store;
+use crate::store::{Owner, Store};
 
 #[derive(Parser)]
 struct Args {
@@ -161,8 +174,8 @@ struct Kibana {
 #[derive(Default)]
 struct Kept {
     objects: Vec<Value>,
-    /// The word in the descriptions of a document's objects; none if it is a file of objects.
-    token: Option<String>,
+    /// None for a file of objects.
+    owner: Option<Owner>,
 }
 
 /// A file of objects may be as long as servers take one.
@@ -183,7 +196,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Job::Export { titles, place, timeout } => {
             let look = Look::within(**timeout)?;
-            export::run(&place.store(&look)?, titles, out)
+            export::run(&place.client(&look)?, titles, out)
         }
         Job::Keep(verb) => keep(verb, out),
     }
@@ -197,10 +210,10 @@ fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
     // The document is read before the server is reached, and says how its objects are found there.
     let read = RefCell::new(Kept::default());
     let open = |kibana: &Kibana, look: &Look| {
-        let store = kibana.place.store(look)?;
-        let Kept { objects, token } = read.take();
-        store.is_new_enough(&objects)?;
-        Ok(Store { overwrite: kibana.overwrite, prune: kibana.prune, token, ..store })
+        let client = kibana.place.client(look)?;
+        let Kept { objects, owner } = read.take();
+        client.is_new_enough(&objects)?;
+        Store::open(client, &objects, owner, kibana.overwrite, kibana.prune)
     };
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let kept = kept(input, space)?;
@@ -215,9 +228,14 @@ fn keep(verb: &Verb<Kibana>, out: &mut Out) -> cli::Result {
 }
 
 impl Place {
-    fn store(&self, look: &Look) -> cli::Result<Store> {
-        let site = self.server.site(look)?;
-        Ok(Store { site, space: self.space.clone(), overwrite: false, prune: false, token: None })
+    fn client(&self, look: &Look) -> cli::Result<Client> {
+        let tenant =
+            ["securitytenant", "security_tenant"].iter().find_map(|name| self.server.plain_header(name));
+        Ok(Client {
+            site: self.server.site(look)?,
+            space: self.space.clone(),
+            tenant: tenant.map(str::to_owned),
+        })
     }
 }
 
@@ -227,11 +245,11 @@ fn kept(input: &Input, space: Option<&str>) -> cli::Result<Kept> {
         if text.trim_start().starts_with('{') && text.contains("\"attributes\"") {
             let mut objects = saved::parse(text)?;
             objects.iter_mut().for_each(Mark::put_of_file);
-            return Ok(Kept { objects, token: None });
+            return Ok(Kept { objects, owner: None });
         }
         let document = document::parse(text)
             .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>())?;
-        Ok(Kept { objects: render::objects(&document, space), token: Some(render::token(&document, space)) })
+        Ok(Kept { objects: render::objects(&document, space), owner: Some(Owner::new(&document, space)) })
     })?;
     if kept.objects.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "there are no views, searches or dashboards"));

@@ -12,7 +12,7 @@ const TEXTS: [&str; 5] = ["visState", "uiStateJSON", "searchSourceJSON", "panels
 const RESTLESS: [&str; 6] = ["version", "updated_at", "updated_by", "created_at", "created_by", "namespaces"];
 /// Names of what says something, in whatever depth. Servers add others of their own when they take an
 /// object, and again with later versions; these do not make it another one.
-const KNOWN: [&str; 34] = [
+pub(crate) const KNOWN: [&str; 34] = [
     "aggs",
     "attributes",
     "columns",
@@ -108,6 +108,11 @@ pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
+/// The names of the objects that an object refers to.
+pub(crate) fn references(object: &Value) -> impl Iterator<Item = String> {
+    list(&object["references"]).map(name)
+}
+
 /// What an object says, however a server has put it.
 pub(crate) fn meaning(object: &Value) -> Value {
     let mut attributes = object["attributes"].clone();
@@ -178,7 +183,7 @@ pub(crate) struct Mark {
 
 const BEGINS: &str = "Kept as code (";
 /// In the place of a document's token: the object comes from a file of objects.
-const FILE: &str = "file";
+pub(crate) const FILE: &str = "file";
 
 impl Mark {
     /// A description, and the mark at its end.
@@ -236,7 +241,7 @@ pub(crate) fn word(text: &str) -> String {
     files::sha256_hex(text.as_bytes())[..8].to_owned()
 }
 
-fn known(value: &Value) -> Value {
+pub(crate) fn known(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
             let fields = fields.iter().filter(|(name, _)| KNOWN.contains(&name.as_str()));

@@ -18,6 +18,8 @@ const PANELS: &str = "7.10.0";
 /// Where an object refers to its view.
 const INDEX: &str = "kibanaSavedObjectMeta.searchSourceJSON.index";
 const COLUMNS: u8 = 48;
+/// Starts the ID of each object of a document.
+pub(crate) const ID_PREFIX: &str = "bareplane.";
 
 /// Where a document goes: its identifiers are its own in each space.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +31,11 @@ pub(crate) struct Render<'a> {
 /// A word for a document in a space: its objects have it in their description.
 pub(crate) fn token(document: &Document, space: Option<&str>) -> String {
     word(&format!("{}@{}", document.name, space.unwrap_or_default()))
+}
+
+/// The start and the end of the IDs of a document's objects in a space.
+pub(crate) fn id_affixes(document: &Document, space: Option<&str>) -> (String, String) {
+    (format!("{ID_PREFIX}{}.", document.name), space.map(|space| format!("@{space}")).unwrap_or_default())
 }
 
 /// All objects, each after those it refers to.
@@ -55,8 +62,8 @@ pub(crate) fn objects(document: &Document, space: Option<&str>) -> Vec<Value> {
 impl Render<'_> {
     /// `bareplane.logs.overview.errors`; one identifier is one object of a server, in whichever space.
     fn id(self, steps: &[&str]) -> String {
-        let name = [&["bareplane", &self.document.name], steps].concat().join(".");
-        self.space.map_or(name.clone(), |space| format!("{name}@{space}"))
+        let (prefix, suffix) = id_affixes(self.document, self.space);
+        format!("{prefix}{}{suffix}", steps.join("."))
     }
 
     fn view(self, name: &str, view: &View) -> Value {

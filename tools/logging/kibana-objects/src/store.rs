@@ -1,201 +1,168 @@
-//! The objects that a Kibana has, or an `OpenSearch` Dashboards.
-//!
-//! Only export and import are asked where they will do: the interface to single objects will go away.
-//! <https://www.elastic.co/docs/api/doc/kibana/operation/operation-post-saved-objects-import>
+//! The saved objects of a space, as objects of the change engine.
 
-use change_options::{Objects, Refused, Wanted, contains};
+use std::collections::BTreeSet;
+
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
-use http_options::{Request, Site, url_part};
+use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
-use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, list, meaning, name, packed, text, unpacked};
+use crate::client::Client;
+use crate::document::Document;
+use crate::import::{self, Live};
+use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, name, references, text};
+use crate::{compare, render};
 
-/// No export is longer.
-const EXPORT_BYTES: u64 = 256 << 20;
-/// Servers read what older ones have exported, and not the other way round.
-const NEWER: &str = "export them from a server that is not newer than this one";
+/// The types that can refer to a view, a search or a chart.
+const REFERRING_TYPES: [&str; 5] = [DASHBOARD, SEARCH, CHART, "lens", "map"];
+const LEFT_OVER: Rule =
+    Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Low, "the document no longer has it")
+        .fix("remove it with --prune");
 
-/// A server, in one of its spaces.
+/// Recognises the objects of one document in one space.
+#[derive(Debug)]
+pub(crate) struct Owner {
+    token: String,
+    id_affixes: (String, String),
+}
+
+impl Owner {
+    pub(crate) fn new(document: &Document, space: Option<&str>) -> Self {
+        Self { token: render::token(document, space), id_affixes: render::id_affixes(document, space) }
+    }
+
+    /// A copy that a user saves has the mark too, but an ID of its own.
+    fn owns(&self, object: &Value) -> bool {
+        let (id, (prefix, suffix)) = (text(object, "id"), &self.id_affixes);
+        id.starts_with(prefix)
+            && id.ends_with(suffix)
+            && Mark::of(object).is_some_and(|it| it.token == self.token)
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Store {
-    pub(crate) site: Site,
-    pub(crate) space: Option<String>,
-    /// Replace what somebody else has changed.
-    pub(crate) overwrite: bool,
+    client: Client,
+    /// None for a file of objects, and for undo.
+    owner: Option<Owner>,
+    /// Replace what others have changed.
+    overwrite: bool,
     /// Remove what the document no longer has.
-    pub(crate) prune: bool,
-    /// The word by which the document's objects are found; none if it is a file of objects.
-    pub(crate) token: Option<String>,
+    prune: bool,
+    cache: Live,
+    /// The objects that cannot be imported because of a copy.
+    copied: Vec<Refused>,
+    /// The objects that stay without `prune`.
+    unpruned: Vec<String>,
 }
 
 impl Store {
-    fn request(&self, method: &str, path: &str) -> Request {
-        let space = self.space.as_ref().map(|space| format!("/s/{}", url_part(space, "")));
-        let url = self.site.at(&format!("{}/api/{path}", space.unwrap_or_default()));
-        // Each of the two wants to see its own, and does not mind the other's.
-        Request::new(method, &url).header("kbn-xsrf", "true").header("osd-xsrf", "true")
+    pub(crate) fn open(
+        client: Client,
+        objects: &[Value],
+        owner: Option<Owner>,
+        overwrite: bool,
+        prune: bool,
+    ) -> Result<Self> {
+        let objects: Vec<_> = objects.iter().collect();
+        let cache = import::read_all(&client, &objects)?;
+        let copied = import::refuse_copied(&client, &objects, &cache)?;
+        Ok(Self { client, owner, overwrite, prune, cache, copied, unpruned: Vec::new() })
     }
 
-    /// Refuses what a newer server has exported, before anything is sent.
-    pub(crate) fn is_new_enough(&self, objects: &[Value]) -> Result<()> {
-        let numbers =
-            |version: &str| version.split('.').map_while(|it| it.parse::<u32>().ok()).collect::<Vec<_>>();
-        let made = objects.iter().map(|it| text(it, "coreMigrationVersion")).max_by_key(|it| numbers(it));
-        let Some(made) = made.filter(|it| !it.is_empty()) else { return Ok(()) };
-        let status: Value = self.site.ask(&self.request("GET", "status"))?;
-        let here = text(&status["version"], "number");
-        if numbers(made) <= numbers(here) || here.is_empty() {
-            return Ok(());
+    /// Deletes objects, except those that a remaining object refers to.
+    fn delete_unused(&self, names: &[&str]) -> Result<Vec<Refused>> {
+        let mut referring = Vec::new();
+        for kind in REFERRING_TYPES {
+            referring.extend(self.client.list(kind)?);
         }
-        let why = format!("the objects are from version {made}, but the server is {here}");
-        Err(Error::invalid(format!("asking {}", self.site.at("")), why).hint(NEWER))
-    }
-
-    /// What an export brings; none if an object that was asked for is not there.
-    pub(crate) fn export(&self, question: &Value) -> Result<Option<Vec<Value>>> {
-        let request =
-            self.request("POST", "saved_objects/_export").header("content-type", "application/json");
-        let request = request.body(question.to_string());
-        let text = self.site.patiently(&request, |answer| {
-            if answer.status() != 400 {
-                return answer.success()?.text(EXPORT_BYTES).map(Some);
-            }
-            let told: Value = answer.json(EXPORT_BYTES)?;
-            let is_missing = list(&told["attributes"]["objects"]).any(|it| it["error"]["statusCode"] == 404);
-            let text = text(&told, "message").to_owned();
-            if is_missing {
-                Ok(None)
-            } else {
-                Err(http::Error::Status { status: 400, retry_after: None, text })
-            }
-        })?;
-        let Some(text) = text else { return Ok(None) };
-        let lines = text.lines().filter(|line| !line.trim().is_empty()).map(serde_json::from_str::<Value>);
-        let objects = lines.map(|line| match line {
-            Ok(object) if object.is_object() => Ok(object),
-            _ => Err(Error::invalid(format!("asking {}", request.url()), "the answer is not an export")),
-        });
-        objects.collect::<Result<_>>().map(Some)
-    }
-
-    /// Puts objects there, and tells which ones the server does not take.
-    fn import(&self, changes: &[(&str, &Value)]) -> Result<Vec<Refused>> {
-        let mut lines = String::new();
-        for (name, object) in changes {
-            lines += &format!("{}\n", packed(&self.with_what_is_there(name, object)?));
+        let mut unused: BTreeSet<_> = names.iter().map(|it| (*it).to_owned()).collect();
+        let mut refused = Vec::new();
+        while let Some((used, user)) = referring
+            .iter()
+            .filter(|object| !unused.contains(&name(object)))
+            .find_map(|object| Some((references(object).find(|it| unused.contains(it))?, object)))
+        {
+            unused.remove(&used);
+            let by = format!("{} ({}) refers to it", name(user), text(&user["attributes"], "title"));
+            refused.push(Refused {
+                name: used,
+                by,
+                fix: Some("change or delete that object first".to_owned()),
+            });
         }
-        let border = files::sha256_hex(lines.as_bytes());
-        let body = format!(
-            "--{border}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"objects.ndjson\"\r\n\
-             content-type: application/ndjson\r\n\r\n{lines}\r\n--{border}--\r\n"
-        );
-        let request = self
-            .request("POST", "saved_objects/_import?overwrite=true")
-            .header("content-type", &format!("multipart/form-data; boundary={border}"));
-        let answer: Value = self.site.ask(&request.body(body)).map_err(hinted)?;
-        let mut refused: Vec<_> = list(&answer["errors"]).map(refusal).collect();
-        self.undo_copies(&answer, &mut refused)?;
-        // Then it may have written the others, or none at all.
-        for (name, object) in changes.iter().filter(|_| answer["success"] != true) {
-            let is_known = refused.iter().any(|it| it.name == *name);
-            if !is_known && !self.find(name)?.is_some_and(|there| self.same(&there, object)) {
-                let by = "not written, since others are refused".to_owned();
-                refused.push(Refused { name: (*name).to_owned(), by, fix: None });
-            }
-        }
+        names.iter().filter(|it| unused.contains(**it)).try_for_each(|it| self.client.delete(it))?;
         Ok(refused)
     }
-
-    /// People give views formats and fields of their own: these stay.
-    fn with_what_is_there(&self, name: &str, object: &Value) -> Result<Value> {
-        let mut object = object.clone();
-        let there = if text(&object, "type") == VIEW { self.find(name)? } else { None };
-        for (field, value) in there.iter().filter_map(|it| it["attributes"].as_object()).flatten() {
-            if object["attributes"].get(field).is_none() {
-                object["attributes"][field] = value.clone();
-            }
-        }
-        Ok(object)
-    }
-
-    /// Where another space has an object under the same identifier, Kibana makes one under another.
-    fn undo_copies(&self, answer: &Value, refused: &mut Vec<Refused>) -> Result<()> {
-        for copy in list(&answer["successResults"]).filter(|it| it["destinationId"].is_string()) {
-            self.delete(&format!("{}/{}", text(copy, "type"), text(copy, "destinationId")))?;
-            let by = "another space has an object with this identifier".to_owned();
-            let fix = Some("import it on another server, or write your own document".to_owned());
-            refused.push(Refused { name: name(copy), by, fix });
-        }
-        Ok(())
-    }
-
-    fn find(&self, name: &str) -> Result<Option<Value>> {
-        let (kind, id) = name.split_once('/').unwrap_or_default();
-        let question = json!({"objects": [{"type": kind, "id": id}], "excludeExportDetails": true});
-        Ok(self.export(&question)?.and_then(|mut found| found.pop()).map(unpacked))
-    }
-
-    fn delete(&self, name: &str) -> Result<()> {
-        let request = self.request("DELETE", &format!("saved_objects/{}", url_part(name, "/")));
-        self.site.patiently(&request, |answer| match answer.status() {
-            404 => Ok(()),
-            _ => answer.success().map(drop),
-        })
-    }
 }
 
-/// What the server says of an object that it does not take.
-fn refusal(error: &Value) -> Refused {
-    let why = &error["error"];
-    let missing: Vec<_> = list(&why["references"]).map(name).collect();
-    let more = if missing.is_empty() { text(why, "message").to_owned() } else { missing.join(", ") };
-    let by =
-        [text(why, "type"), &more].iter().filter(|it| !it.is_empty()).copied().collect::<Vec<_>>().join(": ");
-    let fix = match text(why, "type") {
-        "missing_references" => Some("create what it refers to first"),
-        "unsupported_type" => Some("this server has no such objects: take it out of the file"),
-        _ => None,
-    };
-    Refused { name: name(error), by, fix: fix.map(str::to_owned) }
-}
-
-fn hinted(error: Error) -> Error {
-    if error.to_string().contains("more recent version of") {
-        return error.hint(NEWER);
-    }
-    error
+fn needs_overwrite(name: &str, reason: &str) -> Refused {
+    let fix = Some("save it with `export`, or replace it with --overwrite".to_owned());
+    Refused { name: name.to_owned(), by: reason.to_owned(), fix }
 }
 
 impl Objects for Store {
+    /// The UUID in Kibana's status belongs to one process of a deployment, so the URL has to do.
+    fn target(&mut self) -> Result<Target> {
+        let Client { site, space, tenant } = &self.client;
+        let target = Target::new("url", site.at("")).with("space", space.as_deref().unwrap_or("default"));
+        Ok(target.with("tenant", tenant.as_deref().unwrap_or("default")))
+    }
+
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
-        self.find(name)
+        if let Some(cached) = self.cache.get(name) {
+            return Ok(cached.clone());
+        }
+        let object = self.client.find(name)?;
+        self.cache.insert(name.to_owned(), object.clone());
+        Ok(object)
+    }
+
+    fn invalidate_cache(&mut self) {
+        self.cache.clear();
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        match self.import(&[(name, object)])?.pop() {
+        match import::run(&self.client, &[object])?.pop() {
             None => Ok(()),
             Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.by)),
         }
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        self.delete(name)
+        self.client.delete(name)
     }
 
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
-        contains(&meaning(there), &meaning(wanted))
+    fn same(&self, live: &Value, wanted: &Value) -> bool {
+        compare::is_same(live, wanted)
     }
 
-    fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
-        let by = match Mark::of(there) {
+    fn merged(
+        &self,
+        name: &str,
+        live: Option<&Value>,
+        wanted: &Value,
+    ) -> std::result::Result<Value, Refused> {
+        match self.copied.iter().find(|it| it.name == name) {
+            Some(refused) => Err(refused.clone()),
+            None => Ok(live.map_or_else(|| wanted.clone(), |live| compare::merge(live, wanted))),
+        }
+    }
+
+    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
+        let reason = match Mark::of(live) {
             _ if self.overwrite => return None,
-            Some(mark) if mark.fits(there) => return None,
-            Some(_) => "it was changed since kibana-objects wrote it",
-            None if text(there, "type") == VIEW => "it differs, and a view does not record who changed it",
+            Some(mark) if !mark.fits(live) => "it was changed since kibana-objects wrote it",
+            Some(_) if self.owner.as_ref().is_none_or(|owner| owner.owns(live)) => return None,
+            Some(_) => "it was written from an export, or from another document",
+            None if text(live, "type") == VIEW => "it differs, and a view does not record who changed it",
             None => "not managed here: its description has no mark of kibana-objects",
         };
-        let fix = Some("save it with `export`, or replace it with --overwrite".to_owned());
-        Some(Refused { name: name.to_owned(), by: by.to_owned(), fix })
+        Some(needs_overwrite(name, reason))
+    }
+
+    fn is_edited(&self, live: &Value, read_back: &Value) -> bool {
+        compare::is_edited(live, read_back)
     }
 
     fn at_once(&self) -> usize {
@@ -203,28 +170,30 @@ impl Objects for Store {
     }
 
     fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
-        let written: Vec<_> =
-            changes.iter().filter_map(|one| Some((one.name.as_str(), one.object.as_ref()?))).collect();
-        let mut refused = if written.is_empty() { Vec::new() } else { self.import(&written)? };
-        let is_well = refused.is_empty();
-        for one in changes.iter().filter(|one| one.object.is_none()) {
-            if is_well {
-                self.delete(&one.name)?;
-            } else {
-                // What was refused may still show it.
-                let by = "not removed, since others are refused".to_owned();
-                refused.push(Refused { name: one.name.clone(), by, fix: None });
-            }
+        let written: Vec<_> = changes.iter().filter_map(|one| one.object.as_ref()).collect();
+        let removed: Vec<_> =
+            changes.iter().filter(|one| one.object.is_none()).map(|one| one.name.as_str()).collect();
+        let mut refused = import::run(&self.client, &written)?;
+        if !refused.is_empty() {
+            // What was refused may still show them.
+            let by = "not removed, since others are refused";
+            refused.extend(removed.iter().map(|it| Refused {
+                name: (*it).to_owned(),
+                by: by.to_owned(),
+                fix: None,
+            }));
+        } else if !removed.is_empty() {
+            refused = self.delete_unused(&removed)?;
         }
         Ok(refused)
     }
 
     fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
-        let Some(token) = &self.token else { return Ok(Vec::new()) };
+        let Some(owner) = &self.owner else { return Ok(Vec::new()) };
         let question =
-            json!({"type": [DASHBOARD, SEARCH, CHART], "search": token, "excludeExportDetails": true});
-        let found = self.export(&question)?.unwrap_or_default();
-        let ours = found.iter().filter(|it| Mark::of(it).is_some_and(|mark| mark.token == *token));
+            json!({"type": [DASHBOARD, SEARCH, CHART], "search": owner.token, "excludeExportDetails": true});
+        let found = self.client.export(&question)?.unwrap_or_default();
+        let ours = found.iter().filter(|it| owner.owns(it));
         let mut names: Vec<_> =
             ours.map(name).filter(|it| wanted.iter().all(|one| one.name != *it)).collect();
         // By their names dashboards go before what they show.
@@ -234,8 +203,12 @@ impl Objects for Store {
                 format!("the document no longer has {}", names.join(", ")),
                 "remove them with --prune",
             );
-            names.clear();
+            self.unpruned = std::mem::take(&mut names);
         }
         Ok(names)
+    }
+
+    fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
+        Ok(self.unpruned.iter().map(|name| LEFT_OVER.found(name, Status::Warn)).collect())
     }
 }

@@ -1,0 +1,141 @@
+//! Imports objects without replacing the copies that users made of them.
+//!
+//! An ID is unique across all spaces, so a copy in another space gets a new ID, and the original's as its
+//! `originId`. An import that finds no object with an ID replaces the one with the same origin instead.
+//! Source: `check_origin_conflicts.ts` in Kibana's repository.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use change_options::Refused;
+use cli::Result;
+use serde_json::Value;
+
+use crate::client::Client;
+use crate::compare::is_same;
+use crate::object::{list, name, references, text};
+
+/// Live objects by name; `None` if one does not exist.
+pub(crate) type Live = BTreeMap<String, Option<Value>>;
+
+pub(crate) fn read_all(client: &Client, objects: &[&Value]) -> Result<Live> {
+    objects.iter().map(|object| Ok((name(object), client.find(&name(object))?))).collect()
+}
+
+/// Refuses the new objects whose import would replace a copy, and all that refer to them.
+pub(crate) fn refuse_copied(client: &Client, objects: &[&Value], live: &Live) -> Result<Vec<Refused>> {
+    let new: Vec<_> = objects.iter().filter(|it| live.get(&name(it)).is_none_or(Option::is_none)).collect();
+    let mut refused = Vec::new();
+    for kind in new.iter().map(|it| text(it, "type")).collect::<BTreeSet<_>>() {
+        let existing = client.list(kind)?;
+        for object in new.iter().filter(|it| text(it, "type") == kind) {
+            let origin = object["originId"].as_str().unwrap_or(text(object, "id"));
+            if let Some(copy) = existing.iter().find(|it| it["id"] == origin || it["originId"] == origin) {
+                let title = text(&copy["attributes"], "title");
+                refused.push(Refused {
+                    name: name(object),
+                    by: format!(
+                        "an import would replace {} ({title}), which has the same origin",
+                        name(copy)
+                    ),
+                    fix: Some("export that object and apply its export, or delete it".to_owned()),
+                });
+            }
+        }
+    }
+    refuse_dependents(objects, &mut refused);
+    Ok(refused)
+}
+
+/// Adds the objects that refer to a refused one, directly or not.
+fn refuse_dependents(objects: &[&Value], refused: &mut Vec<Refused>) {
+    let mut next = 0;
+    while let Some(missing) = refused.get(next).map(|it| it.name.clone()) {
+        for object in objects.iter().filter(|object| references(object).any(|it| it == missing)) {
+            if refused.iter().all(|it| it.name != name(object)) {
+                let by = format!("it refers to {missing}, which is not written");
+                refused.push(Refused { name: name(object), by, fix: None });
+            }
+        }
+        next += 1;
+    }
+}
+
+/// Imports objects, and returns those that are not written.
+pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<Refused>> {
+    let before = read_all(client, objects)?;
+    let mut refused = refuse_copied(client, objects, &before)?;
+    let is_refused = |refused: &[Refused], object: &Value| refused.iter().any(|it| it.name == name(object));
+    let objects: Vec<_> = objects.iter().copied().filter(|it| !is_refused(&refused, it)).collect();
+    if objects.is_empty() {
+        return Ok(refused);
+    }
+    let report = client.import(&objects)?;
+    refused.extend(list(&report["errors"]).map(refusal));
+    for reverted in revert_redirected(client, &report, &objects, &before)? {
+        if refused.iter().all(|it| it.name != reverted.name) {
+            refused.push(reverted);
+        }
+    }
+    // After an error the server may have written the other objects, or none at all.
+    for object in objects.iter().filter(|_| report["success"] != true) {
+        if !is_refused(&refused, object)
+            && !client.find(&name(object))?.is_some_and(|it| is_same(&it, object))
+        {
+            let by = "not written, since others are refused".to_owned();
+            refused.push(Refused { name: name(object), by, fix: None });
+        }
+    }
+    Ok(refused)
+}
+
+/// If another space has an object's ID, Kibana stores it under a new one and rewrites the references to it.
+/// Reverts both, since the next run could not find these objects.
+fn revert_redirected(
+    client: &Client,
+    report: &Value,
+    objects: &[&Value],
+    before: &Live,
+) -> Result<Vec<Refused>> {
+    let mut refused = Vec::new();
+    let mut created = Vec::new();
+    for result in list(&report["successResults"]).filter(|it| it["destinationId"].is_string()) {
+        let destination = format!("{}/{}", text(result, "type"), text(result, "destinationId"));
+        let (by, fix) = if result["overwrite"] == true {
+            (format!("it was imported over {destination}, a copy that was made meanwhile"), None)
+        } else {
+            created.push(destination);
+            let fix = "import it on another server, or write your own document".to_owned();
+            ("another space has an object with this identifier".to_owned(), Some(fix))
+        };
+        refused.push(Refused { name: name(result), by, fix });
+    }
+    let redirected = refused.len();
+    refuse_dependents(objects, &mut refused);
+    let mut replaced = Vec::new();
+    for dependent in &refused[redirected..] {
+        match before.get(&dependent.name) {
+            Some(Some(object)) => replaced.push(object),
+            _ => client.delete(&dependent.name)?,
+        }
+    }
+    if !replaced.is_empty() {
+        client.import(&replaced)?;
+    }
+    created.iter().try_for_each(|name| client.delete(name))?;
+    Ok(refused)
+}
+
+/// What the server says of an object that it does not take.
+fn refusal(error: &Value) -> Refused {
+    let why = &error["error"];
+    let missing: Vec<_> = list(&why["references"]).map(name).collect();
+    let more = if missing.is_empty() { text(why, "message").to_owned() } else { missing.join(", ") };
+    let by =
+        [text(why, "type"), &more].iter().filter(|it| !it.is_empty()).copied().collect::<Vec<_>>().join(": ");
+    let fix = match text(why, "type") {
+        "missing_references" => Some("create what it refers to first"),
+        "unsupported_type" => Some("this server has no such objects: take it out of the file"),
+        _ => None,
+    };
+    Refused { name: name(error), by, fix: fix.map(str::to_owned) }
+}
