@@ -1,27 +1,70 @@
-"""What the servers that tests can have lack: lifecycles. lifecycles.py PORT URL [CA]
+"""Adds lifecycles to the servers that tests can have, which lack them. lifecycles.py PORT URL [CA]
 
-Passes all questions on to the server at URL. Policies it keeps itself, as the documentation of
-Elasticsearch (_ilm) and OpenSearch (_plugins/_ism) has them: with what these add, and a policy
-of OpenSearch is replaced only for somebody who has seen the one that is there. The server does
-not know the setting that names a policy either, so this is kept here too.
+A proxy for the server at URL that implements ILM and ISM as documented, except that no time passes:
+
+- Policies come back with the defaults that the servers add. ISM replaces one only if the request names its version.
+- The setting `index.lifecycle.name` is stored here, and an index gets it from its template.
+- ISM attaches a copy of the policy to a new index. `change_policy` replaces the copy at the next run of ISM.
+- `GET /` and `GET /_data_stream`, which the test archive of Elasticsearch lacks, are answered from other APIs.
+
+`PUT /_test` takes `{"uuid": TEXT}`, to pose as another cluster, and `{"ism_paused": true}`, to delay ISM's runs.
 """
 
+import copy
+import fnmatch
 import http.client
 import http.server
 import json
 import ssl
 import sys
+import threading
+import time
 import urllib.parse
 
 PORT, URL = int(sys.argv[1]), urllib.parse.urlsplit(sys.argv[2])
 TRUST = ssl.create_default_context(cafile=sys.argv[3]) if len(sys.argv) > 3 else None
 ILM, ISM, TEMPLATE = "/_ilm/policy/", "/_plugins/_ism/policies/", "/_index_template/"
 POLICIES: dict[str, tuple[int, dict]] = {}
+# `index.lifecycle` by template.
 NAMED: dict[str, dict] = {}
+# By backing index: its `data_stream`, its `ilm` setting, its copy of an `ism` policy, and a `pending` policy ID.
+INDEXES: dict[str, dict] = {}
+CONTROL: dict = {}
+LOCK = threading.Lock()
+
+
+def best_match(name: str, templates: list[tuple[str, dict]]) -> str | None:
+    matching = [(template.get("priority", 0), key) for key, template in templates
+                if any(fnmatch.fnmatchcase(name, pattern) for pattern in template["index_patterns"])]
+    return max(matching)[1] if matching else None
+
+
+def ism_templates() -> list[tuple[str, dict]]:
+    return [(path, template) for path, (_, policy) in POLICIES.items() for template in policy.get("ism_template") or []]
+
+
+def with_defaults(path: str, policy: dict) -> dict:
+    if path.startswith(ILM):
+        if "delete" in policy["phases"]:
+            policy["phases"]["delete"]["actions"]["delete"].setdefault("delete_searchable_snapshot", True)
+        return policy
+    now = time.time_ns() // 1_000_000
+    for action in (action for state in policy["states"] for action in state["actions"]):
+        action.setdefault("retry", {"count": 3, "backoff": "exponential", "delay": "1m"})
+        action.get("rollover", {}).setdefault("copy_alias", False)
+    templates = [template | {"last_updated_time": now} for template in policy.get("ism_template") or []]
+    added = {"policy_id": path.removeprefix(ISM), "last_updated_time": now, "schema_version": 21, "ism_template": templates or None}
+    return {"error_notification": None} | policy | added
+
+
+def error(status: int, kind: str, reason: str) -> tuple[int, dict]:
+    return status, {"error": {"type": kind, "reason": reason}, "status": status}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+    upstream: http.client.HTTPConnection | None = None
 
     def log_message(self, form: str, *words: object) -> None:
         pass
@@ -33,49 +76,140 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def forward(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
+        if self.upstream is None:
+            way = http.client.HTTPSConnection if TRUST else http.client.HTTPConnection
+            self.upstream = way(URL.hostname or "", URL.port, timeout=60, **({"context": TRUST} if TRUST else {}))
+        names = ("authorization", "content-type")
+        self.upstream.request(method, path, body or None, {name: self.headers[name] for name in names if self.headers[name]})
+        answer = self.upstream.getresponse()
+        return answer.status, answer.read()
+
+    def get(self, path: str) -> dict:
+        return json.loads(self.forward("GET", path)[1])
+
+    def templates(self) -> list[tuple[str, dict]]:
+        return [(one["name"], one["index_template"]) for one in self.get(TEMPLATE + "*").get("index_templates", [])]
+
+    def catch_up(self) -> list[dict]:
+        """Attaches policies to the indexes that were created since the last call; returns the data streams."""
+        streams = self.get("/_resolve/index/*").get("data_streams", [])
+        existing = {index: stream["name"] for stream in streams for index in stream["backing_indices"]}
+        for index in INDEXES.keys() - existing.keys():
+            del INDEXES[index]
+        for index in existing.keys() - INDEXES.keys():
+            stream, policy = existing[index], best_match(existing[index], ism_templates())
+            ilm = NAMED.get(best_match(stream, self.templates()) or "", {})
+            INDEXES[index] = {"data_stream": stream, "ilm": ilm, "ism": policy and POLICIES[policy][1]}
+        for state in INDEXES.values():
+            if "pending" in state and not CONTROL.get("ism_paused"):
+                state["ism"] = POLICIES[ISM + state.pop("pending")][1]
+        return streams
+
     def policy(self, path: str, query: dict[str, list[str]], body: bytes) -> tuple[int, dict]:
         number, known = POLICIES.get(path, (0, None))
         name = path.rsplit("/", 1)[1]
+        users = sorted({state["data_stream"] for state in INDEXES.values() if state["ilm"].get("name") == name})
         if self.command == "PUT":
             if path.startswith(ISM) and known and query.get("if_seq_no") != [str(number)]:
-                return 409, {"error": {"type": "version_conflict_engine_exception", "reason": f"[{name}]: already exists"}}
-            POLICIES[path] = (number + 1, json.loads(body)["policy"])
+                return error(409, "version_conflict_engine_exception", f"[{name}]: already exists")
+            policy = with_defaults(path, json.loads(body)["policy"])
+            for ours in policy.get("ism_template") or []:
+                rivals = [(other, it) for other, it in ism_templates() if other != path and it["priority"] == ours["priority"]]
+                if any(best_match(pattern, rivals) for pattern in ours["index_patterns"]):
+                    return error(400, "index_management_exception", f"New policy {name} has an ISM template matching existing policy templates")
+            POLICIES[path] = (number + 1, policy)
             return 200, {"acknowledged": True}
         if not known:
-            return 404, {"error": {"type": "resource_not_found_exception", "reason": f"no policy {name}"}}
+            return error(404, "resource_not_found_exception", f"no policy {name}")
         if self.command == "DELETE":
+            if users:
+                return error(400, "illegal_argument_exception", f"Cannot delete policy [{name}]. It is in use by one or more indices")
             del POLICIES[path]
             return 200, {"acknowledged": True}
         if path.startswith(ILM):
-            return 200, {name: {"version": number, "modified_date": "2026-01-01T00:00:00.000Z", "policy": known}}
-        return 200, {"_id": name, "_seq_no": number, "_primary_term": 1, "policy": known | {"policy_id": name}}
+            return 200, {name: {"version": number, "modified_date": "2026-01-01T00:00:00.000Z", "policy": known, "in_use_by": {"data_streams": users}}}
+        return 200, {"_id": name, "_seq_no": number, "_primary_term": 1, "policy": known}
 
-    def pass_on(self, path: str, body: bytes) -> tuple[int, bytes]:
-        if self.command == "PUT" and path.startswith(TEMPLATE):
-            template = json.loads(body)
-            NAMED[path] = template["template"]["settings"]["index"].pop("lifecycle", {})
-            body = json.dumps(template).encode()
-        way = http.client.HTTPSConnection if TRUST else http.client.HTTPConnection
-        more = {"context": TRUST} if TRUST else {}
-        server = way(URL.hostname or "", URL.port, timeout=60, **more)
-        names = ("authorization", "content-type")
-        server.request(self.command, self.path, body, {name: self.headers[name] for name in names if self.headers[name]})
-        answer = server.getresponse()
-        text = answer.read()
-        if answer.status == 200 and self.command == "GET" and NAMED.get(path):
-            told = json.loads(text)
-            told["index_templates"][0]["index_template"]["template"]["settings"]["index"]["lifecycle"] = NAMED[path]
-            text = json.dumps(told).encode()
-        return answer.status, text
+    def managed_indexes(self, api: str, names: str, body: bytes) -> tuple[int, dict]:
+        selected = {index: state for index, state in INDEXES.items() if {index, state["data_stream"]} & set(names.split(","))}
+        if api == "explain":
+            explained = {index: {"policy_id": state["ism"]["policy_id"], "policy": state["ism"]} if state["ism"] else {"enabled": None}
+                         for index, state in selected.items()}
+            return 200, explained | {"total_managed_indices": sum(bool(state["ism"]) for state in selected.values())}
+        failed = [index for index, state in selected.items() if bool(state["ism"]) == (api == "add")]
+        for index in selected.keys() - failed:
+            selected[index] |= {"ism": None} if api == "remove" else {"pending": json.loads(body)["policy_id"]}
+        reason = "This index already has a policy" if api == "add" else "This index is not being managed"
+        failures = [{"index_name": index, "reason": reason} for index in failed]
+        return 200, {"updated_indices": len(selected) - len(failed), "failures": bool(failed), "failed_indices": failures}
+
+    def template(self, name: str, body: bytes) -> tuple[int, dict]:
+        sent = json.loads(body or "{}")
+        lifecycle = sent.get("template", {}).get("settings", {}).get("index", {}).pop("lifecycle", {})
+        status, text = self.forward(self.command, self.path, body and json.dumps(sent).encode())
+        response = json.loads(text)
+        if status == 200 and self.command != "GET":
+            NAMED[name] = lifecycle
+        for one in response.get("index_templates", []):
+            if NAMED.get(one["name"]):
+                settings = one["index_template"]["template"].setdefault("settings", {})
+                settings.setdefault("index", {})["lifecycle"] = NAMED[one["name"]]
+        return status, response
+
+    def settings(self, name: str, body: bytes) -> tuple[int, dict]:
+        if policy := json.loads(body or "{}").get("index.lifecycle.name"):
+            for state in (state for state in INDEXES.values() if state["data_stream"] == name):
+                state["ilm"] = {"name": policy}
+            return 200, {"acknowledged": True}
+        status, text = self.forward(self.command, self.path, body)
+        response = json.loads(text)
+        for index in response.keys() & INDEXES.keys():
+            if INDEXES[index]["ilm"]:
+                response[index]["settings"]["index"]["lifecycle"] = INDEXES[index]["ilm"]
+        return status, response
+
+    def route(self, path: str, query: dict[str, list[str]], body: bytes) -> tuple[int, dict] | None:
+        # Reading a template or an ISM policy does not depend on the indexes.
+        if self.command != "GET" and path.startswith((ILM, ISM, TEMPLATE)) or path.startswith(ILM) or path.endswith("/_settings"):
+            self.catch_up()
+        match self.command, path.split("/")[1:]:
+            case "GET", [""]:
+                return 200, {"cluster_uuid": CONTROL.get("uuid") or self.get("/_cluster/state/version")["cluster_uuid"]}
+            case "PUT", ["_test"]:
+                CONTROL.update(json.loads(body))
+                return 200, CONTROL
+            case "GET", ["_data_stream", "*"]:
+                streams = self.catch_up()
+                templates = self.templates() if streams else []
+                return 200, {"data_streams": [
+                    {"name": stream["name"], "template": best_match(stream["name"], templates),
+                     "indices": [{"index_name": index} for index in stream["backing_indices"]]} for stream in streams
+                ]}
+            case "GET", ["_ilm", "policy"]:
+                return 200, {key.removeprefix(ILM): {"policy": policy} for key, (_, policy) in POLICIES.items() if key.startswith(ILM)}
+            case "GET", ["_plugins", "_ism", "policies"]:
+                return 200, {"policies": [{"_id": policy["policy_id"], "policy": policy} for key, (_, policy) in POLICIES.items() if key.startswith(ISM)]}
+            case _, ["_ilm", "policy", _] | ["_plugins", "_ism", "policies", _]:
+                return self.policy(path, query, body)
+            case _, ["_plugins", "_ism", api, names]:
+                self.catch_up()
+                return self.managed_indexes(api, names, body)
+            case _, ["_index_template", name]:
+                return self.template(name, body)
+            case _, [name, "_settings"]:
+                return self.settings(name, body)
+        return None
 
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers["content-length"] or 0))
         url = urllib.parse.urlsplit(self.path)
-        if url.path.startswith((ILM, ISM)):
-            status, answer = self.policy(url.path, urllib.parse.parse_qs(url.query), body)
-            self.answer(status, json.dumps(answer).encode())
+        with LOCK:
+            routed = copy.deepcopy(self.route(urllib.parse.unquote(url.path), urllib.parse.parse_qs(url.query), body))
+        if routed:
+            self.answer(routed[0], json.dumps(routed[1]).encode())
         else:
-            self.answer(*self.pass_on(url.path, body))
+            self.answer(*self.forward(self.command, self.path, body))
 
     do_PUT = do_DELETE = do_POST = do_GET
 
@@ -85,7 +219,7 @@ class Server(http.server.ThreadingHTTPServer):
 
     def handle_error(self, request: object, client_address: object) -> None:
         # Who has its last answer may hang up.
-        if not isinstance(sys.exc_info()[1], ConnectionResetError):
+        if not isinstance(sys.exc_info()[1], ConnectionError):
             super().handle_error(request, client_address)
 
 

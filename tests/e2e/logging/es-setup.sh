@@ -68,6 +68,57 @@ elastic_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type
 elastic_do GET /_data_stream >/dev/null 2>&1 || elastic_do GET /logs-web-shop | jq -e 'keys[0] | startswith(".ds-logs-web-shop-")' >/dev/null || fail "it is no data stream"
 proved "3,000 events with other names, types and lengths each are all taken and found"
 
+proxy() {
+  curl -sSf -u "admin:$PASSWORD" -X "$1" "http://127.0.0.1:$port$2" ${3:+-H 'content-type: application/json' --data "$3"}
+}
+# failing JSON: the checks that fail, each with its target.
+failing() { says "map(select(.status == \"fail\") | \"\\(.check) \\(.target)\") == $1"; }
+expect 0 setup check logs.yaml
+sed 's/keep: 30d/rollover: {age: 1d}/' logs.yaml >for-ever.yaml
+expect 1 setup check for-ever.yaml
+expect 0 setup apply --journal undo for-ever.yaml
+proxy GET /_ilm/policy/bareplane-web >"$OUT"
+says '.[0][].policy.phases | keys == ["hot"]'
+expect 0 setup undo --journal undo
+expect 0 setup check logs.yaml
+proved "without keep the delete phase goes, and undo brings it back"
+
+sed '/orders:/s/replicas: 0/shards: 2/; s/, client: ip//' logs.yaml >later.yaml
+expect 1 setup apply --journal undo later.yaml
+failing '["index-settings logs-orders-shop", "index-settings logs-orders-shop", "index-mapping logs-orders-shop"]'
+complains "1 fixed, 3 need you"
+# The findings' own requests remove them.
+jq -r 'select(.record == "finding").fix' "$OUT" | sort -u >fixes
+while read -r -u 3 method path body; do proxy "$method" "$path" "$body" >/dev/null; done 3<fixes
+expect 0 setup check later.yaml
+cp later.yaml logs.yaml
+proved "indexes with the old shards, replicas and field types are findings until their fixes are run"
+
+proxy PUT /_index_template/vendor '{"index_patterns": ["logs-w*"], "priority": 900, "data_stream": {}}' >/dev/null
+expect 1 setup apply --journal undo logs.yaml
+failing '["priority _index_template/bareplane-web"]'
+proxy POST /logs-web-shop/_rollover >/dev/null
+proxy DELETE /_index_template/vendor >/dev/null
+expect 1 setup check logs.yaml
+says 'any(.check == "index-policy" and .target == "logs-web-shop" and (.current | test("000002: none")))'
+proxy PUT /logs-web-shop/_settings '{"index.lifecycle.name": "bareplane-web"}' >/dev/null
+proxy PUT /logs-web-shop/_settings '{"index.number_of_replicas": 0}' >/dev/null
+proxy POST /logs-web-shop/_rollover >/dev/null
+expect 0 setup check logs.yaml
+proved "another template that wins is a finding, and so is the index that it left without a policy"
+
+proxy PUT /logs-early >/dev/null
+printf 'version: 1\nstreams:\n  early: {names: [logs-early*]}\n' >early.yaml
+expect 1 setup apply --journal undo early.yaml
+failing '["data-stream logs-early*"]'
+says 'map(select(.check == "left-over") | "\(.status) \(.target)") | sort == ["warn _index_template/bareplane-orders", "warn _index_template/bareplane-web"]'
+expect 0 setup undo --journal undo
+printf 'version: 1\nstreams:\n  web: {names: [logs-blog-*], keep: 1d}\n' >blog.yaml
+expect 1 setup apply --journal undo blog.yaml
+failing '["made _ilm/policy/bareplane-web", "made _index_template/bareplane-web", "index-policy logs-web-shop"]'
+expect 0 setup check logs.yaml
+proved "a plain index is a finding, and another document cannot shorten the life of this one's logs"
+
 sed -i 's/keep: 30d/keep: 7d/; s/  orders: .*/  orders:/' logs.yaml
 expect 1 setup check logs.yaml
 says 'map(select(.status == "fail").target) == ["_index_template/bareplane-orders", "_ilm/policy/bareplane-web"]'

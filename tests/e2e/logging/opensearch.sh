@@ -1,5 +1,5 @@
 #!/bin/bash
-# es-setup, efk-ship and es-query beside a real OpenSearch with logins and TLS.
+# es-setup, efk-ship and es-query beside a real OpenSearch with logins and TLS; es-setup keeps the laws of changing commands there.
 # Weight: 0.75
 # Needs: need_elasticsearch, need javac=default-jdk-headless, need_opensearch
 . "$(dirname "$0")/../lib.sh"
@@ -75,6 +75,29 @@ opensearch_do GET /_data_stream/logs-web-shop | jq -e '.data_streams[0].template
 opensearch_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "what programs log makes fields"
 proved "3,000 events with other names, types and lengths each are taken once, and found; $long words too long for a field are told and put aside"
 
+proxy() {
+  curl -sSf -u "admin:$PASSWORD" -X "$1" "http://127.0.0.1:$port$2" ${3:+-H 'content-type: application/json' --data "$3"}
+}
+kept() { proxy GET /_plugins/_ism/explain/logs-web-shop | jq -r '[.. | .min_rollover_age? // empty] | join(",")'; }
+proxy POST /logs-web-shop/_rollover >/dev/null
+sed 's/keep: 7d/keep: 400d/' logs.yaml >longer.yaml
+expect 0 setup apply --journal undo longer.yaml
+[ "$(kept)" = 400d,400d ] || fail "existing indexes are kept for $(kept)"
+expect 0 setup undo --journal undo
+[ "$(kept)" = 7d,7d ] || fail "after undo they are kept for $(kept)"
+proxy PUT /_test '{"ism_paused": true}' >/dev/null
+expect 1 setup apply --journal undo longer.yaml
+says '.[-1] | .check == "index-policy" and (.current | test("keep 7d")) and (.want | test("keep 400d"))'
+expect 1 setup check longer.yaml
+proxy PUT /_test '{"ism_paused": false}' >/dev/null
+expect 0 setup check longer.yaml
+proxy POST /_plugins/_ism/remove/logs-web-shop >/dev/null
+expect 1 setup apply --journal undo logs.yaml
+read -r method path body < <(jq -r 'select(.check == "index-policy").fix | split(";")[0]' "$OUT")
+proxy "$method" "$path" "$body" >/dev/null
+expect 0 setup check logs.yaml
+proved "existing indexes follow a new keep and its undo, and are findings until ISM has switched them"
+
 expect 2 efk-ship --ca-file opensearch/tls/ca.crt --url "$OPENSEARCH" --index logs-web-shop rows
 complains "answered 401"
 expect 2 ship --index other rows
@@ -91,3 +114,5 @@ expect 0 found logs-web-up 2 '*' 60s
 kill "$up"
 expect 0 found logs-web-up 1 'message:ready'
 proved "logs-up brings a log there"
+
+LIFECYCLES=http://127.0.0.1:$port SERVER_KIND=opensearch conformance es-setup

@@ -25,36 +25,76 @@ const SIZE: Size = Size { bytes: 50 << 30 };
 const PRIORITY: u32 = 200;
 const TYPES: [&str; 7] = ["keyword", "text", "long", "double", "boolean", "date", "ip"];
 
-/// Streams by name; none where one should not have a template any more.
-pub(crate) type Streams = BTreeMap<String, Option<Stream>>;
+impl Stream {
+    /// Whether `names` match a data stream, or all that a pattern matches.
+    pub(crate) fn covers(&self, name: &str) -> bool {
+        self.names.iter().any(|pattern| matches(pattern, name))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Document {
+    /// Marks the document's objects on the server.
+    pub(crate) name: Option<String>,
+    /// Streams by name; none where one should not have a template any more.
+    pub(crate) streams: BTreeMap<String, Option<Stream>>,
+}
+
+impl Document {
+    /// The streams that should have a template.
+    pub(crate) fn active(&self) -> impl Iterator<Item = (&str, &Stream)> {
+        self.streams.iter().filter_map(|(name, stream)| Some((name.as_str(), stream.as_ref()?)))
+    }
+
+    /// The stream with the highest priority among those that match a data stream.
+    pub(crate) fn stream_for(&self, data_stream: &str) -> Option<(&str, &Stream)> {
+        self.active()
+            .filter(|(_, stream)| stream.covers(data_stream))
+            .max_by_key(|(_, stream)| stream.priority)
+    }
+}
+
+/// Whether an index pattern, in which only `*` is special, matches a name. If the name is a pattern
+/// too: whether the first matches all that the second does.
+pub(crate) fn matches(pattern: &str, name: &str) -> bool {
+    let Some((prefix, pattern)) = pattern.split_once('*') else { return pattern == name };
+    let (middle, suffix) = pattern.rsplit_once('*').unwrap_or(("", pattern));
+    let rest = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
+    rest.and_then(|rest| middle.split('*').try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some()
+}
 
 /// Reads the document; everything that is wrong is told in one go.
-pub(crate) fn parse(text: &str) -> Result<Streams, Vec<Problem>> {
+pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let streams = decode(&Field::root(&tree, &problems));
-    match streams {
-        Some(streams) if problems.is_empty() => Ok(streams),
+    match decode(&Field::root(&tree, &problems)) {
+        Some(document) if problems.is_empty() => Ok(document),
         _ => Err(problems.into_sorted()),
     }
 }
 
-fn decode(root: &Field) -> Option<Streams> {
+fn decode(root: &Field) -> Option<Document> {
     let mut keys = root.keys()?;
     keys.required("version", |field| field.number(1..=1_u8));
+    let name = keys.optional("name", |field| field.text().inspect(|name| check_name(name, field)));
     let streams = keys.required("streams", |field| {
         let all = field.entries()?.into_iter().map(|(name, field)| {
-            let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
-            if !name.chars().all(is_good) {
-                field.wrong("use lower-case letters, digits and dashes");
-            }
+            check_name(name, &field);
             let is_gone = matches!(field.value(), Value::Null);
             Some((name.to_owned(), if is_gone { None } else { Some(stream(&field)?) }))
         });
         Some(all.flatten().collect())
     });
     keys.finish();
-    streams
+    Some(Document { name, streams: streams? })
+}
+
+fn check_name(name: &str, field: &Field) {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
+    if name.is_empty() || !name.chars().all(is_allowed) {
+        field.wrong("use lower-case letters, digits and dashes");
+    }
 }
 
 fn stream(field: &Field) -> Option<Stream> {
@@ -90,10 +130,21 @@ mod tests {
 
     #[test]
     fn an_index_of_what_is_kept_for_a_time_is_a_day_old_at_most() {
-        let streams =
-            parse("version: 1\nstreams:\n  a: {names: [a-*], keep: 7d}\n  b: {names: [b]}\n  c:\n").unwrap();
+        let streams = parse("version: 1\nstreams:\n  a: {names: [a-*], keep: 7d}\n  b: {names: [b]}\n  c:\n")
+            .unwrap()
+            .streams;
         let age = |name: &str| streams[name].as_ref().map(|stream| stream.age.to_string());
         assert_eq!((age("a"), age("b"), age("c")), (Some("1d".into()), Some("30d".into()), None));
+    }
+
+    #[test]
+    fn a_pattern_matches_names_and_narrower_patterns() {
+        for (pattern, name) in [("a", "a"), ("*", ""), ("logs-*", "logs-web-*"), ("l*-*-d", "logs-web-d")] {
+            assert!(matches(pattern, name), "{pattern} {name}");
+        }
+        for (pattern, name) in [("a", "ab"), ("a*a", "a"), ("logs-web-*", "logs-*"), ("l*-*-d", "logs-d")] {
+            assert!(!matches(pattern, name), "{pattern} {name}");
+        }
     }
 
     #[test]

@@ -39,7 +39,10 @@
 //!   have 100]
 //! - `fields`: field types by name: keyword, text, long, double, boolean, date, ip
 //!
-//! `NAME: null` removes a template, if no data stream uses it. Its lifecycle policy stays.
+//! A setting that you take out of the document returns to its default.
+//!
+//! `NAME: null` removes a template, if no data stream uses it. Its lifecycle policy stays, and gets no new
+//! indexes. A stream that is only taken out of the document stays in effect, and is reported.
 //!
 //! # Fields
 //! Templates fit the events of log-parse. `message` is searched by words, and times have nanoseconds.
@@ -50,24 +53,62 @@
 //! `OpenSearch` refuses an event with a text of more than 32,766 bytes in `app` (see
 //! `efk-ship --reject`), unless a part of `app` has a type.
 //!
-//! A template applies to new indexes: existing streams change with their next rollover.
+//! # Existing indexes
+//! A new `keep` or `rollover` applies to existing indexes too. `OpenSearch` runs a copy of the policy
+//! for each index: `apply` and `undo` switch them, which takes effect with the next run of ISM, usually
+//! within minutes. Until then they are reported.
+//!
+//! A template applies only to new indexes. These differences are findings, with the request that
+//! removes them:
+//!
+//! - `index-policy`: an index has another policy, none, or an earlier version; or its data stream is no
+//!   longer in `names`
+//! - `index-settings`: an index has other `replicas`, or the write index other `shards`
+//! - `index-mapping`: the write index has other field types, until the next rollover
+//! - `priority`: another template or ISM policy wins; a warning if only for some names without data yet
+//! - `data-stream`: a plain index has one of the names
+//! - `ilm-running`: ILM is stopped
+//!
+//! The login must be allowed to read the metadata of the indexes (`view_index_metadata`); otherwise
+//! their state is `unknown`.
+//!
+//! # Ownership
+//! es-setup manages the component template `bareplane-logs`, and the template and policy
+//! `bareplane-NAME` of each stream. Settings, aliases, fields, components, ILM phases and actions that
+//! others add to them stay. A delete phase and the conditions of the rollover always follow the document.
+//!
+//! If several documents share a server, give each a `name` beside `version` (Elasticsearch 7.14 or
+//! later). Its streams are then refused to every other document, and one that it no longer has fails the
+//! check. Also refused are a template that es-setup did not create, an ISM policy with further states, and
+//! a stream without such a name whose data streams are all missing from `names`.
+//!
+//! `undo` refuses another cluster than that of the last apply. It compares the cluster's UUID, or the URL
+//! if the login may not read the UUID.
 //!
 //! # Exit status
-//! 0 everything is in line with the document; 1 (`plan`, `check`) something differs; 2 invalid
-//! arguments or document, or the server refuses; 3 the server does not answer.
+//! 0 everything is in line with the document; 1 something differs (after `apply`: see the findings), or
+//! `undo` is refused; 2 invalid arguments or document, or the server refuses; 3 the server does not
+//! answer.
 
+mod cluster;
 mod document;
+mod effective;
+mod merge;
 mod objects;
+mod store;
 
+use std::cell::RefCell;
 use std::process::ExitCode;
 
-use change_options::{Objects, Verb, Wanted};
+use change_options::Verb;
 use clap::{Args as Group, Parser};
-use cli::{Error, Input, Out};
-use http_options::{Request, Server, Site};
-use serde_json::Value;
+use cli::{Error, Input, Look, Out};
+use http_options::Server;
 
-use crate::objects::{ISM, Kind};
+use crate::cluster::Cluster;
+use crate::document::Document;
+use crate::objects::Kind;
+use crate::store::Store;
 
 #[derive(Parser)]
 struct Args {
@@ -94,54 +135,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => job.options().kind,
         Verb::Undo { .. } => Kind::default(),
     };
-    let open = |elastic: &Elastic, look: &cli::Look| elastic.server.site(look).map(Store);
-    args.verb.run(env!("CARGO_PKG_NAME"), out, open, |input| wanted(input, kind))
-}
-
-fn wanted(input: &Input, kind: Kind) -> cli::Result<Vec<Wanted>> {
-    let streams = input.document(document::parse)?;
-    if streams.is_empty() {
-        return Err(Error::invalid(format!("reading {input}"), "no streams"));
-    }
-    Ok(objects::wanted(&streams, kind))
-}
-
-/// The server; an object's name is the path where it stands.
-struct Store(Site);
-
-impl Store {
-    fn find(&self, name: &str) -> cli::Result<Option<Value>> {
-        self.0.find(&format!("/{name}")).map_err(|error| {
-            // Neither knows the other's lifecycles.
-            let is_the_other = error.to_string().contains("no handler found for uri");
-            let other = if name.starts_with(ISM) { "elasticsearch" } else { "opensearch" };
-            if is_the_other {
-                error.hint(format!("if it is the other kind of server, use --kind {other}"))
-            } else {
-                error
-            }
-        })
-    }
-}
-
-impl Objects for Store {
-    fn read(&mut self, name: &str) -> cli::Result<Option<Value>> {
-        Ok(self.find(name)?.map(|answer| objects::told(name, &answer)))
-    }
-
-    fn write(&mut self, name: &str, object: &Value) -> cli::Result<()> {
-        let mut path = format!("/{name}");
-        // OpenSearch replaces a policy only for somebody who has seen it.
-        if name.starts_with(ISM)
-            && let Some(there) = self.find(name)?
-        {
-            path += &format!("?if_seq_no={}&if_primary_term={}", there["_seq_no"], there["_primary_term"]);
+    let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
+    let read = |input: &Input| {
+        let parsed = input.document(document::parse)?;
+        if parsed.streams.is_empty() {
+            return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
-        let request = Request::new("PUT", &self.0.at(&path)).header("content-type", "application/json");
-        self.0.send(&request.body(object.to_string()))
-    }
-
-    fn remove(&mut self, name: &str) -> cli::Result<()> {
-        self.0.delete(&format!("/{name}"))
-    }
+        let wanted = objects::wanted(&parsed, kind);
+        document.replace(parsed);
+        Ok(wanted)
+    };
+    let open = |elastic: &Elastic, look: &Look| {
+        Ok(Store::new(Cluster(elastic.server.site(look)?), kind, document.take(), &rejection))
+    };
+    let answer = args.verb.run(env!("CARGO_PKG_NAME"), out, open, read)?;
+    rejection.take().map_or(Ok(answer), Err)
 }

@@ -1,12 +1,11 @@
 //! Templates and lifecycles, as each of the two servers wants them and tells of them.
 
-use std::collections::BTreeMap;
-
 use change_options::Wanted;
 use clap::ValueEnum;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::document::{Stream, Streams};
+use crate::document::{Document, Stream};
+use crate::merge::{Fields, fields, properties};
 
 /// Which server it is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -18,30 +17,53 @@ pub(crate) enum Kind {
     Opensearch,
 }
 
+impl Kind {
+    pub(crate) fn policy_path(self) -> &'static str {
+        match self {
+            Self::Elasticsearch => ILM,
+            Self::Opensearch => ISM,
+        }
+    }
+}
+
 /// What all streams have in common.
-const COMMON: &str = "bareplane-logs";
-const ILM: &str = "_ilm/policy/";
+pub(crate) const COMMON: &str = "bareplane-logs";
+/// Precedes the name of a stream in the ID of its policy and template.
+pub(crate) const PREFIX: &str = "bareplane-";
+pub(crate) const TEMPLATE: &str = "_index_template/";
+pub(crate) const ILM: &str = "_ilm/policy/";
 pub(crate) const ISM: &str = "_plugins/_ism/policies/";
+/// The states of an ISM policy.
+pub(crate) const WRITTEN: &str = "written";
+pub(crate) const DELETED: &str = "deleted";
 /// Longer words are kept, and not found.
 const WORD_CHARACTERS: u32 = 1024;
 
 /// What has to stand on the server, in the order in which one needs the other.
-pub(crate) fn wanted(streams: &Streams, kind: Kind) -> Vec<Wanted> {
+pub(crate) fn wanted(document: &Document, kind: Kind) -> Vec<Wanted> {
     let mut wanted =
         vec![Wanted { name: format!("_component_template/{COMMON}"), object: Some(common(kind)) }];
-    for (name, stream) in streams {
-        let own = format!("bareplane-{name}");
+    let owner = document.name.as_deref();
+    for (name, stream) in &document.streams {
+        let own = format!("{PREFIX}{name}");
         if let Some(stream) = stream {
-            let (path, lifecycle) = match kind {
-                Kind::Elasticsearch => (ILM, ilm(stream)),
-                Kind::Opensearch => (ISM, ism(stream)),
+            let lifecycle = match kind {
+                Kind::Elasticsearch => ilm(stream, owner),
+                Kind::Opensearch => ism(stream, owner),
             };
-            wanted.push(Wanted { name: format!("{path}{own}"), object: Some(lifecycle) });
+            wanted.push(Wanted { name: format!("{}{own}", kind.policy_path()), object: Some(lifecycle) });
         }
-        let template = stream.as_ref().map(|stream| template(&own, stream, kind));
-        wanted.push(Wanted { name: format!("_index_template/{own}"), object: template });
+        let template = stream.as_ref().map(|stream| marked(template(&own, stream, kind), owner));
+        wanted.push(Wanted { name: format!("{TEMPLATE}{own}"), object: template });
     }
     wanted
+}
+
+fn marked(mut object: Value, owner: Option<&str>) -> Value {
+    if let Some(owner) = owner {
+        object["_meta"] = json!({"bareplane": {"document": owner}});
+    }
+    object
 }
 
 /// One field, whatever is in it.
@@ -76,57 +98,58 @@ fn template(own: &str, stream: &Stream, kind: Kind) -> Value {
     if kind == Kind::Elasticsearch {
         index["lifecycle"] = json!({"name": own});
     }
-    let mut fields = properties(&stream.fields);
-    match fields.get_mut("app") {
-        // Parts that have no type of their own make no fields.
-        Some(app) if app.get("type").is_none() => app["dynamic"] = "false".into(),
-        Some(_) => {}
-        None => _ = fields.insert("app".to_owned(), whole(kind)),
-    }
+    let fields = template_fields(stream, kind);
+    let meta = json!({"bareplane": {"fields": fields.keys().collect::<Vec<_>>()}});
     json!({
         "index_patterns": stream.names,
         "data_stream": {},
         "priority": stream.priority,
         "composed_of": [COMMON],
-        "template": {"settings": {"index": index}, "mappings": {"properties": fields}},
+        "template": {"settings": {"index": index}, "mappings": {"_meta": meta, "properties": properties(fields)}},
     })
 }
 
-/// Types by dotted names, one in the other.
-fn properties(fields: &BTreeMap<String, String>) -> Map<String, Value> {
-    let mut all = json!({"properties": {}});
-    for (name, kind) in fields {
-        let place = name.split('.').fold(&mut all, |place, step| &mut place["properties"][step]);
-        place["type"] = kind.as_str().into();
-    }
-    match all["properties"].take() {
-        Value::Object(properties) => properties,
-        _ => Map::new(),
-    }
+fn template_fields(stream: &Stream, kind: Kind) -> Fields {
+    let mut fields: Fields =
+        stream.fields.iter().map(|(name, it)| (name.clone(), json!({"type": it}))).collect();
+    // Parts that have no type of their own make no fields.
+    let has_typed_part = fields.keys().any(|name| name.starts_with("app."));
+    let app = if has_typed_part { json!({"dynamic": "false"}) } else { whole(kind) };
+    fields.entry("app".to_owned()).or_insert(app);
+    fields
+}
+
+/// The fields that a new index of the stream starts with.
+pub(crate) fn index_fields(stream: &Stream, kind: Kind) -> Fields {
+    let mut all = fields(&common(kind)["template"]["mappings"]);
+    all.extend(template_fields(stream, kind));
+    all
 }
 
 /// <https://www.elastic.co/docs/reference/elasticsearch/index-lifecycle-actions/>
-fn ilm(stream: &Stream) -> Value {
+fn ilm(stream: &Stream, owner: Option<&str>) -> Value {
     let rollover = json!({"max_primary_shard_size": size(stream), "max_age": stream.age.to_string()});
     let mut phases = json!({"hot": {"min_age": "0ms", "actions": {"rollover": rollover}}});
     if let Some(keep) = stream.keep {
         phases["delete"] = json!({"min_age": keep.to_string(), "actions": {"delete": {}}});
     }
-    json!({"policy": {"phases": phases}})
+    json!({"policy": marked(json!({"phases": phases}), owner)})
 }
 
 /// <https://docs.opensearch.org/latest/im-plugin/ism/policies/>
-fn ism(stream: &Stream) -> Value {
+pub(crate) fn ism(stream: &Stream, owner: Option<&str>) -> Value {
     let rollover = json!({"min_primary_shard_size": size(stream), "min_index_age": stream.age.to_string()});
-    let mut states = vec![json!({"name": "written", "actions": [{"rollover": rollover}], "transitions": []})];
+    let mut states = vec![json!({"name": WRITTEN, "actions": [{"rollover": rollover}], "transitions": []})];
     if let Some(keep) = stream.keep {
         let conditions = json!({"min_rollover_age": keep.to_string()});
-        states[0]["transitions"] = json!([{"state_name": "deleted", "conditions": conditions}]);
-        states.push(json!({"name": "deleted", "actions": [{"delete": {}}], "transitions": []}));
+        states[0]["transitions"] = json!([{"state_name": DELETED, "conditions": conditions}]);
+        states.push(json!({"name": DELETED, "actions": [{"delete": {}}], "transitions": []}));
     }
+    // An ISM policy has no `_meta`.
+    let owner = owner.map(|owner| format!(" (document {owner})")).unwrap_or_default();
     json!({"policy": {
-        "description": "How long logs are kept",
-        "default_state": "written",
+        "description": format!("How long logs are kept{owner}"),
+        "default_state": WRITTEN,
         "states": states,
         "ism_template": [{"index_patterns": stream.names, "priority": stream.priority}],
     }})
@@ -137,19 +160,35 @@ fn size(stream: &Stream) -> String {
     stream.size.to_string().to_lowercase().replace('i', "")
 }
 
-/// What a server tells of an object, in the form in which it takes it.
-pub(crate) fn told(path: &str, answer: &Value) -> Value {
-    let (place, name) = path.rsplit_once('/').unwrap_or(("", path));
-    match place {
-        "_component_template" => answer["component_templates"][0]["component_template"].clone(),
-        "_index_template" => answer["index_templates"][0]["index_template"].clone(),
-        "_ilm/policy" => json!({"policy": answer[name]["policy"]}),
-        _ => json!({"policy": answer["policy"]}),
+/// Extracts an object from the response to a GET, without the fields that the server sets on each write.
+pub(crate) fn from_response(path: &str, response: &Value) -> Value {
+    const DATES: [&str; 4] = ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
+    let without = |value: &Value, names: &[&str]| {
+        let fields =
+            value.as_object().into_iter().flatten().filter(|(name, _)| !names.contains(&name.as_str()));
+        Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect())
+    };
+    let (api, name) = path.rsplit_once('/').unwrap_or(("", path));
+    match api {
+        "_component_template" => without(&response["component_templates"][0]["component_template"], &DATES),
+        "_index_template" => without(&response["index_templates"][0]["index_template"], &DATES),
+        "_ilm/policy" => json!({"policy": response[name]["policy"]}),
+        _ => {
+            let mut policy =
+                without(&response["policy"], &["policy_id", "last_updated_time", "schema_version"]);
+            for template in policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten()
+            {
+                *template = without(template, &["last_updated_time"]);
+            }
+            json!({"policy": policy})
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use crate::document;
 

@@ -1,0 +1,159 @@
+//! Requests to Elasticsearch and `OpenSearch`.
+
+use std::collections::BTreeMap;
+
+use cli::{Context, Error, Result};
+use http_options::{Request, Site, url_part};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::merge::{has_same_lifecycle, list};
+use crate::objects::{ISM, from_response};
+
+/// A request line may have 4 kB, and an index name 255 bytes.
+const INDEXES_PER_REQUEST: usize = 15;
+
+pub(crate) struct Cluster(pub(crate) Site);
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct DataStream {
+    pub(crate) name: String,
+    /// The index template that its next index gets.
+    pub(crate) template: Option<String>,
+    /// Oldest first; the last is the write index.
+    pub(crate) indices: Vec<BackingIndex>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct BackingIndex {
+    pub(crate) index_name: String,
+    /// Since Elasticsearch 8.11: ILM, the data stream lifecycle, or nothing.
+    pub(crate) managed_by: Option<String>,
+}
+
+/// The ISM state of an index.
+#[derive(Debug, Default, Deserialize)]
+pub(crate) struct ManagedIndex {
+    pub(crate) policy_id: Option<String>,
+    /// The copy of the policy that the index runs; absent until ISM has initialised the index.
+    policy: Option<Value>,
+}
+
+impl ManagedIndex {
+    /// The index's copy of its policy, if that differs from `policy`.
+    pub(crate) fn outdated_copy(&self, policy: &Value) -> Option<&Value> {
+        self.policy.as_ref().filter(|copy| !has_same_lifecycle(copy, policy))
+    }
+}
+
+impl Cluster {
+    /// Reads the template or policy at a path, in the form that [`Cluster::put`] takes.
+    pub(crate) fn get(&self, path: &str) -> Result<Option<Value>> {
+        Ok(self.response(path)?.map(|response| from_response(path, &response)))
+    }
+
+    pub(crate) fn response(&self, path: &str) -> Result<Option<Value>> {
+        self.0.find(&format!("/{path}")).map_err(|error| {
+            // Neither knows the other's lifecycles.
+            let other = if path.starts_with(ISM) { "elasticsearch" } else { "opensearch" };
+            if is_unsupported(&error) {
+                error.hint(format!("if it is the other kind of server, use --kind {other}"))
+            } else {
+                error
+            }
+        })
+    }
+
+    pub(crate) fn put(&self, path: &str, object: &Value) -> Result<()> {
+        // ISM replaces a policy only if the request names its current version.
+        let current = if path.starts_with(ISM) { self.response(path)? } else { None };
+        let query =
+            current.map(|it| format!("?if_seq_no={}&if_primary_term={}", it["_seq_no"], it["_primary_term"]));
+        self.0.put(&format!("/{path}{}", query.unwrap_or_default()), object)
+    }
+
+    /// Reads from an API that some distributions lack; none if it or the object does not exist.
+    pub(crate) fn inspect<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
+        match self.0.find(path) {
+            Err(error) if is_unsupported(&error) => Ok(None),
+            response => response,
+        }
+    }
+
+    /// The cluster's UUID; none if the login lacks the privilege `monitor`, or a proxy hides it.
+    pub(crate) fn uuid(&self) -> Result<Option<String>> {
+        match self.inspect::<Value>("/") {
+            Ok(info) => Ok(info
+                .and_then(|it| Some(it["cluster_uuid"].as_str()?.to_owned()))
+                .filter(|it| it != "_na_")),
+            Err(error) if has_status(&error, 403) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) fn data_streams(&self) -> Result<Vec<DataStream>> {
+        #[derive(Deserialize)]
+        struct Response {
+            data_streams: Vec<DataStream>,
+        }
+        Ok(self.inspect::<Response>("/_data_stream/*")?.map(|it| it.data_streams).unwrap_or_default())
+    }
+
+    /// Reads the ISM state of all indexes of a data stream, by index name.
+    pub(crate) fn managed_indexes(&self, stream: &DataStream) -> Result<BTreeMap<String, ManagedIndex>> {
+        let names: Vec<_> = stream.indices.iter().map(|index| index.index_name.as_str()).collect();
+        let mut indexes = BTreeMap::new();
+        for names in names.chunks(INDEXES_PER_REQUEST) {
+            let path = format!("/_plugins/_ism/explain/{}?show_policy=true", index_list(names));
+            let response: Value = self.inspect(&path)?.unwrap_or_default();
+            for (name, state) in names.iter().filter_map(|name| Some((*name, response.get(*name)?))) {
+                let state =
+                    ManagedIndex::deserialize(state).unavailable(format!("asking {}", self.0.at(&path)))?;
+                indexes.insert(name.to_owned(), state);
+            }
+        }
+        Ok(indexes)
+    }
+
+    /// Switches the indexes that run an earlier version of an ISM policy to its current one.
+    ///
+    /// <https://docs.opensearch.org/latest/im-plugin/ism/managedindexes/>
+    pub(crate) fn change_policy(&self, id: &str, policy: &Value) -> Result<()> {
+        let mut failures = Vec::new();
+        for stream in self.data_streams()? {
+            // An index whose copy looks current may have a pending change to another version.
+            let indexes = self.managed_indexes(&stream)?;
+            let attached = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
+            let names: Vec<_> = attached.map(|(name, _)| name.as_str()).collect();
+            for names in names.chunks(INDEXES_PER_REQUEST) {
+                let url = self.0.at(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
+                let request = Request::new("POST", &url).header("content-type", "application/json");
+                let response: Value = self.0.ask(&request.body(json!({"policy_id": id}).to_string()))?;
+                let failed = list(&response["failed_indices"]).filter_map(|failure| {
+                    let name = failure["index_name"].as_str()?;
+                    indexes.get(name)?.outdated_copy(policy)?;
+                    Some(format!("{name}: {}", failure["reason"].as_str().unwrap_or("no reason given")))
+                });
+                failures.extend(failed);
+            }
+        }
+        if failures.is_empty() {
+            Ok(())
+        } else {
+            Err(Error::invalid_all(format!("switching to {id}"), failures))
+        }
+    }
+}
+
+fn index_list(names: &[&str]) -> String {
+    url_part(&names.join(","), ",")
+}
+
+pub(crate) fn has_status(error: &Error, status: u16) -> bool {
+    error.to_string().contains(&format!("answered {status}"))
+}
+
+fn is_unsupported(error: &Error) -> bool {
+    error.to_string().contains("no handler found for uri") || has_status(error, 405)
+}

@@ -1,0 +1,350 @@
+//! Finds what keeps the document from being in effect although its templates and policies are written:
+//! other templates that win, and indexes that were created before.
+
+use std::collections::BTreeMap;
+
+use cli::Result;
+use http_options::url_part;
+use records::{Finding, Rule, Severity, Status};
+use serde_json::Value;
+
+use crate::cluster::{Cluster, DataStream, has_status};
+use crate::document::{Document, Stream, matches};
+use crate::merge::{field_names, fields, list, owner, uses_common};
+use crate::objects::{self, ILM, ISM, Kind, PREFIX, TEMPLATE};
+
+const TOOL: &str = env!("CARGO_PKG_NAME");
+const INSPECTED: Rule =
+    Rule::new(TOOL, "inspected", Severity::Medium, "existing indexes may differ from the document");
+const PRIORITY: Rule =
+    Rule::new(TOOL, "priority", Severity::High, "only the match with the highest priority is used");
+const POLICY: Rule =
+    Rule::new(TOOL, "index-policy", Severity::High, "existing indexes are not kept as the document says");
+const SETTINGS: Rule =
+    Rule::new(TOOL, "index-settings", Severity::Medium, "a template applies only to new indexes");
+const MAPPING: Rule =
+    Rule::new(TOOL, "index-mapping", Severity::Medium, "a template applies only to new indexes");
+const PLAIN_INDEX: Rule =
+    Rule::new(TOOL, "data-stream", Severity::High, "a plain index is never rolled over or deleted")
+        .fix("reindex it into a data stream and delete it, or narrow `names`");
+const ILM_RUNNING: Rule =
+    Rule::new(TOOL, "ilm-running", Severity::High, "no index is rolled over or deleted")
+        .fix("POST /_ilm/start");
+const LEFT_OVER: Rule =
+    Rule::new(TOOL, "left-over", Severity::Low, "it is still in effect, and not in the document");
+
+/// Returns a finding for each difference in the effective state.
+pub(crate) fn findings(cluster: &Cluster, document: &Document, kind: Kind) -> Result<Vec<Finding>> {
+    let mut inspection =
+        Inspection { cluster, document, kind, data_streams: Vec::new(), findings: Vec::new() };
+    inspection.attempt("_data_stream", |it| {
+        it.data_streams = it.cluster.data_streams()?;
+        Ok(())
+    })?;
+    inspection.attempt("_index_template", Inspection::templates)?;
+    match kind {
+        Kind::Elasticsearch => inspection.attempt("_ilm", Inspection::ilm)?,
+        Kind::Opensearch => inspection.attempt("_plugins/_ism", Inspection::ism)?,
+    }
+    inspection.attempt("_resolve/index", Inspection::plain_indexes)?;
+    for data_stream in std::mem::take(&mut inspection.data_streams) {
+        inspection.attempt(&data_stream.name, |it| it.data_stream(&data_stream))?;
+    }
+    Ok(inspection.findings)
+}
+
+struct Inspection<'a> {
+    cluster: &'a Cluster,
+    document: &'a Document,
+    kind: Kind,
+    /// Without those that another es-setup document manages.
+    data_streams: Vec<DataStream>,
+    findings: Vec<Finding>,
+}
+
+/// An index template, or the `ism_template` of a policy.
+struct Claim {
+    id: String,
+    patterns: Vec<String>,
+    priority: u64,
+}
+
+impl Claim {
+    fn new(id: &Value, template: &Value) -> Self {
+        Self {
+            id: id.as_str().unwrap_or_default().to_owned(),
+            patterns: list(&template["index_patterns"])
+                .filter_map(Value::as_str)
+                .map(str::to_owned)
+                .collect(),
+            priority: template["priority"].as_u64().unwrap_or_default(),
+        }
+    }
+
+    fn covers(&self, name: &str) -> bool {
+        self.patterns.iter().any(|pattern| matches(pattern, name))
+    }
+}
+
+impl Inspection<'_> {
+    /// Runs a check; if the login may not, its outcome is unknown.
+    fn attempt(&mut self, target: &str, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
+        match check(self) {
+            Err(error) if has_status(&error, 403) => {
+                let mut finding = INSPECTED.unknown(target, &error.to_string());
+                finding.fix("allow the login to read the metadata of data streams and their indexes");
+                self.findings.push(finding);
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    fn report(&mut self, mut finding: Finding, fix: String) {
+        finding.fix(fix);
+        self.findings.push(finding);
+    }
+
+    fn is_in_document(&self, id: &str) -> bool {
+        id.strip_prefix(PREFIX).is_some_and(|stream| self.document.streams.contains_key(stream))
+    }
+
+    fn templates(&mut self) -> Result<()> {
+        let response: Value = self.cluster.inspect(&format!("/{TEMPLATE}*"))?.unwrap_or_default();
+        let mut claims = Vec::new();
+        for entry in list(&response["index_templates"]) {
+            let template = &entry["index_template"];
+            let claim = Claim::new(&entry["name"], template);
+            if self.is_in_document(&claim.id) {
+                continue;
+            }
+            if let Some(stream) = claim.id.strip_prefix(PREFIX).filter(|_| uses_common(template)) {
+                self.other_stream(stream, &claim, owner(template));
+            }
+            claims.push(claim);
+        }
+        let own = self.document.active().map(|(name, stream)| Claim {
+            id: format!("{PREFIX}{name}"),
+            patterns: stream.names.clone(),
+            priority: stream.priority.into(),
+        });
+        claims.extend(own);
+        self.priorities(TEMPLATE, &claims);
+        Ok(())
+    }
+
+    /// Handles a template of es-setup that the document does not name.
+    fn other_stream(&mut self, stream: &str, claim: &Claim, owner: Option<&str>) {
+        let document = self.document;
+        if owner == document.name.as_deref() {
+            // Without a name it may as well belong to another document.
+            let status = if owner.is_some() { Status::Fail } else { Status::Warn };
+            let fix = format!("remove it with `{stream}: null`, or give each document a `name`");
+            cli::warn_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
+            self.report(LEFT_OVER.found(&format!("{TEMPLATE}{}", claim.id), status), fix);
+        }
+        let wins =
+            |name: &str| document.stream_for(name).is_some_and(|(_, it)| claim.priority > it.priority.into());
+        self.data_streams.retain(|it| !(claim.covers(&it.name) && wins(&it.name)));
+    }
+
+    /// Reports the claims that win over a stream of the document.
+    fn priorities(&mut self, path: &str, claims: &[Claim]) {
+        let document = self.document;
+        for (name, stream) in document.active() {
+            let id = format!("{PREFIX}{name}");
+            for claim in claims.iter().filter(|it| it.priority > stream.priority.into()) {
+                let is_foreign = !claim.id.starts_with(PREFIX);
+                let existing = self.data_streams.iter().map(|it| &it.name).filter(|data_stream| {
+                    is_foreign && document.stream_for(data_stream).is_some_and(|(winner, _)| winner == name)
+                });
+                let lost = stream.names.iter().chain(existing).find(|it| claim.covers(it));
+                let narrower = claim.patterns.iter().find(|pattern| is_foreign && stream.covers(pattern));
+                let (status, names) = match (lost, narrower) {
+                    (Some(names), _) => (Status::Fail, names),
+                    (None, Some(names)) => (Status::Warn, names),
+                    (None, None) => continue,
+                };
+                let finding = PRIORITY.found(&format!("{path}{id}"), status);
+                let finding = finding.is(format!("{} wins for {names}", claim.id)).should_be(&id);
+                self.report(finding, format!("set `priority` above {}, or narrow `names`", claim.priority));
+            }
+        }
+    }
+
+    fn ilm(&mut self) -> Result<()> {
+        let document = self.document;
+        for (name, _) in document.active() {
+            let id = format!("{PREFIX}{name}");
+            let response = self.cluster.response(&format!("{ILM}{id}"))?.unwrap_or_default();
+            let users = list(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
+            for data_stream in users.filter(|it| document.stream_for(it).is_none()) {
+                self.unnamed(data_stream, &id, format!("POST /{data_stream}/_ilm/remove"));
+            }
+        }
+        let status: Value = self.cluster.inspect("/_ilm/status")?.unwrap_or_default();
+        if let Some(mode) = status["operation_mode"].as_str().filter(|mode| *mode != "RUNNING") {
+            self.findings.push(ILM_RUNNING.holds("_ilm/status", false).is(mode).should_be("RUNNING"));
+        }
+        Ok(())
+    }
+
+    fn ism(&mut self) -> Result<()> {
+        let response: Value = self.cluster.inspect("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
+        // A policy of es-setup has the patterns and the priority of its template, which is checked already.
+        let foreign = list(&response["policies"])
+            .filter(|it| !it["_id"].as_str().is_some_and(|id| id.starts_with(PREFIX)));
+        let claims = foreign.flat_map(|it| {
+            list(&it["policy"]["ism_template"]).map(|template| Claim::new(&it["_id"], template))
+        });
+        self.priorities(ISM, &claims.collect::<Vec<_>>());
+        Ok(())
+    }
+
+    /// Reports a data stream that runs a policy of the document although `names` do not match it.
+    fn unnamed(&mut self, data_stream: &str, id: &str, request: String) {
+        let finding = POLICY.holds(data_stream, false).is(format!("policy {id}"));
+        self.report(finding.should_be("no policy of this document"), request + ", or add it to `names`");
+    }
+
+    fn plain_indexes(&mut self) -> Result<()> {
+        let document = self.document;
+        for pattern in document.active().flat_map(|(_, stream)| &stream.names) {
+            let path = format!("/_resolve/index/{}", url_part(pattern, "*"));
+            let response: Value = self.cluster.inspect(&path)?.unwrap_or_default();
+            let plain = list(&response["indices"]).filter(|index| index.get("data_stream").is_none());
+            let names: Vec<_> =
+                plain.filter_map(|index| index["name"].as_str()).filter(|it| matches(pattern, it)).collect();
+            if !names.is_empty() {
+                self.findings
+                    .push(PLAIN_INDEX.holds(pattern, false).is(summary(&names)).should_be("data streams"));
+            }
+        }
+        Ok(())
+    }
+
+    fn data_stream(&mut self, data_stream: &DataStream) -> Result<()> {
+        let document = self.document;
+        let stream = document.stream_for(&data_stream.name);
+        if self.kind == Kind::Opensearch {
+            self.ism_policies(data_stream, stream)?;
+        }
+        let Some((name, stream)) = stream else { return Ok(()) };
+        self.settings(data_stream, &format!("{PREFIX}{name}"), stream)?;
+        self.mapping(data_stream, stream)
+    }
+
+    fn ism_policies(&mut self, data_stream: &DataStream, stream: Option<(&str, &Stream)>) -> Result<()> {
+        let (target, indexes) = (&data_stream.name, self.cluster.managed_indexes(data_stream)?);
+        let Some((name, stream)) = stream else {
+            let mut ids = indexes.values().filter_map(|index| index.policy_id.as_deref());
+            let is_active =
+                |id: &&str| self.document.active().any(|(name, _)| id.strip_prefix(PREFIX) == Some(name));
+            if let Some(id) = ids.find(is_active) {
+                self.unnamed(target, id, format!("POST /_plugins/_ism/remove/{target}"));
+            }
+            return Ok(());
+        };
+        let (id, wanted) = (format!("{PREFIX}{name}"), objects::ism(stream, None));
+        let mut differing: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
+        for (index, state) in &indexes {
+            let difference = match (&state.policy_id, state.outdated_copy(&wanted["policy"])) {
+                (None, _) => ("no policy".to_owned(), "add"),
+                (Some(other), _) if *other != id => (format!("policy {other}"), "change_policy"),
+                (_, Some(copy)) => {
+                    (format!("an earlier version of {id} ({})", retention(copy)), "change_policy")
+                }
+                (_, None) => continue,
+            };
+            differing.entry(difference).or_default().push(index);
+        }
+        for ((current, api), indexes) in differing {
+            let finding = POLICY.holds(target, false).is(format!("{}: {current}", summary(&indexes)));
+            let fix = format!(
+                "POST /_plugins/_ism/{api}/{target} {{\"policy_id\":\"{id}\"}}; if apply has just changed the \
+                 policy, wait for the next run of ISM instead"
+            );
+            self.report(finding.should_be(format!("policy {id} ({})", retention(&wanted["policy"]))), fix);
+        }
+        Ok(())
+    }
+
+    fn settings(&mut self, data_stream: &DataStream, id: &str, stream: &Stream) -> Result<()> {
+        let target = &data_stream.name;
+        let path = format!("/{}/_settings", url_part(target, ""));
+        let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
+        let differing = |pointer: &str, wanted: &str, skipped: usize| {
+            let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
+                let value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
+                let value = value.and_then(Value::as_str).unwrap_or("none");
+                (value != wanted).then(|| format!("{}: {value}", index.index_name))
+            });
+            let indexes: Vec<_> = indexes.collect();
+            (!indexes.is_empty()).then(|| summary(&indexes))
+        };
+        let update = |setting: &str, value: &str| {
+            format!("PUT /{target}/_settings {{\"index.{setting}\":\"{value}\"}}")
+        };
+
+        let replicas = stream.replicas.to_string();
+        if let Some(current) = differing("/number_of_replicas", &replicas, 0) {
+            let finding = SETTINGS.holds(target, false).is(current).should_be(format!("{replicas} replicas"));
+            self.report(finding, update("number_of_replicas", &replicas));
+        }
+        // The shards of an index are fixed, so only the write index counts.
+        let (shards, older) = (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
+        if let Some(current) = differing("/number_of_shards", &shards, older) {
+            let finding = SETTINGS.holds(target, false).is(current).should_be(format!("{shards} shards"));
+            self.report(finding, format!("POST /{target}/_rollover"));
+        }
+        if self.kind == Kind::Opensearch {
+            return Ok(());
+        }
+        let bypassing =
+            data_stream.indices.iter().find(|it| it.managed_by.as_deref() == Some("Data stream lifecycle"));
+        let policy = POLICY.holds(target, false).should_be(format!("policy {id}"));
+        if let Some(current) = differing("/lifecycle/name", id, 0) {
+            let fix = format!("POST /{target}/_ilm/remove, then {}", update("lifecycle.name", id));
+            self.report(policy.is(current), fix);
+        } else if let Some(index) = bypassing {
+            let current = format!("{}: the data stream lifecycle", index.index_name);
+            self.report(policy.is(current), update("lifecycle.prefer_ilm", "true"));
+        }
+        Ok(())
+    }
+
+    /// Compares the field types of the write index.
+    fn mapping(&mut self, data_stream: &DataStream, stream: &Stream) -> Result<()> {
+        let Some(index) = data_stream.indices.last().map(|it| &it.index_name) else { return Ok(()) };
+        let path = format!("/{}/_mapping", url_part(index, ""));
+        let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
+        let mappings = &response[index]["mappings"];
+        let (live, wanted) = (fields(mappings), objects::index_fields(stream, self.kind));
+        let type_of =
+            |field: Option<&Value>| field.and_then(|it| it["type"].as_str()).unwrap_or("object").to_owned();
+        let changed = wanted.iter().filter(|(name, field)| type_of(live.get(*name)) != type_of(Some(field)));
+        let omitted =
+            field_names(mappings).unwrap_or_default().into_iter().filter(|name| !wanted.contains_key(*name));
+        let names: Vec<_> = changed.map(|(name, _)| name.as_str()).chain(omitted).collect();
+        if !names.is_empty() {
+            let finding = MAPPING.holds(&data_stream.name, false);
+            let finding = finding.is(format!("{index} has other types for {}", summary(&names)));
+            self.report(finding, format!("POST /{}/_rollover", data_stream.name));
+        }
+        Ok(())
+    }
+}
+
+/// Describes when an ISM policy deletes an index.
+fn retention(policy: &Value) -> String {
+    let mut transitions = list(&policy["states"]).flat_map(|state| list(&state["transitions"]));
+    let keep = transitions.find_map(|transition| transition["conditions"]["min_rollover_age"].as_str());
+    format!("keep {}", keep.unwrap_or("for ever"))
+}
+
+/// Lists the first few items, and counts the others.
+fn summary(items: &[impl AsRef<str>]) -> String {
+    const SHOWN: usize = 3;
+    let shown = items.iter().take(SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    if items.len() > SHOWN { format!("{shown} and {} more", items.len() - SHOWN) } else { shown }
+}
