@@ -36,7 +36,7 @@ prepare() {
 apply() {
   local node=$1
   shift
-  lb-render "$STATE/platform.yaml" --node "$node" --json | on "$node" lb-apply apply "$@"
+  lb-render "$STATE/platform.yaml" --node "$node" --json | on "$node" lb-apply apply --prune "$@"
 }
 
 # The same on a balancer that serves, with reload and verification.
