@@ -44,8 +44,7 @@ class LbStats(ChangeCommand):
         return {"cp1": servers()["cp1"][0]}
 
     def drift(self, rng, document):
-        """With weight 0, haproxy shows a server as drained although it is not."""
-        ask(f"set server api/cp1 state ready;set server api/cp1 weight {rng.randint(0, 1)}")
+        ask(f"set server api/cp1 state {rng.choice([state for state in ('ready', 'drain', 'maint') if state != document])}")
 
     def add_foreign(self, rng):
         ask(f"set server api/cp2 state {self.generate(rng)};set server api/cp1 weight {rng.randint(2, 99)}")

@@ -8,7 +8,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 export HAPROXY_SOCKET=$WORK/admin.sock
 
-# config NAME: with a fourth server of this name.
+# config NAME: with a server of this name that tracks one in maintenance.
 config() {
   cat <<END
 global
@@ -24,7 +24,8 @@ backend api
   server cp1 127.0.0.1:1
   server cp2 127.0.0.1:2
   server cp3 127.0.0.1:3
-  server $1 127.0.0.1:4 weight 0
+  server $1 127.0.0.1:4 track watched
+  server watched 127.0.0.1:5 check disabled
 END
 }
 record() {
@@ -42,27 +43,27 @@ within 60 serves idle
 
 conformance lb-stats
 expect 1 lb-stats ready api/idle --socket admin.sock
-says 'map(.check) == ["server-state"] and .[0].current == "drain"'
-proved "a server with weight 0 is not called ready"
+says 'map(.check) == ["server-state"] and .[0].current == "maint"'
+proved "a server that tracks one in maintenance is not called ready"
 
 daemon=(--root root --haproxy-master "$WORK/master.sock" --verify-timeout 1m)
 is_older() { lb-stats --master master.sock workers | jq -es 'all(.uptime_s > 2)' >/dev/null; }
 within 60 is_older
-record second >second
-expect 0 lb-apply apply --root root second
-expect 0 lb-apply apply "${daemon[@]}" second
+record second >second.json
+expect 0 lb-apply apply --root root second.json
+expect 0 lb-apply apply "${daemon[@]}" second.json
 serves second || fail "haproxy still runs with the file from before the apply without a reload"
-expect 0 lb-apply apply "${daemon[@]}" second
+expect 0 lb-apply apply "${daemon[@]}" second.json
 [ ! -s "$OUT" ] || fail "haproxy was reloaded for nothing"
 proved "a file that was installed without a reload takes effect with the next apply"
 
-record third >third
-expect 0 lb-apply apply "${daemon[@]}" third
+record third >third.json
+expect 0 lb-apply apply "${daemon[@]}" third.json
 expect 137 strace -qq -f --output=/dev/null --trace=connect --inject=connect:signal=KILL lb-apply undo "${daemon[@]}"
 { grep -q 'server second' root/haproxy.cfg && serves third; } || fail "undo was not killed between the files and the reload"
-expect 1 lb-apply plan --root root second
+expect 1 lb-apply plan --root root second.json
 says 'map(.check) == ["unfinished-change"]'
-expect 0 lb-apply apply "${daemon[@]}" second
+expect 0 lb-apply apply "${daemon[@]}" second.json
 serves second || fail "haproxy still runs with the change that was undone"
-expect 0 lb-apply plan --root root second
+expect 0 lb-apply plan --root root second.json
 proved "an undo that was killed before its reload is reported, and finished by the next apply"

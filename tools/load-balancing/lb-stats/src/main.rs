@@ -53,8 +53,8 @@
 //!
 //! `drain B/S` sends the server no new sessions. `maint B/S` also stops its health
 //! checks. `ready B/S` puts it back into service. If the server is already in that
-//! state, nothing is printed. If haproxy then shows another status, as for a server with
-//! weight 0 or one that tracks another, this is a finding.
+//! state, nothing is printed. If haproxy then shows another status, as for a server that
+//! tracks one in maintenance, this is a finding.
 //!
 //! `--wait-sessions N` then waits until the server has at most N sessions. If
 //! `--timeout` is reached first, the exit status is 1, and the server keeps its new

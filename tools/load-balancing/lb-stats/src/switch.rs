@@ -19,7 +19,7 @@ const STATE: Rule = Rule::new(
     Severity::High,
     "haproxy accepted the command, but shows another status",
 )
-.fix("check the server's weight, its DNS name and the server that it tracks");
+.fix("check the server's DNS name, and the server that it tracks");
 
 /// A server, as `BACKEND/SERVER`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
     let Name { backend, server } = &switch.name;
     haproxy.stats()?;
     let before = look(haproxy, &switch.name)?;
-    // The status does not tell why a server is in it: its weight or a tracked server may bring it back.
+    // The status does not tell why a server is in it: its DNS name or a tracked server may bring it back.
     haproxy
         .stats()?
         .set_server_state(backend, server, state, haproxy.deadline)
