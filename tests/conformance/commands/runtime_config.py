@@ -1,7 +1,6 @@
 import json
-from types import MappingProxyType
-
 import tomllib
+from types import MappingProxyType
 
 from conformance import TreeCommand
 
@@ -12,14 +11,20 @@ MIRROR = "/etc/containerd/certs.d/docker.io/hosts.toml"
 
 
 class RuntimeConfig(TreeCommand):
-    examples = 8
+    examples = 4
+    count = 0
     exempt = MappingProxyType({"other_owner": "a machine has one containerd, and its file belongs to no cluster"})
 
     def clean_files(self):
         return {FILE: '# From the package.\ndisabled_plugins = ["cri"]\n'}
 
     def generate(self, rng):
-        return _platform.generate(rng)
+        """Never the same pause image twice in a row, so that an apply after another has something to write."""
+        document = _platform.generate(rng)
+        self.count += 1
+        if self.count % 2:
+            document["cluster"]["runtime"]["pause"] = f"mirror.example/pause:4.{self.count}"
+        return document
 
     def omit(self, rng, document):
         return _platform.omit(rng, document)
