@@ -18,6 +18,7 @@
 //! `null` are text. JSON with line feeds between its tokens, or blanks around
 //! it, is text as well: a line is one line, and no byte is lost.
 
+pub mod change;
 mod kcat;
 mod read;
 mod write;

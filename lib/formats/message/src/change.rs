@@ -1,0 +1,273 @@
+//! Change records: `row_change` of db-extract, and the envelope of Debezium.
+//!
+//! Either may be the value of a message, and Debezium's may be the `payload` beside a `schema`.
+//!
+//! ```
+//! use message::change::{self, Op};
+//!
+//! let line = br#"{"payload":{"op":"d","before":{"id":7},"after":null,"source":{}}}"#;
+//! let change = change::read(line).unwrap();
+//! assert_eq!((change.op, change.path, change.row()), (Op::Delete, &["payload"][..], Some(r#"{"id":7}"#)));
+//! assert!(change::read(br#"{"id":7,"op":"d"}"#).is_none());
+//! ```
+
+use memchr::memmem::Finder;
+use ndjson::{Fields, PathError, Value};
+
+/// The fields of both envelopes.
+pub const FIELDS: [&str; 11] = [
+    "record",
+    "op",
+    "before",
+    "after",
+    "unchanged",
+    "src",
+    "source",
+    "transaction",
+    "ts_ms",
+    "ts_us",
+    "ts_ns",
+];
+
+/// The operation of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Op {
+    /// An insert (`c`), or a row of the initial snapshot (`r`).
+    Insert,
+    /// An update (`u`).
+    Update,
+    /// A delete (`d`).
+    Delete,
+    /// A truncate (`t`).
+    Truncate,
+    /// A logical decoding message of Debezium (`m`), which has no row.
+    Message,
+}
+
+/// A change record, borrowed from its line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Change<'a> {
+    /// The operation.
+    pub op: Op,
+    /// True for `row_change`, false for Debezium.
+    pub is_native: bool,
+    /// The fields that lead from the line to the envelope.
+    pub path: &'static [&'static str],
+    /// The row before the change; often only its key.
+    pub before: Option<&'a str>,
+    /// The row after the change.
+    pub after: Option<&'a str>,
+}
+
+impl<'a> Change<'a> {
+    /// Returns the newest image of the row.
+    pub fn row(&self) -> Option<&'a str> {
+        self.after.or(self.before)
+    }
+}
+
+/// Reads a line; `None` if it is not a change record.
+pub fn read(line: &[u8]) -> Option<Change<'_>> {
+    let outer = Members::parse(line)?;
+    if !outer.is_record("message") {
+        return outer.change(&[], &["payload"]);
+    }
+    Members::parse(object(outer.get("value"))?.as_bytes())?.change(&["value"], &["value", "payload"])
+}
+
+struct Members<'a>(Vec<(&'a str, Value<'a>)>);
+
+impl<'a> Members<'a> {
+    fn parse(json: &'a [u8]) -> Option<Self> {
+        let mut members = Vec::new();
+        ndjson::each(json, |name, value| members.push((name.unescaped().unwrap_or_default(), value))).ok()?;
+        Some(Self(members))
+    }
+
+    fn get(&self, name: &str) -> Value<'a> {
+        self.0.iter().rfind(|(other, _)| *other == name).map_or(Value::Missing, |(_, value)| *value)
+    }
+
+    fn is_record(&self, kind: &str) -> bool {
+        self.get("record").text().as_deref() == Some(kind)
+    }
+
+    fn has_only(&self, names: &[&str]) -> bool {
+        self.0.iter().all(|(name, _)| names.contains(name))
+    }
+
+    fn change(
+        &self,
+        here: &'static [&'static str],
+        in_payload: &'static [&'static str],
+    ) -> Option<Change<'a>> {
+        match object(self.get("payload")) {
+            Some(payload) if self.has_only(&["schema", "payload"]) => {
+                Self::parse(payload.as_bytes())?.envelope(in_payload)
+            }
+            _ => self.envelope(here),
+        }
+    }
+
+    fn envelope(&self, path: &'static [&'static str]) -> Option<Change<'a>> {
+        let op = match &*self.get("op").text()? {
+            "c" | "r" => Op::Insert,
+            "u" => Op::Update,
+            "d" => Op::Delete,
+            "t" => Op::Truncate,
+            "m" => Op::Message,
+            _ => return None,
+        };
+        let (before, after) = (self.get("before"), self.get("after"));
+        let is_native = self.is_record("row_change");
+        // An audit table may have the columns op, before and after too, but it has others beside them.
+        let has_source = object(self.get("source")).is_some();
+        let is_debezium = if before == Value::Missing && after == Value::Missing {
+            has_source && matches!(op, Op::Truncate | Op::Message)
+        } else {
+            has_source || self.has_only(&FIELDS)
+        };
+        (is_native || is_debezium).then(|| Change {
+            op,
+            is_native,
+            path,
+            before: object(before),
+            after: object(after),
+        })
+    }
+}
+
+fn object(value: Value<'_>) -> Option<&str> {
+    if let Value::Object(json) = value { Some(json) } else { None }
+}
+
+/// A command that expects plain rows got a change record.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is a change record, and {0} is inside its row; changes cannot be applied here")]
+pub struct NotPlain(pub String);
+
+impl NotPlain {
+    /// The hint for this error.
+    pub const HINT: &'static str = "read the table with mode incremental, or extract the rows and ignore deletes: \
+        record-clean --rule 'jq: \".after // empty\"'";
+}
+
+/// The fields that a command reads from plain rows. In a change record they would be missing, or null.
+#[derive(Clone, Debug)]
+pub struct PlainFields {
+    paths: Vec<(String, usize)>,
+    fields: Fields,
+    op: Finder<'static>,
+}
+
+impl Default for PlainFields {
+    fn default() -> Self {
+        Self { paths: Vec::new(), fields: Fields::new(), op: Finder::new(b"\"op\"") }
+    }
+}
+
+/// Collects the names of fields at the top of a row.
+impl<'a> FromIterator<&'a str> for PlainFields {
+    fn from_iter<I: IntoIterator<Item = &'a str>>(names: I) -> Self {
+        let mut plain = Self::default();
+        for name in names {
+            let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
+            plain.paths.extend(plain.fields.want(&pointer).map(|slot| (name.to_owned(), slot)));
+        }
+        plain
+    }
+}
+
+impl PlainFields {
+    /// Adds a field.
+    ///
+    /// # Errors
+    /// Fails if the path is invalid.
+    pub fn add(&mut self, path: &str) -> Result<(), PathError> {
+        self.paths.push((path.to_owned(), self.fields.want(path)?));
+        Ok(())
+    }
+
+    /// Checks a row, or a message with a row as its value.
+    ///
+    /// # Errors
+    /// Fails for a change record that has one of the fields only inside its row.
+    pub fn check(&self, line: &[u8]) -> Result<(), NotPlain> {
+        if self.paths.is_empty() || self.op.find(line).is_none() {
+            return Ok(());
+        }
+        let Some((change, row)) = read(line).and_then(|change| Some((change, change.row()?))) else {
+            return Ok(());
+        };
+        let value = Members::parse(line).and_then(|message| object(message.get("value")));
+        let record = value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
+        let (mut outside, mut inside) = (self.fields.none(), self.fields.none());
+        // Both were parsed above.
+        let _ = (self.fields.find(record, &mut outside), self.fields.find(row.as_bytes(), &mut inside));
+        let is_inside = |slot: usize| outside[slot] == Value::Missing && inside[slot] != Value::Missing;
+        self.paths
+            .iter()
+            .find(|(_, slot)| is_inside(*slot))
+            .map_or(Ok(()), |(path, _)| Err(NotPlain(path.clone())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NATIVE: &str =
+        r#"{"record":"row_change","op":"u","before":null,"after":{"id":1},"src":{"lsn":"0/1"}}"#;
+    const DEBEZIUM: &str = r#"{"before":null,"after":{"id":1},"source":{},"op":"u","ts_ms":1}"#;
+
+    fn message(value: &str) -> String {
+        format!(r#"{{"record":"message","offset":1,"value":{value}}}"#)
+    }
+
+    #[test]
+    fn a_change_is_found_in_every_wrapper() {
+        let with_schema = format!(r#"{{"schema":null,"payload":{DEBEZIUM}}}"#);
+        for (line, path) in [
+            (NATIVE.to_owned(), &[][..]),
+            (DEBEZIUM.to_owned(), &[]),
+            (message(NATIVE), &["value"]),
+            (message(&with_schema), &["value", "payload"]),
+            (with_schema, &["payload"]),
+        ] {
+            let change = read(line.as_bytes()).unwrap();
+            assert_eq!(
+                (change.op, change.path, change.row()),
+                (Op::Update, path, Some(r#"{"id":1}"#)),
+                "{line}"
+            );
+        }
+        assert_eq!(read(br#"{"source":{},"op":"t"}"#).unwrap().op, Op::Truncate);
+    }
+
+    #[test]
+    fn a_row_with_similar_columns_is_no_change() {
+        for line in [
+            r#"{"id":1,"op":"u","before":{"a":1},"after":{"a":2}}"#.to_owned(),
+            r#"{"op":"c","source":{"app":"web"}}"#.to_owned(),
+            r#"{"op":"add","before":1,"after":2}"#.to_owned(),
+            format!(r#"{{"id":1,"payload":{DEBEZIUM}}}"#),
+            message("null"),
+        ] {
+            assert_eq!(read(line.as_bytes()), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn only_a_field_that_is_inside_the_row_is_refused() {
+        let check = |path: &str, line: &str| {
+            let mut fields = PlainFields::default();
+            fields.add(path).unwrap();
+            fields.check(line.as_bytes())
+        };
+        for line in [NATIVE.to_owned(), message(NATIVE)] {
+            assert_eq!(check("id", &line), Err(NotPlain("id".to_owned())));
+            assert_eq!([check("after.id", &line), check("op", &line)], [Ok(()), Ok(())]);
+        }
+        assert_eq!(check("id", r#"{"op":"u"}"#), Ok(()));
+    }
+}
