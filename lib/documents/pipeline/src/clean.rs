@@ -93,28 +93,11 @@ pub fn parse(text: &str) -> Result<Vec<Rule>, Vec<Problem>> {
 pub fn expected(rules: &[Rule]) -> ndjson::Named {
     let (mut expected, mut made) = (ndjson::Named::new(), Vec::<&FieldPath>::new());
     for rule in rules {
-        let fields: Vec<&FieldPath> = match rule {
-            Rule::Require(fields)
-            | Rule::Keep(fields)
-            | Rule::Drop(fields)
-            | Rule::Trim(fields)
-            | Rule::Lower(fields)
-            | Rule::Upper(fields) => fields.iter().collect(),
-            Rule::Rename(names) => names.keys().collect(),
-            Rule::Copy(names) => names.values().collect(),
-            Rule::Format(templates) => templates.values().flat_map(Template::fields).collect(),
-            Rule::Cast(fields) => fields.keys().collect(),
-            Rule::Range(fields) => fields.keys().collect(),
-            Rule::Match(fields) => fields.keys().collect(),
-            Rule::OneOf(fields) | Rule::Discard(fields) => fields.keys().collect(),
-            Rule::Mask(fields) => fields.keys().collect(),
-            Rule::Purge(fields) => fields.keys().collect(),
-            Rule::Hash(hash) => hash.fields.iter().collect(),
-            Rule::Dedupe(dedupe) => dedupe.key.iter().chain(&dedupe.time).collect(),
-            Rule::Default(_) | Rule::Schema(_) => Vec::new(),
-            // What comes out of it is its own.
-            Rule::Jq(_) => break,
-        };
+        // The fields that come out of an expression are unknown.
+        if matches!(rule, Rule::Jq(_)) {
+            break;
+        }
+        let fields = rule.fields();
         for field in fields.into_iter().filter(|field| !made.iter().any(|made| field.is_within(made))) {
             // A path of ours makes sense to whoever reads one.
             let _ = expected.add(rule.name(), &field.wanted());
@@ -174,6 +157,59 @@ pub enum Scalar {
 }
 
 impl Rule {
+    /// Returns the fields that it expects in a row.
+    pub fn fields(&self) -> Vec<&FieldPath> {
+        match self {
+            Self::Require(fields)
+            | Self::Keep(fields)
+            | Self::Drop(fields)
+            | Self::Trim(fields)
+            | Self::Lower(fields)
+            | Self::Upper(fields) => fields.iter().collect(),
+            Self::Rename(names) => names.keys().collect(),
+            Self::Copy(names) => names.values().collect(),
+            Self::Format(templates) => templates.values().flat_map(Template::fields).collect(),
+            Self::Cast(fields) => fields.keys().collect(),
+            Self::Range(fields) => fields.keys().collect(),
+            Self::Match(fields) => fields.keys().collect(),
+            Self::OneOf(fields) | Self::Discard(fields) => fields.keys().collect(),
+            Self::Mask(fields) => fields.keys().collect(),
+            Self::Purge(fields) => fields.keys().collect(),
+            Self::Hash(hash) => hash.fields.iter().collect(),
+            Self::Dedupe(dedupe) => dedupe.key.iter().chain(&dedupe.time).collect(),
+            Self::Default(_) | Self::Schema(_) | Self::Jq(_) => Vec::new(),
+        }
+    }
+
+    /// Returns one rule for each field, if it treats its fields independently; otherwise itself.
+    pub fn split(self) -> Vec<Self> {
+        fn each<T, C: FromIterator<T>>(
+            items: impl IntoIterator<Item = T>,
+            rule: impl Fn(C) -> Rule,
+        ) -> Vec<Rule> {
+            items.into_iter().map(|item| rule(std::iter::once(item).collect())).collect()
+        }
+        match self {
+            Self::Require(fields) => each(fields, Self::Require),
+            Self::Drop(fields) => each(fields, Self::Drop),
+            Self::Trim(fields) => each(fields, Self::Trim),
+            Self::Lower(fields) => each(fields, Self::Lower),
+            Self::Upper(fields) => each(fields, Self::Upper),
+            Self::Cast(fields) => each(fields, Self::Cast),
+            Self::Default(fields) => each(fields, Self::Default),
+            Self::Range(fields) => each(fields, Self::Range),
+            Self::Match(fields) => each(fields, Self::Match),
+            Self::OneOf(fields) => each(fields, Self::OneOf),
+            Self::Mask(fields) => each(fields, Self::Mask),
+            Self::Discard(fields) => each(fields, Self::Discard),
+            Self::Purge(fields) => each(fields, Self::Purge),
+            Self::Hash(Hash { fields, key }) => {
+                each(fields, |fields| Self::Hash(Hash { fields, key: key.clone() }))
+            }
+            whole => vec![whole],
+        }
+    }
+
     /// Its name, as it is written.
     pub fn name(&self) -> &'static str {
         match self {
@@ -228,7 +264,8 @@ pub enum Part {
 }
 
 impl Template {
-    fn fields(&self) -> impl Iterator<Item = &FieldPath> {
+    /// Returns the fields in braces.
+    pub fn fields(&self) -> impl Iterator<Item = &FieldPath> {
         self.0.iter().filter_map(|part| match part {
             Part::Field(path) => Some(path),
             Part::Text(_) => None,

@@ -60,9 +60,31 @@ impl FieldPath {
         if self.0.insists { self.pointer() } else { self.to_string() }
     }
 
-    fn pointer(&self) -> String {
-        let names = std::iter::once(&self.0.first).chain(&self.0.below);
-        names.map(|name| format!("/{}", name.replace('~', "~0").replace('/', "~1"))).collect()
+    /// Whether it was written with a slash, which says that few rows may have it.
+    pub fn is_rare(&self) -> bool {
+        self.0.insists
+    }
+
+    /// Returns all names, outermost first.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(&self.0.first).chain(&self.0.below).map(String::as_str)
+    }
+
+    /// Returns the field at the top of the row that contains it.
+    #[must_use]
+    pub fn top(&self) -> Self {
+        Self(Names { below: Vec::new(), ..self.0.clone() })
+    }
+
+    /// Returns the path without its first names; `None` if none is left.
+    pub fn skip(&self, count: usize) -> Option<Self> {
+        let mut names = self.names().skip(count).map(str::to_owned);
+        Some(Self(Names { first: names.next()?, below: names.collect(), insists: self.0.insists }))
+    }
+
+    /// Returns it as RFC 6901 writes it.
+    pub fn pointer(&self) -> String {
+        self.names().map(|name| format!("/{}", name.replace('~', "~0").replace('/', "~1"))).collect()
     }
 
     /// Whether it is this one or lies in it.
@@ -87,8 +109,7 @@ impl FromStr for FieldPath {
 
 impl fmt::Display for FieldPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = || std::iter::once(&self.0.first).chain(&self.0.below);
-        if names().any(|name| name.contains('.')) || self.first().starts_with('/') {
+        if self.names().any(|name| name.contains('.')) || self.first().starts_with('/') {
             return f.write_str(&self.pointer());
         }
         f.write_str(self.first())?;

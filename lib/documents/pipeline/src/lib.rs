@@ -7,6 +7,7 @@
 //! The rules of cleaning have a module of their own, [`clean`]: commands read
 //! the same rules from their arguments.
 
+mod changes;
 mod check;
 pub mod clean;
 mod decode;

@@ -1,0 +1,98 @@
+//! Steps that expect plain rows, but read a topic of change records.
+
+use crate::clean::Rule;
+use crate::{Aggregate, Doubt, Mode, PartitionOf, Pipeline, Sink, Source, Windows};
+
+/// The fields of a `row_change` record.
+const ENVELOPE: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
+
+impl Pipeline {
+    /// Returns the steps that look for a column at the top of the change records of a source.
+    pub fn change_conflicts(&self) -> Vec<Doubt> {
+        let windows = self.windows.iter().map(|step| (&*step.name, &step.from, step.fields()));
+        let sinks = self.sinks.iter().filter_map(|sink| match sink {
+            Sink::Lake(lake) => {
+                let fields = lake.partition.iter().filter_map(|folder| match &folder.of {
+                    PartitionOf::Topic => None,
+                    PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => {
+                        Some(field)
+                    }
+                });
+                Some((&*lake.name, &lake.from, fields.collect()))
+            }
+            Sink::Nosql(nosql) => {
+                let fields = std::iter::once(&nosql.pk).chain(&nosql.sk).chain(&nosql.newer_by);
+                Some((&*nosql.name, &nosql.from, fields.collect()))
+            }
+            Sink::Warehouse(_) => None,
+        });
+        let conflict = |(name, topics, fields): (&str, &Vec<String>, Vec<&String>)| {
+            let is_read =
+                |(_, source): &(usize, &Source)| source.writes_changes() && topics.contains(&source.to);
+            let (n, source) = self.sources.iter().enumerate().find(is_read)?;
+            let field = fields.into_iter().find(|field| !is_in_envelope(field))?;
+            Some(Doubt {
+                path: format!("sources[{n}].mode"),
+                why: format!("{name} reads {field}, but {} writes change records, which have it inside the row", source.name),
+                hint: "use mode: incremental, or extract the rows and ignore deletes: clean: [{jq: \".after // empty\"}]".to_owned(),
+                steps: vec![name.to_owned()],
+            })
+        };
+        windows.chain(sinks).filter_map(conflict).collect()
+    }
+}
+
+fn is_in_envelope(path: &str) -> bool {
+    ndjson::names(path).is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE.contains(&name.as_str())))
+}
+
+impl Source {
+    /// False if a rule may move the columns out of the envelope.
+    fn writes_changes(&self) -> bool {
+        let unwraps = |rule: &Rule| match rule {
+            Rule::Jq(text) => text.contains("after"),
+            Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
+                rule.fields().iter().any(|field| ENVELOPE.contains(&field.first()))
+            }
+            _ => false,
+        };
+        self.mode == Mode::Cdc && !self.clean.iter().any(unwraps)
+    }
+}
+
+impl Windows {
+    /// Returns the fields that it reads from its own topics.
+    fn fields(&self) -> Vec<&String> {
+        let aggregated = self.aggregates.values().filter_map(|aggregate| match aggregate {
+            Aggregate::Count => None,
+            Aggregate::Of(_, field) | Aggregate::Quantile { field, .. } => Some(field),
+        });
+        let is_own = |field: &&String| {
+            self.join.as_ref().is_none_or(|join| !field.trim_start_matches('/').starts_with(&join.topic))
+        };
+        std::iter::once(&self.time.field).chain(self.by.iter().chain(aggregated).filter(is_own)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    fn conflicts(source: &str, time: &str, by: &str) -> Vec<String> {
+        let text = format!(
+            "version: 1\nname: p\ndatabases: {{d: {{url: \"postgres://a@d/d\"}}}}\ntopics: {{V: {{}}, P: {{}}}}\n\
+             sources: [{{name: s, from: d, table: t, to: V, {source}}}]\n\
+             windows: [{{name: w, from: [V], to: P, time: {{field: {time}, watermark: 1m}}, by: [{by}],\n\
+             \x20 window: {{tumbling: 1m}}, aggregates: {{n: count}}}}]\n"
+        );
+        let pipeline = crate::parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+        pipeline.change_conflicts().into_iter().map(|doubt| doubt.why).collect()
+    }
+
+    #[test]
+    fn a_column_at_the_top_of_a_change_record_is_a_conflict() {
+        assert!(conflicts("mode: cdc", "at", "op")[0].starts_with("w reads at, but s writes change records"));
+        assert!(conflicts("mode: cdc", "src.ts", "city")[0].starts_with("w reads city"));
+        assert!(conflicts("mode: cdc", "src.ts", "after.city").is_empty());
+        assert!(conflicts("mode: cdc, clean: [{jq: '.after // empty'}]", "at", "city").is_empty());
+        assert!(conflicts("mode: snapshot", "at", "city").is_empty());
+    }
+}
