@@ -1,4 +1,4 @@
-//! What becomes of a row, one rule after the other.
+//! Applies one rule to one row.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,6 +11,9 @@ use regex::Regex;
 use ring::hmac;
 
 use crate::cast::{self, shown};
+use crate::expression::Expression;
+use crate::guard::{Evidence, Guard};
+use crate::hidden;
 use crate::row::{Kind, Row, kind, quoted, sound, text};
 use crate::schema::Schema;
 use crate::seen::Seen;
@@ -44,104 +47,108 @@ pub(crate) enum Verdict {
     Filtered,
 }
 
-/// The rules, made ready.
+/// One rule, ready to run. A rule that treats its fields independently has a step for each.
 #[derive(Debug)]
-pub(crate) struct Cleaner {
-    steps: Vec<Step>,
-    now: DateTime,
-}
-
-#[derive(Debug)]
-struct Step {
-    rule: Rule,
+pub(crate) struct Step {
+    pub(crate) rule: Rule,
+    /// The fields that the rule reads or changes.
+    pub(crate) paths: Vec<FieldPath>,
+    /// True if errors must not show the value.
+    pub(crate) is_sensitive: bool,
+    /// Of `mask` and `hash`.
+    pub(crate) guard: Option<Guard>,
     /// Of `match`: each field's expression.
     patterns: BTreeMap<FieldPath, Regex>,
     /// Of `hash`.
-    key: Option<hmac::Key>,
+    pub(crate) key: Option<hmac::Key>,
     /// Of `dedupe`.
-    seen: Option<Seen>,
+    pub(crate) seen: Option<Seen>,
     /// Of `jq`.
-    filter: Option<jq::Filter>,
+    pub(crate) expression: Option<Expression>,
     /// Of `schema`.
-    schema: Option<Schema>,
+    pub(crate) schema: Option<Schema>,
     /// The row as text, for these two.
     text: Vec<u8>,
 }
 
-impl Cleaner {
-    /// Makes rules ready; `key` finds the key of a hash.
-    pub(crate) fn new(
-        rules: Vec<Rule>,
-        now: DateTime,
-        mut key: impl FnMut(&pipeline::clean::Hash) -> cli::Result<hmac::Key>,
-    ) -> cli::Result<Self> {
-        let mut steps = Vec::with_capacity(rules.len());
-        for rule in rules {
-            let mut step = Step::new(rule);
-            match &step.rule {
-                Rule::Match(patterns) => {
-                    for (field, pattern) in patterns {
-                        let regex = cli::Context::invalid(Regex::new(pattern), "reading rules")?;
-                        step.patterns.insert(field.clone(), regex);
-                    }
-                }
-                Rule::Hash(hash) => step.key = Some(key(hash)?),
-                Rule::Dedupe(dedupe) => step.seen = Some(Seen::new(dedupe)),
-                Rule::Jq(text) => {
-                    let filter = jq::Filter::parse(text);
-                    step.filter = Some(filter.map_err(|why| cli::Error::invalid("reading rules", why))?);
-                }
-                Rule::Schema(file) => step.schema = Some(Schema::read(file.as_ref())?),
-                Rule::Cast(casts) => {
-                    for cast in casts.values() {
-                        if let Cast::Timestamp(formats) = cast
-                            && let Some(bad) = formats.iter().find(|format| !cast::is_format(format))
-                        {
-                            let why = format!("`{bad}` is not a time format");
-                            return Err(cli::Error::invalid("reading rules", why).hint(
-                                "rfc3339, unix, unix_ms, or as strptime(3) has it: %d.%m.%Y %H:%M:%S",
-                            ));
-                        }
-                    }
-                }
-                _ => {}
-            }
-            steps.push(step);
-        }
-        Ok(Self { steps, now })
-    }
-
-    /// Whether a dedupe had to forget keys before their time.
-    pub(crate) fn overflowed(&self) -> bool {
-        self.steps.iter().filter_map(|step| step.seen.as_ref()).any(|seen| seen.overflowed)
-    }
-
-    /// Applies all rules. What a rule remembers of a row it remembers only if
-    /// the row gets through: of two alike, one that is rejected hides none.
-    pub(crate) fn clean(&mut self, row: &mut Row) -> Result<Verdict, Wrong> {
-        let now = self.now;
-        for step in &mut self.steps {
-            let verdict = step.apply(row, now);
-            match verdict.map_err(|wrong| Wrong { rule: Some(step.rule.name()), ..wrong }) {
-                Ok(Verdict::Out) => {}
-                other => {
-                    self.steps.iter_mut().filter_map(|step| step.seen.as_mut()).for_each(Seen::forget);
-                    return other;
-                }
-            }
-        }
-        self.steps.iter_mut().filter_map(|step| step.seen.as_mut()).for_each(Seen::keep);
-        Ok(Verdict::Out)
-    }
-}
-
 impl Step {
-    fn new(rule: Rule) -> Self {
-        let (patterns, text) = (BTreeMap::new(), Vec::new());
-        Self { rule, patterns, key: None, seen: None, filter: None, schema: None, text }
+    pub(crate) fn new(rule: Rule, key: Option<hmac::Key>) -> cli::Result<Self> {
+        let mut step = Self {
+            paths: rule.fields().into_iter().cloned().collect(),
+            rule,
+            is_sensitive: false,
+            guard: None,
+            patterns: BTreeMap::new(),
+            key,
+            seen: None,
+            expression: None,
+            schema: None,
+            text: Vec::new(),
+        };
+        match &step.rule {
+            Rule::Match(patterns) => {
+                for (field, pattern) in patterns {
+                    let regex = cli::Context::invalid(Regex::new(pattern), "reading rules")?;
+                    step.patterns.insert(field.clone(), regex);
+                }
+            }
+            Rule::Default(values) => step.paths = values.keys().cloned().collect(),
+            Rule::Dedupe(dedupe) => step.seen = Some(Seen::new(dedupe)),
+            Rule::Jq(text) => {
+                let expression =
+                    Expression::parse(text).map_err(|why| cli::Error::invalid("reading rules", why))?;
+                step.paths.clone_from(&expression.paths);
+                step.expression = Some(expression);
+            }
+            Rule::Schema(file) => {
+                let schema = Schema::read(file.as_ref())?;
+                step.paths.clone_from(&schema.envelope_fields);
+                step.schema = Some(schema);
+            }
+            Rule::Cast(casts) => {
+                for cast in casts.values() {
+                    if let Cast::Timestamp(formats) = cast
+                        && let Some(bad) = formats.iter().find(|format| !cast::is_format(format))
+                    {
+                        let why = format!("`{bad}` is not a time format");
+                        return Err(cli::Error::invalid("reading rules", why)
+                            .hint("rfc3339, unix, unix_ms, or as strptime(3) has it: %d.%m.%Y %H:%M:%S"));
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(step)
     }
 
-    fn apply(&mut self, row: &mut Row, now: DateTime) -> Result<Verdict, Wrong> {
+    /// Lets the guard of a mask or hash look for its field.
+    pub(crate) fn inspect(&mut self, row: &Row, evidence: Evidence) -> Result<(), Wrong> {
+        self.guard.as_mut().map_or(Ok(()), |guard| guard.inspect(row, evidence))
+    }
+
+    /// Ends a record.
+    pub(crate) fn finish(&mut self, is_written: bool) {
+        if let Some(guard) = &mut self.guard {
+            guard.finish(is_written);
+        }
+        match &mut self.seen {
+            Some(seen) if is_written => seen.keep(),
+            Some(seen) => seen.forget(),
+            None => {}
+        }
+    }
+
+    /// Applies the rule to a row.
+    pub(crate) fn apply(&mut self, row: &mut Row, now: DateTime) -> Result<Verdict, Wrong> {
+        self.apply_rule(row, now).map_err(|wrong| match (&self.rule, &self.paths[..]) {
+            _ if !self.is_sensitive => wrong,
+            (Rule::Jq(_), _) => Wrong::row("the expression failed; its error may contain a hidden value"),
+            (_, [path]) => Wrong { error: hidden::without_value(wrong.error, row, path), ..wrong },
+            _ => wrong,
+        })
+    }
+
+    fn apply_rule(&mut self, row: &mut Row, now: DateTime) -> Result<Verdict, Wrong> {
         match &self.rule {
             Rule::Require(paths) => paths.iter().try_for_each(|path| require(row, path))?,
             Rule::Keep(paths) => row.keep(paths),
@@ -214,7 +221,7 @@ impl Step {
                 }
             }
             Rule::Jq(_) => {
-                let Some(filter) = &self.filter else { return Ok(Verdict::Out) };
+                let Some(Expression { filter, .. }) = &self.expression else { return Ok(Verdict::Out) };
                 self.text.clear();
                 row.write(&mut self.text);
                 match filter.one(&self.text).map_err(Wrong::row)? {
@@ -226,7 +233,7 @@ impl Step {
                 let Some(schema) = &self.schema else { return Ok(Verdict::Out) };
                 self.text.clear();
                 row.write(&mut self.text);
-                schema.check(&self.text)?;
+                schema.check(&self.text, &[])?;
             }
         }
         Ok(Verdict::Out)
@@ -402,7 +409,7 @@ fn mask(json: &str, end: usize) -> Result<String, String> {
 
 /// What makes rows the same: the values of these fields, however a number is written or a text is
 /// escaped. A row that lacks one of them is the same as no other: as in SQL, null is equal to nothing.
-fn key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Wrong> {
+pub(crate) fn key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Wrong> {
     let mut key = String::new();
     for path in paths {
         let Some(json) = row.valued(path)? else { return Ok(None) };
@@ -420,19 +427,20 @@ fn key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Wrong> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
+    use crate::cleaner::Cleaner;
 
     const NOW: &str = "2026-06-01T00:00:00";
 
-    fn cleaner(rules: &str) -> Cleaner {
+    pub(crate) fn cleaner(rules: &str) -> Cleaner {
         let rules = pipeline::clean::parse(rules).unwrap_or_else(|problems| panic!("{problems:?}"));
         let key = |_: &pipeline::clean::Hash| Ok(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
         Cleaner::new(rules, NOW.parse().unwrap(), key).unwrap()
     }
 
     /// The row that comes out; or `filtered`, or why it is rejected.
-    fn run(cleaner: &mut Cleaner, line: &str) -> String {
+    pub(crate) fn run(cleaner: &mut Cleaner, line: &str) -> String {
         let mut row = Row::parse(line.as_bytes()).unwrap();
         match cleaner.clean(&mut row) {
             Ok(Verdict::Out) => {
@@ -447,7 +455,7 @@ mod tests {
         }
     }
 
-    fn one(rules: &str, line: &str) -> String {
+    pub(crate) fn one(rules: &str, line: &str) -> String {
         run(&mut cleaner(rules), line)
     }
 

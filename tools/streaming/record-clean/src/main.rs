@@ -39,6 +39,27 @@
 //!
 //! Values that no rule changes are copied byte for byte. Numbers are compared and converted exactly.
 //!
+//! # Change records
+//!
+//! The rules apply to the row inside a change record, in `before` and `after`. This holds for `row_change` of
+//! db-extract(1) and for Debezium's envelope, with or without `payload`, also as the value of a message of
+//! kafka-relay(1). Columns that the key or a header of the message repeats are cleaned there too. Deletes and
+//! truncates are never filtered. bareplane-pipeline(5) has the meaning of each rule.
+//!
+//! ```console
+//! $ echo '{"op":"d","before":{"id":7,"pin":"2580"},"after":null}' | record-clean --rule 'require: [name]' --rule 'mask: {pin: 0}'
+//! {"op":"d","before":{"id":7,"pin":"****"},"after":null}
+//! ```
+//!
+//! # Masks that match nothing
+//!
+//! If rows lack the field of a `mask` or `hash`, and no row has had it, they are held back. The run ends with
+//! status 2, without writing them, at the end of the input, after 64 MiB, or when it would have to wait more
+//! than 2 seconds for more rows. If the field is only rare, write it with a slash: `/phone`. Empty input, rows
+//! whose parent object is null, and deletes that have only a key do not stop the run.
+//!
+//! A row is rejected if it spells a masked field in another case, or has it inside a list or a text.
+//!
 //! # Counts
 //!
 //! The last line on standard error counts the rows: in = out + filtered + rejected. If no row was filtered or
@@ -58,14 +79,16 @@
 //!
 //! # Files
 //!
-//! The file of `--reject` is overwritten by each run. Only its owner can read it, because its rows are not
-//! masked. In `db-extract --into`, rows are added to it instead, once for each batch, until you remove it.
+//! The file of `--reject` is overwritten by each run. Only its owner can read it, because plain rows are not
+//! masked there. If there is a `mask` or `hash`, change records are saved without the masked, hashed and
+//! dropped columns, or without `row` if these cannot be found. Errors never show such values. In
+//! `db-extract --into`, rows are added to the file instead, once for each batch, until you remove it.
 //!
 //! # Exit status
 //!
 //! 0 all rows are printed, filtered or in the file of `--reject`; 1 more rows were rejected than
-//! `--max-reject` allows; 2 invalid rule or document, or a bad row without `--reject`; 3 reading or writing
-//! failed, or interrupted: the rows read so far are printed.
+//! `--max-reject` allows; 2 invalid rule or document, a mask that matched nothing, or a bad row without
+//! `--reject`; 3 reading or writing failed, or interrupted: the rows read so far are printed.
 //!
 //! # Notes
 //!
@@ -73,8 +96,15 @@
 //! the end of the run; in `db-extract --into`, each batch is a run.
 
 mod cast;
+mod change;
+mod change_rules;
 mod clean;
+mod cleaner;
+mod expression;
+mod guard;
+mod hidden;
 mod nested;
+mod repeats;
 mod row;
 mod run;
 mod schema;
@@ -92,7 +122,8 @@ use pipeline::Secret;
 use pipeline::clean::{Hash, Rule};
 use ring::hmac;
 
-use crate::clean::{Cleaner, Wrong};
+use crate::clean::Wrong;
+use crate::cleaner::Cleaner;
 use crate::run::{Counts, Run};
 
 #[derive(Debug, Parser)]
@@ -179,8 +210,8 @@ fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let named = pipeline::clean::expected(&rules);
     let cleaner = Cleaner::new(rules, now, |hash| key(args, hash))?;
     let rejects = args.reject.as_deref().map(cli::Rejects::create).transpose()?;
-    let mut run = Run::new(args.rows.to_string(), cleaner, rejects, out);
-    let done = run.all(&args.rows, named);
+    let mut run = Run::new(&args.rows, cleaner, named, rejects, out)?;
+    let done = run.all(&args.rows);
     let counts = run.counts;
     if run.cleaner.overflowed() {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");

@@ -20,7 +20,7 @@ const FIELDS: usize = 4096;
 const FEW: usize = 32;
 
 /// A row. No value is touched that no rule names: not a digit is lost.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Row<'a> {
     pub(crate) fields: Vec<Field<'a>>,
 }
@@ -164,6 +164,38 @@ impl<'a> Row<'a> {
     #[inline]
     fn named(&self, name: &str) -> Option<&Field<'a>> {
         self.fields.iter().find(|field| field.name == name)
+    }
+
+    /// Returns a field at the top, as JSON.
+    pub(crate) fn field(&self, name: &str) -> Option<&str> {
+        self.named(name).map(|field| &*field.json)
+    }
+
+    /// Sets a field at the top.
+    pub(crate) fn put(&mut self, name: &str, json: String) {
+        match self.fields.iter_mut().find(|field| field.name == name) {
+            Some(field) => field.json = json.into(),
+            None => self.fields.push(Field { name: name.to_owned().into(), json: json.into() }),
+        }
+    }
+
+    /// Removes a field at the top.
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.fields.retain(|field| field.name != name);
+    }
+
+    /// Whether it is a message, as kafka-relay prints it.
+    pub(crate) fn is_message(&self) -> bool {
+        self.field("record") == Some("\"message\"")
+            && ["value", "value_text", "value_b64"].iter().any(|name| self.field(name).is_some())
+    }
+
+    /// Returns the row as JSON, without a line feed.
+    pub(crate) fn json(&self) -> String {
+        let mut line = Vec::new();
+        self.write(&mut line);
+        line.pop();
+        String::from_utf8(line).unwrap_or_default()
     }
 
     /// The same with nothing borrowed.

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use cli::Input;
-use jsonschema::{PatternOptions, Retrieve, Uri, Validator};
+use jsonschema::{PatternOptions, Retrieve, Uri, ValidationError, Validator};
+use pipeline::clean::FieldPath;
 use serde_json::Value;
 
 use crate::Wrong;
@@ -11,7 +12,11 @@ use crate::cast::shown;
 
 /// A JSON Schema, made ready.
 #[derive(Debug)]
-pub(crate) struct Schema(Validator);
+pub(crate) struct Schema {
+    validator: Validator,
+    /// The fields of a change record that it describes, if it is the schema of an envelope.
+    pub(crate) envelope_fields: Vec<FieldPath>,
+}
 
 impl Schema {
     /// Reads it from a file.
@@ -24,20 +29,32 @@ impl Schema {
             .with_pattern_options(PatternOptions::regex())
             .should_validate_formats(true)
             .with_retriever(Nowhere);
-        options.build(&schema).map(Self).map_err(|error| {
+        let is_described = |name: &&str| {
+            let required = schema["required"].as_array();
+            schema["properties"].get(name).is_some()
+                || required.is_some_and(|all| all.iter().any(|one| one == name))
+        };
+        let names = ["op", "before", "after", "payload", "value"].into_iter().filter(is_described);
+        let envelope_fields = names.filter_map(|name| name.parse().ok()).collect();
+        options.build(&schema).map(|validator| Self { validator, envelope_fields }).map_err(|error| {
             let at = error.instance_path().to_string();
             let at = if at.is_empty() { String::new() } else { format!("{at}: ") };
             cli::Error::invalid(doing, format!("{at}{}", cut(&error.to_string())))
         })
     }
 
-    /// Why a row is not valid. Values are not repeated: a later rule may hide them.
-    pub(crate) fn check(&self, row: &[u8]) -> Result<(), Wrong> {
+    /// Why a row is not valid. Values are not repeated: a later rule may hide them. The fields in
+    /// `unknown` have a placeholder, and are not checked.
+    pub(crate) fn check(&self, row: &[u8], unknown: &[String]) -> Result<(), Wrong> {
         let row: Value = serde_json::from_slice(row).map_err(|error| Wrong::row(error.to_string()))?;
-        let Some(error) = self.0.iter_errors(&row).next() else { return Ok(()) };
+        let is_known = |error: &ValidationError| {
+            let path = error.instance_path().to_string().parse::<FieldPath>();
+            !path.is_ok_and(|path| unknown.iter().any(|name| name == path.first()))
+        };
+        let Some(error) = self.validator.iter_errors(&row).find(is_known) else { return Ok(()) };
         let path = error.instance_path().to_string();
         let wrong = Wrong::row(cut(&error.masked().to_string()));
-        let field = (!path.is_empty()).then(|| match path.parse::<pipeline::clean::FieldPath>() {
+        let field = (!path.is_empty()).then(|| match path.parse::<FieldPath>() {
             Ok(path) => path.to_string(),
             Err(_) => shown(&path).into_owned(),
         });
@@ -74,7 +91,7 @@ mod tests {
     }
 
     fn why(schema: &Schema, row: &str) -> String {
-        let Wrong { field, error, .. } = schema.check(row.as_bytes()).unwrap_err();
+        let Wrong { field, error, .. } = schema.check(row.as_bytes(), &[]).unwrap_err();
         format!("{}: {error}", field.unwrap_or_default())
     }
 
@@ -87,7 +104,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!(
-            schema.check(br#"{"id":1,"meta":{"c":"DE"},"at":"2026-01-01T00:00:00Z","w":"a"}"#),
+            schema.check(br#"{"id":1,"meta":{"c":"DE"},"at":"2026-01-01T00:00:00Z","w":"a"}"#, &[]),
             Ok(())
         );
         assert_eq!(why(&schema, "{}"), ": \"id\" is a required property");

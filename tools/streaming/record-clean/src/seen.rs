@@ -5,7 +5,11 @@ use std::rc::Rc;
 
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
-use pipeline::clean::Dedupe;
+use pipeline::clean::{Dedupe, FieldPath};
+
+use crate::change::Change;
+use crate::clean;
+use crate::row::Row;
 
 /// The keys that are remembered.
 #[derive(Debug)]
@@ -89,6 +93,25 @@ impl Seen {
                 }
             }
             (Keys::Within(..), None) => {}
+        }
+    }
+
+    /// Forgets the key that an update, delete or truncate frees, so that its next insert passes. Forgets all
+    /// keys if the change does not say which that is.
+    pub(crate) fn invalidate(&mut self, paths: &[FieldPath], change: &Change) {
+        let key = |row: &Option<Row>| row.as_ref().and_then(|row| clean::key(row, paths).ok()?);
+        match (key(&change.before), key(&change.after), &mut self.keys) {
+            (Some(before), Some(after), _) if before == after => {}
+            (Some(before), _, Keys::Last(keys, _)) => drop(keys.remove(before.as_str())),
+            (Some(before), _, Keys::Within(_, keys, order)) => {
+                if let Some((key, time)) = keys.remove_entry(before.as_str()) {
+                    order.remove(&(time, key));
+                }
+            }
+            (None, Some(after), Keys::Last(keys, _)) if keys.contains(after.as_str()) => {}
+            (None, Some(after), Keys::Within(_, keys, _)) if keys.contains_key(after.as_str()) => {}
+            (None, _, Keys::Last(keys, order)) => (*keys, *order) = Default::default(),
+            (None, _, Keys::Within(_, keys, order)) => (*keys, *order) = Default::default(),
         }
     }
 

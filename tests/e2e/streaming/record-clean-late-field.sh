@@ -1,0 +1,23 @@
+#!/bin/bash
+# record-clean holds rows back until a mask has matched, and ends an endless input in which it does not.
+# Weight: 0.5
+# Suite: smoke
+. "$(dirname "$0")/../lib.sh"
+PATH=$BAREPLANE_BIN:$PATH
+cd "$WORK"
+
+seq 30000 | sed 's/.*/{"id":&,"note":"no pin yet"}/' >rows
+expect 2 record-clean --rule 'mask: {pin: 0}' rows
+[ ! -s "$OUT" ] || fail "rows were written although the mask matched nothing"
+echo '{"id":0,"pin":"2580"}' >>rows
+expect 0 record-clean --rule 'mask: {pin: 0}' rows
+says 'length == 30001 and .[0].id == 1 and .[-1].pin == "****"'
+proved "a field in the last row lets all rows pass, in order"
+
+mkfifo open-pipe
+exec 3<>open-pipe
+head -1 rows >&3
+expect 2 timeout 60 record-clean --rule 'mask: {pin: 0}' open-pipe
+complains "the rows have no field pin"
+[ ! -s "$OUT" ] || fail "a row was written before the run ended"
+proved "an input without an end is not awaited forever"

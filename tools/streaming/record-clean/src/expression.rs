@@ -1,0 +1,203 @@
+//! jq expressions on rows that lack columns: the key of a delete, or an update without its long values.
+
+use pipeline::clean::FieldPath;
+
+use crate::Wrong;
+use crate::row::Row;
+
+/// Values that are tried for an unknown column. A result that differs between them is unknown too.
+const TRIALS: [&str; 5] = ["null", "\"1\"", "\"22\"", "1", "22"];
+
+/// A jq rule.
+#[derive(Debug)]
+pub(crate) struct Expression {
+    pub(crate) filter: jq::Filter,
+    /// The same without its `select` stages, and with assignments that remove their field if they fail.
+    unfiltered: jq::Filter,
+    /// The fields that it appears to read.
+    pub(crate) paths: Vec<FieldPath>,
+    /// Those of them that its `select` stages read.
+    pub(crate) tested: Vec<FieldPath>,
+}
+
+impl Expression {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let filter = jq::Filter::parse(text)?;
+        let stages = stages(text);
+        let rewritten: Vec<_> = stages.iter().copied().map(unfiltered).collect();
+        let unfiltered = jq::Filter::parse(&rewritten.join(" | ")).or_else(|_| jq::Filter::parse(text))?;
+        let tested = stages.into_iter().filter(|stage| is_select(stage)).flat_map(paths).collect();
+        Ok(Self { filter, unfiltered, paths: paths(text), tested })
+    }
+
+    /// Transforms a row without knowing these columns. Returns the fields of the result that do not depend
+    /// on them, and the names of those that do.
+    pub(crate) fn partial(&self, row: &Row, unknown: &[&str]) -> Result<(Row<'static>, Vec<String>), Wrong> {
+        let (mut results, mut text) = (Vec::new(), Vec::new());
+        for trial in if unknown.is_empty() { &TRIALS[..1] } else { &TRIALS[..] } {
+            let mut filled = row.clone();
+            unknown.iter().for_each(|name| filled.put(name, (*trial).to_owned()));
+            text.clear();
+            filled.write(&mut text);
+            if let Ok(Some(result)) = self.unfiltered.one(&text) {
+                results.push(Row::parse(&result)?.owned());
+            }
+        }
+        let Some(mut known) = results.first().cloned() else {
+            return Err(Wrong::row("no result for the row or key of this change, which may lack columns"));
+        };
+        let mut dependent = Vec::new();
+        for field in results.iter().flat_map(|result| &result.fields) {
+            let is_constant = results.iter().all(|result| result.field(&field.name) == Some(&*field.json));
+            if !is_constant && !dependent.iter().any(|name| *name == field.name) {
+                dependent.push(field.name.to_string());
+            }
+        }
+        dependent.iter().for_each(|name| known.remove(name));
+        Ok((known, dependent))
+    }
+}
+
+fn is_word(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
+}
+
+/// Returns the characters outside of strings, brackets and `if … end`, with their positions.
+fn top_level(text: &str) -> Vec<(usize, char)> {
+    let (mut found, mut open) = (Vec::new(), Vec::new());
+    let mut chars = text.char_indices();
+    while let Some((at, c)) = chars.next() {
+        if open.last() == Some(&'"') {
+            if c == '"' {
+                open.pop();
+            } else if c == '\\' && chars.next().is_some_and(|(_, escaped)| escaped == '(') {
+                open.push('(');
+            }
+            continue;
+        }
+        let is_keyword = |word: &str| {
+            text[at..].strip_prefix(word).is_some_and(|rest| !rest.starts_with(is_word))
+                && !text[..at].ends_with(|c| is_word(c) || c == '.' || c == '$')
+        };
+        if matches!(c, '"' | '(' | '[' | '{') || is_keyword("if") {
+            open.push(c);
+        } else if matches!(c, ')' | ']' | '}') || open.last() == Some(&'i') && is_keyword("end") {
+            open.pop();
+        } else if open.is_empty() {
+            found.push((at, c));
+        }
+    }
+    found
+}
+
+/// Splits an expression at its outermost pipes.
+fn stages(text: &str) -> Vec<&str> {
+    let outside = top_level(text);
+    // A pipe in a definition or a comment ends no stage.
+    if outside.iter().any(|(_, c)| matches!(c, ';' | '#')) {
+        return vec![text];
+    }
+    let (mut stages, mut start) = (Vec::new(), 0);
+    for (at, _) in outside.into_iter().filter(|(at, c)| *c == '|' && !text[*at..].starts_with("|=")) {
+        stages.push(text[start..at].trim());
+        start = at + 1;
+    }
+    stages.push(text[start..].trim());
+    stages
+}
+
+/// Whether the first stage of an expression is `.NAME`.
+pub(crate) fn begins_by_entering(text: &str, name: &str) -> bool {
+    stages(text).first().and_then(|stage| stage.strip_prefix('.')) == Some(name)
+}
+
+fn is_select(stage: &str) -> bool {
+    top_level(stage).into_iter().map(|(_, c)| c).filter(|c| !c.is_whitespace()).eq("select".chars())
+}
+
+fn unfiltered(stage: &str) -> String {
+    if is_select(stage) {
+        return ".".to_owned();
+    }
+    let end = stage.find(|c| !is_word(c) && c != '.').unwrap_or(stage.len());
+    let (target, rest) = stage.split_at(end);
+    let operator = rest.trim_start().trim_start_matches(['|', '+', '-', '*', '/', '%']);
+    if target.len() > 1 && target.starts_with('.') && operator.starts_with('=') && !operator.starts_with("==")
+    {
+        return format!("(. as $__row | try ({stage}) catch ($__row | del({target})))");
+    }
+    stage.to_owned()
+}
+
+/// Finds the fields that an expression reads: `.a.b`, `."a"`, `.["a"]`, `has("a")` and `{a}`.
+fn paths(text: &str) -> Vec<FieldPath> {
+    let mut found = Vec::new();
+    for (at, _) in text.match_indices(is_word) {
+        let (before, rest) = text.split_at(at);
+        if before.ends_with(is_word) || rest.starts_with(|c: char| c.is_ascii_digit()) {
+            continue;
+        }
+        let end = rest.find(|c| !is_word(c) && c != '.').unwrap_or(rest.len());
+        let (path, after) = (rest[..end].trim_end_matches('.'), rest[end..].trim_start());
+        let dot = [".", ".\"", ".[\""].iter().find_map(|opening| before.strip_suffix(opening));
+        let is_assigned = !path.contains('.') && after.starts_with('=') && !after.starts_with("==");
+        let is_read = dot
+            .is_some_and(|start| !start.ends_with(|c| is_word(c) || matches!(c, ']' | ')' | '?')))
+            || before.ends_with("has(\"")
+            || before.trim_end().ends_with(['{', ',']) && after.starts_with([',', '}']);
+        let is_entry = matches!(path, "key" | "value") && text.contains("_entries");
+        if is_read && !is_assigned && !is_entry {
+            found.extend(path.parse::<FieldPath>());
+        }
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn partial(expression: &str, row: &str, unknown: &[&str]) -> (String, Vec<String>) {
+        let row = Row::parse(row.as_bytes()).unwrap();
+        let (known, dependent) = Expression::parse(expression).unwrap().partial(&row, unknown).unwrap();
+        (known.json(), dependent)
+    }
+
+    #[test]
+    fn the_fields_that_are_read_are_found() {
+        let read = |text: &str| paths(text).iter().map(ToString::to_string).collect::<Vec<_>>();
+        assert_eq!(read(r#"select(.op != "after") | .after.id"#), ["op", "after.id"]);
+        assert_eq!(read(r#"{a, b: .["c"], d} | .e = 1.5 | has("f")"#), ["a", "c", "d", "f"]);
+        assert!(read("with_entries(select(.value))").is_empty());
+    }
+
+    #[test]
+    fn only_the_outermost_pipes_end_a_stage() {
+        assert_eq!(
+            stages(r#"select(.a | not) | .b |= "\(1 | .)|" | if .end then . | . else . end"#),
+            ["select(.a | not)", r#".b |= "\(1 | .)|""#, "if .end then . | . else . end"]
+        );
+        assert_eq!(stages("def f: . | .; f | f").len(), 1);
+    }
+
+    #[test]
+    fn a_result_that_depends_on_an_unknown_column_is_unknown() {
+        let key = r#"{"id":7}"#;
+        assert_eq!(partial("select(.n > 5) | .total = .n * 2", key, &["n"]).0, key);
+        assert_eq!(
+            partial("{key: .id, name: (.name | ascii_downcase), n: (.name | length)}", key, &["name"]),
+            (r#"{"key":7}"#.to_owned(), vec!["name".to_owned(), "n".to_owned()])
+        );
+        let without_card = r#"select(.live) | with_entries(select(.key != "card"))"#;
+        assert_eq!(partial(without_card, r#"{"id":7,"card":"1"}"#, &["live"]).0, key);
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_makes_the_scanner_panic(text in r#"([.|"\\(){}\[\], =é1]|if|end|select){0,24}"#) {
+            let _ = (paths(&text), stages(&text).into_iter().map(unfiltered).count());
+        }
+    }
+}
