@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use message::change::Op;
 use ndjson::{Fields, Value};
 
 use crate::job::{Chooser, Job, What};
@@ -97,6 +98,8 @@ pub(crate) struct Dress {
     chooser: Chooser,
     partitions: usize,
     largest_bytes: usize,
+    /// True once fields were looked for inside a change record.
+    pub(crate) has_seen_changes: bool,
 }
 
 enum Origin {
@@ -127,6 +130,7 @@ impl Dress {
             chooser: job.chooser,
             partitions,
             largest_bytes: job.largest_bytes,
+            has_seen_changes: false,
         }
     }
 
@@ -175,11 +179,15 @@ impl Dress {
                     .find(value, &mut found)
                     .map_err(|broken| Bad::field("value", broken.to_string()))?;
             }
-            let key = self.key(&found)?;
+            let op = load.value.as_deref().and_then(|value| self.find_in_change(value, &mut found));
+            // A truncate is about all keys, and a delete may have only its key.
+            let key = if matches!(op, Some(Op::Truncate | Op::Message)) { None } else { self.key(&found)? };
+            let is_partial = op.is_some_and(|op| op != Op::Insert);
             let mut headers = Vec::with_capacity(self.headers.len());
             for (name, origin) in &self.headers {
                 let value = match origin {
                     Origin::Text(text) => Some(text.clone()),
+                    Origin::Field(slot, _) if is_partial && found[*slot] == Value::Missing => None,
                     Origin::Field(slot, path) => text(&found[*slot], path)?,
                 };
                 headers.push((Cow::Owned(name.clone()), value.map(Cow::Owned)));
@@ -193,6 +201,20 @@ impl Dress {
         }
         load.headers.extend(headers);
         Ok(())
+    }
+
+    /// Looks for the missing fields in the row of a change record; returns its operation if it is one.
+    fn find_in_change<'a>(&mut self, value: &'a [u8], found: &mut [Value<'a>]) -> Option<Op> {
+        let change = found.contains(&Value::Missing).then(|| message::change::read(value))??;
+        self.has_seen_changes = true;
+        let mut inside = self.fields.none();
+        if let Some(row) = change.row() {
+            self.fields.find(row.as_bytes(), &mut inside).ok()?;
+        }
+        for (found, inside) in found.iter_mut().zip(inside).filter(|(found, _)| **found == Value::Missing) {
+            *found = inside;
+        }
+        Some(change.op)
     }
 
     /// Of one field what it says; of several a list.
@@ -261,6 +283,7 @@ mod tests {
             chooser: Chooser::Key(kafka::Partitioner::Consistent),
             partitions: 4,
             largest_bytes: 100,
+            has_seen_changes: false,
         }
     }
 
@@ -282,6 +305,15 @@ mod tests {
         assert_eq!(key(&["a", "b"], r#"{"b":2,"a":"x\n"}"#), Ok(Some(r#"["x\n",2]"#.into())));
         assert_eq!(key(&["a"], r#"{"b":2}"#), Err("a: missing in the value".into()));
         assert!(key(&["a"], "no json").unwrap_err().starts_with("value: "));
+    }
+
+    #[test]
+    fn the_key_of_a_change_is_in_its_row() {
+        assert_eq!(key(&["a"], r#"{"op":"u","before":{"a":1},"after":{"a":2}}"#), Ok(Some("2".into())));
+        assert_eq!(key(&["a"], r#"{"op":"d","before":{"a":1},"after":null}"#), Ok(Some("1".into())));
+        assert_eq!(key(&["a"], r#"{"op":"t","before":null,"after":null}"#), Ok(None));
+        assert_eq!(key(&["after.a"], r#"{"op":"c","after":{"a":3}}"#), Ok(Some("3".into())));
+        assert_eq!(key(&["b"], r#"{"op":"d","before":{"a":1}}"#), Err("b: missing in the value".into()));
     }
 
     #[test]

@@ -139,7 +139,9 @@ impl Run<'_> {
         if let Some(line) = lines.last() {
             self.line(&line)?;
         }
-        cli::warn_of_missing(lines.named());
+        if !self.target.has_seen_changes() {
+            cli::warn_of_missing(lines.named());
+        }
         Ok(())
     }
 

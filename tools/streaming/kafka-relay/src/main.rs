@@ -41,8 +41,8 @@
 //! `--from-offset`: `earliest`, `latest` or `ts:TIME`. Members of a group share the partitions. If messages
 //! were deleted before they were read, the run ends with status 2.
 //!
-//! `--state FILE` stores the progress in a file instead. Add `--into` to run the reader, so that messages are
-//! repeated if it fails; see db-extract(1):
+//! `--state FILE` stores the progress in a file instead; the file of another topic is refused. Add `--into` to
+//! run the reader, so that messages are repeated if it fails; see db-extract(1):
 //!
 //! ```sh
 //! $ kafka-relay --from topic:P --until end --state p.state --into 'nosql-put --messages --store redis …' --brokers b1:9092
@@ -58,6 +58,9 @@
 //! fixed key. `--partitioner` is `consistent` (as in librdkafka), `murmur2` (as in the Java client), `keep`
 //! (the message's own partition), or the number of a partition. `--header name=text` adds a header,
 //! `--header name=/field` takes its text from the value.
+//!
+//! In a change record, fields are also found in its row: `after`, or for a delete, `before`. So all changes of a
+//! row get the same key. A truncate has no key.
 //!
 //! # Guarantees
 //! Offsets are committed after the messages are written, so after a crash, some messages may be repeated. To
@@ -190,6 +193,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Stop::on_signals().and_then(|stop| stop.at(job.deadline)).doing("catching signals")?;
     let stop = Arc::new(stop);
     let state = args.state.as_deref().map(State::open).transpose()?;
+    if let (Some(state), job::Place::Topic(topic)) = (&state, &job.from) {
+        state.require_topic(topic)?;
+    }
     let into = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &state.kept, &stop)?,
         None => None,

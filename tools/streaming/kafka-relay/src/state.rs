@@ -45,6 +45,14 @@ impl State {
         Ok(Self { path: path.to_owned(), lock, kept })
     }
 
+    /// Fails if the state has the offsets of another topic: they would be lost, and its batches mixed in.
+    pub(crate) fn require_topic(&self, topic: &str) -> cli::Result<()> {
+        let mut topics = self.kept.next.keys().filter_map(|partition| Some(partition.rsplit_once('/')?.0));
+        let Some(other) = topics.find(|other| *other != topic) else { return Ok(()) };
+        let why = format!("it belongs to topic {other}, not to {topic}");
+        Err(cli::Error::invalid("continuing from the state", why).hint("use one state file for each topic"))
+    }
+
     pub(crate) fn write(&self) -> cli::Result<()> {
         let doing = format!("writing {}", self.path.display());
         let text = serde_json::to_vec(&self.kept.next).invalid(&doing)?;

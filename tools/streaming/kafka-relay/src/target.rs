@@ -42,6 +42,11 @@ impl Target {
         Ok(Self { topic, doing, producer, dress, transactions: id.is_some(), earlier })
     }
 
+    /// Whether keys or headers were looked for inside change records.
+    pub(crate) fn has_seen_changes(&self) -> bool {
+        self.dress.has_seen_changes
+    }
+
     /// Sends a message; `Some` says why it cannot be one.
     pub(crate) fn send(&mut self, mut load: Load) -> Result<Option<Bad>> {
         if let Err(bad) = self.dress.on(&mut load) {

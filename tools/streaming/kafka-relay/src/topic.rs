@@ -596,8 +596,13 @@ impl Relay<'_, '_> {
         if let Some(state) = &self.print.state {
             for (place, end) in self.cluster.ends(places).map_err(doing())? {
                 // A topic that ends before was made anew, and is read from its beginning.
-                if let Some(next) = state.kept.next.get(&place.to_string()).filter(|next| **next <= end) {
-                    from.insert(place, *next);
+                match state.kept.next.get(&place.to_string()) {
+                    Some(next) if *next <= end => drop(from.insert(place, *next)),
+                    Some(next) => cli::warn(format!(
+                        "{}: {place} ends at offset {end}, before {next} of the state: it was created again, or this is another cluster; starting over",
+                        self.doing
+                    )),
+                    None => {}
                 }
             }
         }
