@@ -38,7 +38,8 @@
 //! # Lakes
 //! `--lake URL --topic P` loads the files that lake-sink(1) has committed. Each commit is a separate load,
 //! and those loaded earlier are skipped. So you can run this every few minutes. A missing or changed file
-//! ends the run.
+//! ends the run. So does another lake whose commits have the names of earlier loads (`load_changed`): give it
+//! its own `--ledger`.
 //!
 //! To fill a lake and load it, with the settings of the pipeline document:
 //!
@@ -70,6 +71,8 @@
 //! Fields go to the columns of the same name. An unknown field, or a value that does not fit its column, ends
 //! the load with status 2 and `schema_changed`, and names line and field. Values are never rounded or cut.
 //! With `--reject FILE`, bad rows are written to FILE instead; after a crash, FILE may contain a row twice.
+//! Change records of db-extract(1) or Debezium end the load even then, unless the table has their fields (`op`,
+//! `before`, `after`, …) as columns: updates and deletes cannot be applied.
 //!
 //! If a field is missing, new rows get null, and merged rows keep their value. Columns with a default or an
 //! identity are loaded only if the first row has them, or with `merge`, any row. Computed columns are

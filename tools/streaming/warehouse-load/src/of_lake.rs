@@ -42,6 +42,21 @@ pub(crate) fn id(commit: &Commit) -> String {
     format!("lake:{topic}/{partition}/{from}-{}", to.saturating_sub(1))
 }
 
+/// Fails if the ledger has other rows under a commit's name: those of another lake with the same offsets.
+pub(crate) fn require_same(
+    commit: &Commit,
+    sha256: Option<&str>,
+    known: &Load,
+    doing: &str,
+) -> cli::Result<()> {
+    let rows: u64 = commit.files.iter().map(|file| file.rows).sum();
+    if rows == known.rows && sha256.is_none_or(|sha256| sha256 == known.sha256) {
+        return Ok(());
+    }
+    Err(Error::invalid(doing, format!("load_changed: {} was loaded before with other rows", id(commit)))
+        .hint("this is another lake, or it was created again; give it its own --ledger"))
+}
+
 /// Adds the counts of a load to those of others.
 pub(crate) fn add(all: &mut Load, load: &Load) {
     all.already &= load.already;

@@ -1,5 +1,7 @@
 //! Loads of what a lake has committed.
 
+use std::collections::BTreeSet;
+
 use cli::{Answer, Context, Error, Out};
 use lake::{Commit, Lake};
 use ndjson::Line;
@@ -7,7 +9,7 @@ use sha2::{Digest, Sha256};
 use streaming_records::Load;
 
 use super::loader::{Loader, Name};
-use crate::of_lake::{add, id, topic_of};
+use crate::of_lake::{add, id, require_same, topic_of};
 
 /// Loads every commit of a topic that was not loaded yet, in their order.
 pub(crate) fn load(
@@ -23,13 +25,19 @@ pub(crate) fn load(
     let topic = topic_of(lake, topic, &doing)?;
     let mut answer = Answer::Yes;
     all.already = true;
+    let mut sources = BTreeSet::new();
     for commit in lake.entries() {
         let commit = commit.doing(&doing)?;
         if commit.topic != topic {
             continue;
         }
         let name = Name { source: url.to_owned(), id: Some(id(&commit)) };
-        if let Some(known) = loader.known(&name.source, name.id.as_deref().unwrap_or_default())? {
+        if let Some(known) = loader.recorded(name.id.as_deref().unwrap_or_default())? {
+            // One commit tells lakes apart. A bucket is not read again while its URL stays.
+            let is_compared =
+                (known.source != url || !url.starts_with("s3://")) && sources.insert(known.source.clone());
+            let sha256 = is_compared.then(|| sha256(lake, &commit)).flatten();
+            require_same(&commit, sha256.as_deref(), &known, &doing)?;
             add(all, &known);
             continue;
         }
@@ -50,6 +58,15 @@ pub(crate) fn load(
         }
     }
     Ok(answer)
+}
+
+/// Returns the hash under which `rows` loads a commit; `None` if its files have expired.
+fn sha256(lake: &Lake, commit: &Commit) -> Option<String> {
+    let mut hash = Sha256::new();
+    for file in &commit.files {
+        hash.update(lake.read(&commit.topic, file).ok()?.sha256());
+    }
+    Some(data_encoding::HEXLOWER.encode(&hash.finalize()))
 }
 
 /// The rows of a commit's files, counted against what it says of them.

@@ -93,6 +93,11 @@ impl Loader<'_> {
 
     /// The load under that name, if it was made.
     pub(crate) fn known(&self, source: &str, id: &str) -> cli::Result<Option<Load>> {
+        Ok(self.recorded(id)?.map(|load| Load { source: source.to_owned(), ..load }))
+    }
+
+    /// The same with the source that the ledger has.
+    pub(crate) fn recorded(&self, id: &str) -> cli::Result<Option<Load>> {
         let doing = "reading the ledger";
         if self.ledger_columns()?.is_empty() {
             return Ok(None);
@@ -106,7 +111,7 @@ impl Loader<'_> {
         Ok(Some(Load {
             target: self.name(),
             load_id: id.to_owned(),
-            source: source.to_owned(),
+            source: row[8].clone().unwrap_or_default(),
             sha256: row[0].clone().unwrap_or_default(),
             already: true,
             rows: count(1),

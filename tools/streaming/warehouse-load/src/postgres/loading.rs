@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cli::{Error, Rejects};
 use database::load::{Copy, Session, Target};
+use message::change::{NotPlain, PlainFields};
 use ndjson::Line;
 use process::Stop;
 use records::Bad;
@@ -38,6 +39,8 @@ pub(super) struct Loading<'a> {
     pub(super) rows: u64,
     pub(super) rejected: u64,
     apart: Apart,
+    /// The columns, to tell a change record from a bad row.
+    plain: PlainFields,
 }
 
 /// All rows are sent.
@@ -58,6 +61,7 @@ impl<'a> Loading<'a> {
             doing: format!("loading {} into {}", name.source, loader.name()),
             // Rows that may be there already must not touch the table before that is known.
             staged: !loader.key.is_empty() || name.id.is_none(),
+            plain: loader.target.columns.iter().map(|column| column.name.as_str()).collect(),
             session: &loader.session,
             target: &loader.target,
             key: loader.key,
@@ -148,6 +152,10 @@ impl<'a> Loading<'a> {
     }
 
     fn reject(&mut self, line: &Line, bad: Bad) -> cli::Result<()> {
+        if let Err(error) = self.plain.check(line.bytes) {
+            let doing = format!("{}: line {}", self.doing, line.number);
+            return Err(Error::invalid(doing, error).hint(NotPlain::HINT));
+        }
         if self.puts_aside {
             self.rejected += 1;
             return match self.rejects {

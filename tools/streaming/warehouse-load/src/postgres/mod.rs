@@ -49,8 +49,9 @@ pub(crate) fn load(
         From::Input(input) => {
             // A source that runs us gives a batch again, whole, until we answer well.
             let batch = if *input == Input::Stdin { Batch::current()? } else { None };
+            let is_batch = batch.is_some() && asked.load_id.is_none();
             let id = asked.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
-            let (answer, load) = of_input(loader, input, id, applies, stop, out)?;
+            let (answer, load) = of_input(loader, input, id, is_batch, applies, stop, out)?;
             *all = load;
             Ok(answer)
         }
@@ -76,6 +77,7 @@ fn of_input(
     mut loader: Loader,
     input: &Input,
     id: Option<String>,
+    is_batch: bool,
     applies: bool,
     stop: &Arc<Stop>,
     out: &mut Out,
@@ -94,7 +96,12 @@ fn of_input(
         None => None,
     };
     let (answer, load) = if let Some(load) = known {
-        if let Some(ours) = hashed()?.filter(|ours| *ours != load.sha256) {
+        let sha256 = match hashed()? {
+            // The commands before this one may turn a repeated batch into other rows.
+            None if !is_batch => Some(files::sha256_of(input.rows(stop)?).doing(&doing)?),
+            sha256 => sha256,
+        };
+        if let Some(ours) = sha256.filter(|ours| *ours != load.sha256) {
             let why = format!("load_changed: {} was loaded before with other rows", load.load_id);
             return Err(Error::invalid(doing, why).hint(format!("then {}, now {ours}", load.sha256)));
         }

@@ -99,7 +99,7 @@ impl Sql {
     pub(crate) fn known(&self, load_id: &str) -> String {
         format!(
             "SELECT sha256, rows, inserted, updated, unchanged, superseded, rejected, \
-             pg_catalog.to_jsonb(l) ->> 'version' FROM {} l WHERE target = {} AND load_id = {}",
+             pg_catalog.to_jsonb(l) ->> 'version', source FROM {} l WHERE target = {} AND load_id = {}",
             self.ledger,
             literal(&self.name),
             literal(load_id)

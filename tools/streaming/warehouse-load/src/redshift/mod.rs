@@ -149,6 +149,7 @@ impl Loader<'_> {
             }
             let id = id(&commit);
             if let Some(known) = known.remove(&id) {
+                crate::of_lake::require_same(&commit, None, &known, &doing)?;
                 add(all, &known);
                 if !left.is_empty() {
                     self.tidy(&left, &commit).doing(&doing)?;
