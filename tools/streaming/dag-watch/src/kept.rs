@@ -16,6 +16,9 @@ const VERSION: u64 = 1;
 pub(crate) struct Kept {
     pub(crate) dag: String,
     pub(crate) run: String,
+    /// The URL of Airflow's API; the first releases did not store it.
+    #[serde(default)]
+    pub(crate) url: Option<String>,
     /// How often its failed tasks were cleared.
     pub(crate) cleared: u32,
     /// Whether it was watched to its end.
@@ -37,7 +40,7 @@ impl Place {
     }
 
     /// What an earlier watcher left; none if it came to an end.
-    pub(crate) fn read(&self, dag: &str) -> cli::Result<Option<Kept>> {
+    pub(crate) fn read(&self, dag: &str, url: &str) -> cli::Result<Option<Kept>> {
         if !self.path.exists() {
             return Ok(None);
         }
@@ -48,6 +51,10 @@ impl Place {
             return Err(
                 Error::invalid(doing, format!("it is about {}", kept.dag)).hint("one file for each DAG")
             );
+        }
+        if let Some(other) = kept.url.as_ref().filter(|other| *other != url && !kept.done) {
+            return Err(Error::invalid(doing, format!("its run {} is at {other}", kept.run))
+                .hint("one file for each Airflow; if Airflow has moved, remove the file and use --run"));
         }
         Ok((!kept.done).then_some(kept))
     }
@@ -68,20 +75,24 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("state");
         let place = Place::open(&path).unwrap();
-        assert_eq!(place.read("d").unwrap(), None);
-        let mut kept = Kept { dag: "d".into(), run: "r".into(), cleared: 1, done: false };
+        assert_eq!(place.read("d", "a").unwrap(), None);
+        let mut kept = Kept { dag: "d".into(), run: "r".into(), url: None, cleared: 1, done: false };
         place.write(&kept).unwrap();
         assert_eq!(Place::open(&path).err().map(|error| error.status()), Some(3));
-        assert_eq!(place.read("d").unwrap().as_ref(), Some(&kept));
-        assert_eq!(place.read("other").unwrap_err().status(), 2);
+        assert_eq!(place.read("d", "a").unwrap().as_ref(), Some(&kept));
+        assert_eq!(place.read("other", "a").unwrap_err().status(), 2);
         // The form of release 0.1.0, and one to come.
         let first = r#"{"dag":"d","run":"r","cleared":1,"done":false}"#;
         std::fs::write(&path, first).unwrap();
-        assert_eq!(place.read("d").unwrap().as_ref(), Some(&kept));
+        assert_eq!(place.read("d", "a").unwrap().as_ref(), Some(&kept));
         std::fs::write(&path, first.replacen('{', r#"{"version":2,"#, 1)).unwrap();
-        assert_eq!(place.read("d").unwrap_err().known_hint(), Some("use the newer release"));
+        assert_eq!(place.read("d", "a").unwrap_err().known_hint(), Some("use the newer release"));
+        kept.url = Some("b".into());
+        place.write(&kept).unwrap();
+        assert_eq!(place.read("d", "a").unwrap_err().status(), 2);
+        assert_eq!(place.read("d", "b").unwrap().as_ref(), Some(&kept));
         kept.done = true;
         place.write(&kept).unwrap();
-        assert_eq!(place.read("d").unwrap(), None);
+        assert_eq!(place.read("d", "a").unwrap(), None);
     }
 }

@@ -21,8 +21,9 @@
 //! # One run
 //! `--key` identifies the run: the same key always gives the same run, on any machine, and never starts a
 //! second one. `--state FILE` stores the ID of the run, so that the next call continues with it if this one
-//! is killed. After the run has ended, the next call starts a new one. Only one process can use the state
-//! file at a time; another one exits with status 3.
+//! is killed. After the run has ended and its result is printed, the next call starts a new one. A file
+//! with an unfinished run of another Airflow is refused. Only one process can use the state file at a time;
+//! another one exits with status 3.
 //!
 //! # Failed tasks
 //! With `--retry-failed N`, Airflow runs the failed tasks again, at most N times for each run.
@@ -129,14 +130,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (http, base) = (http.stopped_by(&stop), format!("{base}/api/v2"));
     let api = Api { http, base, dag: args.dag.clone(), attempt: *args.attempt, end };
     let place = args.state.as_deref().map(Place::open).transpose()?;
-    let left = place.as_ref().map(|place| place.read(&args.dag)).transpose()?.flatten();
+    let left = place.as_ref().map(|place| place.read(&args.dag, &api.base)).transpose()?.flatten();
     let asked = args.run.clone().or_else(|| args.key.as_deref().map(|key| id_of(&args.dag, key)));
+    let url = Some(api.base.clone());
     let kept = match left {
         // Another key is another run: the one that was left is nobody's to wait for.
-        Some(left) if asked.as_ref().is_none_or(|asked| *asked == left.run) => left,
+        Some(left) if asked.as_ref().is_none_or(|asked| *asked == left.run) => Kept { url, ..left },
         _ => Kept {
             dag: args.dag.clone(),
             run: asked.unwrap_or_else(|| fresh(&args.dag)),
+            url,
             cleared: 0,
             done: false,
         },

@@ -94,6 +94,11 @@ impl<'a> Watch<'a> {
             polls_failed_in_a_row: self.worst_row,
             elapsed_ms: u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX),
         })?;
+        // A result that no reader has taken is reported again by the next call.
+        if matches!(error, None | Some("dag_failed")) && self.place.is_some() && out.taken()? {
+            self.kept.done = true;
+            self.keep()?;
+        }
         match error {
             None => Ok(Answer::Yes),
             Some("dag_failed") => Ok(Answer::No),
@@ -159,8 +164,6 @@ impl<'a> Watch<'a> {
             if over {
                 let succeeded = self.state.as_deref() == Some("success");
                 if succeeded || self.kept.cleared >= self.args.retry_failed {
-                    self.kept.done = true;
-                    self.keep()?;
                     return Ok(succeeded);
                 }
                 self.kept.cleared += 1;
