@@ -33,7 +33,8 @@
 //! If a program of a source fails, the next try repeats its rows, and they are in the topic once. The same
 //! holds for key-value stores; to write everything there again, remove the task's `.state` file in the
 //! `--state` folder. Change capture never ends, so it is not part of the DAG: run it as a service. The check
-//! of a lake fails until the lake has its first file.
+//! of a lake fails until the lake has its first file. You get a message if a step expects plain rows in a
+//! topic of change records; its task will fail.
 //!
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
@@ -119,7 +120,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             source.name
         ));
     }
-    for pipeline::Doubt { path, why, hint, .. } in pipeline.doubts() {
+    for pipeline::Doubt { path, why, hint, .. } in
+        pipeline.doubts().into_iter().chain(pipeline.change_conflicts())
+    {
         cli::warn_hint(format!("{path}: {why}"), hint);
     }
     let name = &pipeline.name;

@@ -5,6 +5,7 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use lake::Schema;
+use message::change::PlainFields;
 use pipeline::{Kafka, Partition, PartitionOf, Roll, Sink};
 
 use crate::Args;
@@ -151,6 +152,16 @@ fn step_of(file: &cli::Input, step: &str) -> cli::Result<Step> {
 }
 
 impl Job {
+    /// Returns the fields that folders and `--row-schema` name, to refuse change records.
+    pub(crate) fn plain_fields(&self) -> PlainFields {
+        let folders = self.folders.iter().filter_map(|folder| match &folder.of {
+            PartitionOf::Topic => None,
+            PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => Some(field),
+        });
+        let columns = self.schema.iter().flat_map(Schema::columns).map(|column| &column.name);
+        folders.chain(columns).map(String::as_str).collect()
+    }
+
     /// The fields folders are named after, in rows or in messages with rows.
     pub(crate) fn named(&self, in_messages: bool) -> ndjson::Named {
         let mut named = ndjson::Named::new();

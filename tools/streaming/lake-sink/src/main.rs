@@ -49,6 +49,9 @@
 //! column becomes text only if `--row-schema` says so, and the type of a folder column never changes. Rows
 //! that do not fit are rejected. With `--row-schema`, so are rows with an unknown field.
 //!
+//! Change records are stored as they are, with the columns `op`, `before` and `after`. If `--partition` or
+//! `--row-schema` names a field that is inside their row, the run ends with status 2, even with `--reject`.
+//!
 //! # Folders
 //! `--partition` names the folders, outermost first: `topic`, `FIELD`, `NAME=FIELD`, `NAME=day(FIELD)`,
 //! `NAME=hour(FIELD)`. Times are in UTC. The names follow Hive's rules.

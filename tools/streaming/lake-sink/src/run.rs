@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Out, Rejects};
 use fault::Kind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
+use message::change::{NotPlain, PlainFields};
 use pipeline::PartitionOf;
 use process::Stop;
 use records::Reject;
@@ -67,6 +68,7 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<Stop>, out: &mu
             keeps_last: !args.messages && !matches!(args.input, From::Topics(_)),
         },
         fenced: false,
+        plain: job.plain_fields(),
     };
     let went = match &args.input {
         From::Input(input) => lines::all(&mut run, input, args, stop),
@@ -109,6 +111,7 @@ pub(crate) struct Run<'a> {
     limits: Limits,
     /// Whether somebody else has committed what we were about to.
     fenced: bool,
+    plain: PlainFields,
 }
 
 /// A topic: its columns, once they are known, and its partitions.
@@ -142,6 +145,16 @@ pub(crate) struct Row<'a> {
     /// What it came in.
     pub(crate) whole: Whole<'a>,
     pub(crate) value: &'a [u8],
+}
+
+impl Row<'_> {
+    /// Returns the beginning of a message about this row.
+    fn location(&self, topic: &str, partition: &str) -> String {
+        match &self.whole {
+            Whole::Line { name, .. } => format!("reading {name} line {}", self.number),
+            Whole::Message(_) => format!("reading topic {topic}/{partition} offset {}", self.offset),
+        }
+    }
 }
 
 /// What a row came in.
@@ -211,6 +224,9 @@ impl Run<'_> {
 
     #[inline]
     pub(crate) fn row(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        self.plain
+            .check(row.value)
+            .map_err(|error| Error::invalid(row.location(topic, partition), error).hint(NotPlain::HINT))?;
         if self.since.is_none() {
             self.since = Some(Instant::now());
         }
@@ -382,11 +398,7 @@ impl Run<'_> {
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject else {
             let field = bad.field.map(|field| format!("{field}: ")).unwrap_or_default();
-            let doing = match &row.whole {
-                Whole::Line { name, .. } => format!("reading {name} line {}", row.number),
-                Whole::Message(_) => format!("reading topic {topic}/{partition} offset {}", row.offset),
-            };
-            return Err(Error::invalid(doing, format!("{field}{}", bad.why))
+            return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", bad.why))
                 .hint("--reject FILE keeps such rows and continues"));
         };
         let whole = row.whole.bytes();

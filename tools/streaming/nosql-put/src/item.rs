@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use message::change::{NotPlain, PlainFields};
 use ndjson::{Fields, Named, Value};
 use records::Bad;
 use serde_json::value::RawValue;
@@ -60,6 +61,7 @@ pub(crate) struct Reading {
     sk: Option<(String, usize)>,
     /// None if a message's offset is the version.
     version: Option<(String, usize)>,
+    plain: PlainFields,
 }
 
 impl Reading {
@@ -68,12 +70,14 @@ impl Reading {
     /// # Errors
     /// Fails if a path makes no sense.
     pub(crate) fn new(pk: &str, sk: Option<&str>, version: Option<&str>) -> Result<Self, ndjson::PathError> {
+        let mut plain = PlainFields::default();
+        [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain.add(path))?;
         let mut fields = Fields::new();
         let mut want = |path: &str| Ok((path.to_owned(), fields.want(path)?));
         let pk = want(pk)?;
         let sk = sk.map(&mut want).transpose()?;
         let version = version.map(&mut want).transpose()?;
-        Ok(Self { fields, pk, sk, version })
+        Ok(Self { fields, pk, sk, version, plain })
     }
 
     /// The fields it looks for, in rows or in messages with rows.
@@ -86,6 +90,11 @@ impl Reading {
             let _ = if in_messages { named.add_below(by, "value", path) } else { named.add(by, path) };
         }
         named
+    }
+
+    /// Fails for a change record that has a key or the version inside its row.
+    pub(crate) fn require_plain(&self, line: &[u8]) -> Result<(), NotPlain> {
+        self.plain.check(line)
     }
 
     /// The item a row is.

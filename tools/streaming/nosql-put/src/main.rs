@@ -66,7 +66,8 @@
 //! # Bad rows
 //! A row without a key or a version, or one that the store cannot take, ends the run with status 2, after all
 //! earlier rows are written. With `--reject FILE`, it is written to FILE instead, and the run continues.
-//! After a crash, FILE may contain a row twice.
+//! After a crash, FILE may contain a row twice. A change record of db-extract(1) or Debezium that has the key
+//! inside its row ends the run even with `--reject`: its updates and deletes cannot be applied.
 //!
 //! # Waiting
 //! If the store is loading, busy or throttling, requests are retried after 50 ms, 100 ms, … up to 5 s. After

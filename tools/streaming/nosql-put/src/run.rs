@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cli::{Context, Error, Input, Rejects};
+use message::change::NotPlain;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
 use records::Bad;
@@ -109,6 +110,11 @@ impl Run<'_> {
                 self.batch_bytes += line.bytes.len();
             }
             Err(bad) => {
+                if let Err(error) = self.reading.require_plain(line.bytes) {
+                    self.settle()?;
+                    let doing = format!("{} line {}", self.doing, line.number);
+                    return Err(Error::invalid(doing, error).hint(NotPlain::HINT));
+                }
                 // Nothing behind a bad row is put without --reject, and all before it.
                 if self.rejects.is_none() {
                     self.settle()?;

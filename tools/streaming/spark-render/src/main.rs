@@ -48,7 +48,8 @@
 //!
 //! # Limits
 //! Joins, deduplication, and windows that are written more than once: use stream-agg. Such steps are refused
-//! with status 2.
+//! with status 2. So is a step that reads columns from a source with `mode: cdc`: the job cannot apply updates
+//! and deletes.
 //!
 //! # Checking
 //! `--check-run FILE` computes the rows of a file with Spark, on this machine, and with stream-agg. It prints

@@ -38,6 +38,10 @@ impl Step {
             let error = Error::invalid(doing, format!("no window step named {step}"));
             return Err(error.hint(format!("there are: {}", names.join(", "))));
         };
+        let mut conflicts = document.change_conflicts().into_iter();
+        if let Some(conflict) = conflicts.find(|conflict| conflict.steps.contains(&found.name)) {
+            return Err(Error::invalid(doing, conflict.why).hint(conflict.hint));
+        }
         let keys = found.by.iter().map(|path| Ok((last_name(path, doing)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
         let wrong = unable(found, &keys);

@@ -250,11 +250,12 @@ impl Flow<'_> {
         self.last = Some((origin, (lane, source)));
         let Lane { stage, sources } = &mut self.lanes[lane];
         let source = &mut sources[source];
+        let value = message.value().unwrap_or_default();
+        self.job.require_plain(value, || format!("reading {} {}", source.place, message.offset()))?;
         source.next = message.offset() + 1;
         source.at_end = false;
         source.speaks = true;
         self.messages += 1;
-        let value = message.value().unwrap_or_default();
         let is_joined = self.job.reading.joined.as_ref() == Some(&source.place.topic);
         if !is_joined {
             self.named.take(value);

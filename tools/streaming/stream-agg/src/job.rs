@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use event_windows::{Plan, Windows};
+use message::change::{NotPlain, PlainFields};
 use pipeline::{Aggregate, NoZone, Span, Weekday, Zone};
 use values::time::DAY_US;
 
@@ -19,6 +20,8 @@ pub(crate) struct Job {
     pub(crate) reading: Reading,
     /// The fields it looks for in rows, each with what names it.
     pub(crate) named: ndjson::Named,
+    /// The same fields, to refuse change records.
+    plain: PlainFields,
     /// The names of keys and aggregates in the output, as JSON.
     pub(crate) keys: Vec<String>,
     pub(crate) aggregates: Vec<String>,
@@ -47,6 +50,11 @@ pub(crate) struct Shape(Windows);
 const OWN: [&str; 4] = ["window_start", "window_end", "rev", "final"];
 
 impl Job {
+    /// Fails for a change record that has one of the fields inside its row.
+    pub(crate) fn require_plain(&self, row: &[u8], doing: impl FnOnce() -> String) -> cli::Result<()> {
+        self.plain.check(row).map_err(|error| Error::invalid(doing(), error).hint(NotPlain::HINT))
+    }
+
     pub(crate) fn of(args: &Args) -> cli::Result<Self> {
         if args.at_eof == Some(crate::AtEof::Keep) && args.checkpoint.is_none() && args.until.is_none() {
             return Err(Error::invalid(
@@ -177,13 +185,8 @@ impl Asked {
                 .hint("--envelope reads messages as kafka-relay writes them"));
         }
         let joined = self.join.as_ref().map(|join| join.topic.clone());
-        let mut wanted = Wanted {
-            fields: Default::default(),
-            joined: joined.clone(),
-            envelope: self.envelope,
-            by: "time",
-            named: ndjson::Named::new(),
-        };
+        let mut wanted =
+            Wanted { joined: joined.clone(), envelope: self.envelope, by: "time", ..Wanted::default() };
         let time = wanted.at(0, &self.time)?;
         let time = [time, wanted.at(1, &self.time)?];
         wanted.by = "key";
@@ -236,6 +239,7 @@ impl Asked {
                 joined,
             },
             named: wanted.named,
+            plain: wanted.plain,
             keys: self.keys.iter().map(|key| json(&key.name)).collect(),
             aggregates: self.aggregates.iter().map(|agg| json(&agg.name)).collect(),
             within_us: self.dedupe.map(|dedupe| dedupe.within.us()),
@@ -247,6 +251,7 @@ impl Asked {
 }
 
 /// The fields that are needed of a row, and of one that is joined to it.
+#[derive(Default)]
 struct Wanted {
     fields: [ndjson::Fields; 2],
     joined: Option<String>,
@@ -254,6 +259,7 @@ struct Wanted {
     /// What names the next ones.
     by: &'static str,
     named: ndjson::Named,
+    plain: PlainFields,
 }
 
 impl Wanted {
@@ -282,6 +288,7 @@ impl Wanted {
             (true, false) => format!("value.{path}"),
         };
         let slot = self.fields[side].want(&inside).invalid("reading arguments")?;
+        self.plain.add(path).invalid("reading arguments")?;
         if side == 0 {
             self.named.add(self.by, &inside).invalid("reading arguments")?;
         }

@@ -61,6 +61,11 @@
 //! status 2. With `--reject FILE`, they are written to FILE, and the run continues. Lines above 1 MiB are
 //! also rejected; only their first kilobyte is kept.
 //!
+//! # Change records
+//! Updates and deletes cannot be taken out of a window. If a change record of db-extract(1) or Debezium has one
+//! of the fields only inside its row, the run ends with status 2, even with `--reject`. To aggregate the
+//! changes themselves, name their fields: `--time src.ts --key op`, or `after.amount`.
+//!
 //! # Checkpoints
 //! `--checkpoint FILE` stores the state, the position in the input, and the length of the output. It needs
 //! `--out`, and an input file that can be read again. After a crash, output after the last checkpoint is

@@ -327,6 +327,7 @@ impl Run<'_> {
 
     /// A line that is in no block.
     fn alone(&mut self, line: &Line) -> cli::Result<()> {
+        self.require_plain(line)?;
         let mut batch = Batch::default();
         match self.job.reading.line(line, &mut self.job.reading.room(), &mut batch) {
             Some(found) => self.event(&batch, found.as_ref(), line),
@@ -336,6 +337,9 @@ impl Run<'_> {
 
     fn block(&mut self, task: &Task) -> cli::Result<()> {
         let Task { block, batch } = task;
+        // Only the first row is checked, for speed. A change record among plain rows is noticed when
+        // it is rejected.
+        batch.events.first().map_or(Ok(()), |event| self.require_plain(&event.line(block)))?;
         for event in &batch.events {
             self.event(batch, event.found.as_ref().map_err(|bad| &**bad), &event.line(block))?;
         }
@@ -395,8 +399,13 @@ impl Run<'_> {
         if self.rows.len() > 64 << 10 { self.write() } else { Ok(()) }
     }
 
+    fn require_plain(&self, line: &Line) -> cli::Result<()> {
+        self.job.require_plain(line.bytes, || format!("{} line {}", self.doing, line.number))
+    }
+
     #[cold]
     fn rejected(&mut self, line: &Line, bad: &Bad) -> cli::Result<()> {
+        self.require_plain(line)?;
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject else {
             let doing = format!("{} line {}", self.doing, line.number);

@@ -1,0 +1,106 @@
+#!/bin/bash
+# Captured changes of PostgreSQL pass cleaning rules and Kafka without a secret in clear or a lost delete; steps
+# that need plain rows refuse them.
+# Weight: 1
+# Needs: need_postgres, need_kafka, need_redis
+# Shares: kafka
+. "$(dirname "$0")/../lib.sh"
+uses oracles databases kafka stores
+{ need_postgres && need_kafka && need_redis; } || skip "PostgreSQL, Kafka or Redis is missing"
+PATH=$BAREPLANE_BIN:$PATH
+cd "$WORK"
+trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; redis_down "$WORK"; story_end $status' EXIT
+postgres_up "$WORK/pg"
+redis_up "$WORK"
+kafka_shared "$WORK/kafka" || fail "Kafka does not start"
+kafka_topic patients 1
+kafka_topic raw 1
+sql() { postgres_do "$WORK/pg" -Atc "$1"; }
+url=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
+echo 'the key of this test' >key
+sql "CREATE TABLE patients(insurance text PRIMARY KEY, phone text, ward text, notes text, seen timestamptz DEFAULT now());
+  ALTER TABLE patients ALTER notes SET STORAGE EXTERNAL; CREATE PUBLICATION patients FOR TABLE patients;
+  INSERT INTO patients VALUES ('secret-a', 'secret-11', 'east', repeat('n', 9000)), ('secret-b', 'secret-22', 'west', 'short')"
+# document PHONE: the name under which the rules mask that column.
+document() {
+  cat >pipeline.yaml <<END
+version: 1
+name: clinic
+databases: {A: {url: "$url"}}
+kafka: {brokers: ["$KAFKA"]}
+topics: {patients: {key: [patient]}, counts: {}}
+sources:
+  - {name: patients, from: A, table: patients, mode: cdc, slot: patients, to: patients,
+     clean: [{require: [ward, notes]}, {discard: {ward: [private]}}, {rename: {insurance: patient, notes: history}},
+             {hash: {fields: [patient], key: "file:key"}}, {mask: {$1: 2}}, {dedupe: {key: [patient], last: 99}}]}
+windows:
+  - {name: wards, engine: spark, from: [patients], to: counts, time: {field: src.ts, watermark: 1m}, window: {tumbling: 1m},
+     by: [ward], aggregates: {n: count}}
+END
+}
+step="--pipeline pipeline.yaml --step patients"
+capture() {
+  db-extract --pipeline pipeline.yaml --step patients --state state --until now \
+    --into "record-clean $step | kafka-relay $step --eos --txn-id clean-changes" \
+    --into "kafka-relay --raw --key insurance --header ward=/ward --to topic:raw --brokers $KAFKA"
+}
+read_topic() { kafka-relay --brokers "$KAFKA" --from "topic:$1" --until end; }
+
+document mobile
+expect 2 capture
+complains "mask: the rows have no field mobile"
+[ -z "$(read_topic patients)" ] || fail "rows were written although a mask matched nothing"
+document phone
+expect 0 capture
+proved "a mask of a column that is not there stops the run, and its rows come again"
+
+sql "UPDATE patients SET phone = 'secret-33' WHERE ward = 'east'"
+sql "UPDATE patients SET ward = 'private' WHERE ward = 'west'"
+expect 0 capture
+sql "DELETE FROM patients WHERE ward = 'east'"
+expect 0 capture
+! grep -q record-clean "$ERR" || fail "a batch of one delete gets a message"
+sql "ALTER TABLE patients REPLICA IDENTITY FULL; INSERT INTO patients VALUES ('secret-a', 'secret-44', 'east', 'back')"
+sql "UPDATE patients SET phone = 'secret-55' WHERE ward = 'east'; TRUNCATE patients"
+expect 0 capture
+read_topic patients >cleaned
+expect 0 cat cleaned
+! grep -q secret cleaned || fail "a secret is in the topic"
+says '[.[].value.op] == ["r", "r", "u", "d", "d", "c", "u", "t"]'
+says '.[2].value | .unchanged == ["history"] and .after.phone == "*******33" and (.after | has("history") | not)'
+says '.[6].value | .before.phone == "*******44" and .after.phone == "*******55"'
+says '[.[].key] | [.[2, 4, 5, 6]] == [.[0, 0, 0, 0]] and .[3] == .[1] and .[0] != .[1] and .[7] == null'
+says '.[4].value.before == {patient: .[0].key}'
+proved "both rows of each change are masked, and each delete arrives under the key of its row"
+
+read_topic raw >messages
+grep -q '"key":"secret-a"' messages || fail "the raw topic has no key in clear"
+expect 0 record-clean --pipeline pipeline.yaml --step patients messages
+! grep -q secret "$OUT" || fail "a secret is in a cleaned message"
+diff <(jq -c '[.key, .value]' cleaned) <(jq -c '[.key, .value]' "$OUT") || fail "cleaning after Kafka gives other messages"
+expect 0 record-clean --rule 'cast: {phone: int}' --rule 'mask: {phone: 2, insurance: 0}' --reject rejected messages
+[ "$(jq -s 'map(select(.row.value.after.ward)) | length' rejected)" = 6 ] || fail "the rejected changes are not saved"
+! grep -q secret rejected "$OUT" "$ERR" || fail "a secret is in a rejected change"
+proved "the key of a message is cleaned with its row, and rejected changes have no secrets"
+
+jq -c .value cleaned >changes
+sql "CREATE TABLE copy(patient text, phone text, ward text, history text, seen timestamptz)"
+refuses() {
+  expect 2 "$@"
+  complains "change record"
+}
+windows=(stream-agg --window tumbling:1h --watermark 1h --agg n=count --reject rejected)
+refuses "${windows[@]}" --time seen changes
+refuses "${windows[@]}" --time ts --key ward --envelope cleaned
+refuses "${windows[@]}" --time after.seen --key ward changes
+refuses stream-agg --window tumbling:1h --watermark 1h --agg n=count --time after.seen --key ward --brokers "$KAFKA" \
+  --from topic:patients --to topic:raw --group wards --until end
+refuses lake-sink --url file:lake --partition ward --reject rejected --in changes
+refuses warehouse-load apply --url "$url" --table copy --reject rejected --in changes
+refuses nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --reject rejected --in cleaned
+refuses spark-render --pipeline pipeline.yaml --step wards
+expect 0 "${windows[@]}" --time after.seen --key op changes
+says '[.[].n] | add == 5'
+expect 0 lake-sink --url file:lake --partition op --in changes
+says '[.[].rows] | add == 8'
+proved "steps that look for columns refuse change records; those that name the envelope take them"
