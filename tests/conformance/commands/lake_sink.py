@@ -1,0 +1,54 @@
+import json
+import os
+
+from conformance import run
+
+from ._streaming import _Streaming, new_topic, output, produce, with_file_limit
+
+READ = "import duckdb, json, sys; print(json.dumps([name for name, in duckdb.read_parquet(sys.argv[1:]).select('name').fetchall()]))"
+
+
+class _Lake(_Streaming):
+    examples = 1
+    failures = ("full-lake",)
+
+    def run_once(self, failure):
+        return run(with_file_limit(50, self.argv()) if failure else self.argv(), cwd=self.work)
+
+    def destination(self):
+        files = list(self.work.glob("lake/**/*.parquet"))
+        return json.loads(output(os.environ["DUCKDB"], "-c", READ, *files)) if files else []
+
+
+class GrowingFile(_Lake):
+    laws = ("exactly_once", "other_source")
+
+    def reset(self):
+        super().reset()
+        self.append("rows", [])
+
+    def add_input(self, rng):
+        names = self.new_names(rng)
+        self.append("rows", [{"name": name, "shop": rng.choice("ab")} for name in names])
+        return names
+
+    def switch_source(self, rng):
+        rows = self.work / "rows"
+        rows.write_text(rows.read_text().replace("item", "meti"))
+
+    def argv(self):
+        return ["lake-sink", "--url", "file:lake", "--partition", "shop", "--in", "rows"]
+
+
+class Topic(_Lake):
+    def reset(self):
+        super().reset()
+        self.topic = new_topic()
+
+    def add_input(self, rng):
+        names = self.new_names(rng)
+        produce(self.topic, names)
+        return names
+
+    def argv(self):
+        return ["lake-sink", "--url", "file:lake", "--brokers", os.environ["KAFKA"], "--in", f"topic:{self.topic}", "--until", "end"]

@@ -1,0 +1,15 @@
+#!/bin/bash
+# kafka-relay, lake-sink and nosql-put keep the law of scheduled commands, with a real Kafka and Redis.
+# Weight: 1
+# Needs: need_kafka, need_redis, need_duckdb
+# Shares: kafka
+. "$(dirname "$0")/../lib.sh"
+uses oracles kafka stores
+{ need_kafka && need_redis && need_duckdb; } || skip "Kafka, Redis or DuckDB is missing"
+trap 'status=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; story_end $status' EXIT
+kafka_shared "$WORK/kafka" || fail "Kafka does not start"
+redis_up "$WORK"
+REDIS_PORT=$(cat "$WORK/redis.port")
+export REDIS_PORT DUCKDB
+
+conformance kafka-relay lake-sink nosql-put
