@@ -1,5 +1,5 @@
 #!/bin/bash
-# log-tail, log-parse and fluent-in deliver each item once over scheduled runs, and log-tail keeps its position.
+# log-tail, log-parse and fluent-in deliver each item once over scheduled runs, and log-tail and efk-ship lose no state.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
@@ -47,5 +47,13 @@ prints 1 '' gone.log stays.log
 complains '10 bytes were deleted before they were read'
 prints 0 '' gone.log stays.log
 proved "a loss is reported by one run"
+
+# Enough events that the waiting batch fails long before the input ends.
+spool() { efk-ship --spool spool --url http://127.0.0.1:1 --index logs --patience 0s; }
+expect 3 spool <<<'{"message":"waiting"}'
+seq -f '{"message":"event %.0f"}' 1000000 >events
+expect 3 spool <events
+complains '(1000001 rows) are waiting'
+proved "efk-ship spools all input that is ready, also when the batch of an earlier run fails again"
 
 conformance log-tail log-parse fluent-in
