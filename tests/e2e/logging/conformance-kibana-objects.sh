@@ -64,6 +64,15 @@ expect 0 objects apply --prune --journal undo ops.yaml
 says 'map("\(.action) \(.target)") == ["delete visualization/bareplane.ops.main.hosts"]'
 proved "--prune leaves a dashboard that was saved as new and the chart it shows, and an update keeps a user's colours"
 
+sed 's/logs-\*/logs-ops-*/' ops.yaml >narrow.yaml
+expect 0 objects apply --overwrite --journal undo narrow.yaml
+jq 'del(.target, .moves[].read_back)' undo >old-journal
+api default index-pattern/bareplane.ops.logs -X PUT --data '{"attributes": {"fieldFormatMap": "{\"ms\":1}"}}' >/dev/null
+expect 0 objects undo --journal old-journal
+expect 0 objects export Ops
+says 'map(select(.type == "index-pattern").attributes | [.title, .fieldFormatMap]) == [["logs-*", "{\"ms\":1}"]]'
+proved "undo by a journal without a target keeps the formats that were added since"
+
 conformance kibana-objects
 
 stand_in osd

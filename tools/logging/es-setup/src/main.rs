@@ -69,8 +69,8 @@
 //! - `data-stream`: a plain index has one of the names
 //! - `ilm-running`: ILM is stopped
 //!
-//! The login must be allowed to read the metadata of the indexes (`view_index_metadata`); otherwise
-//! their state is `unknown`.
+//! The login must be allowed to read the metadata of the indexes (`view_index_metadata`). A denied
+//! request is a finding with the status `unknown`; data streams that the login cannot see are not checked.
 //!
 //! # Ownership
 //! es-setup manages the component template `bareplane-logs`, and the template and policy

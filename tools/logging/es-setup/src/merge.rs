@@ -34,6 +34,19 @@ pub(crate) fn merge(live: &Value, wanted: &Value) -> Value {
     merged
 }
 
+/// Returns `earlier` with the unmanaged fields that `live` has gained since.
+pub(crate) fn restore(live: &Value, earlier: &Value) -> Value {
+    fn add_missing(target: &mut Value, source: &Value) {
+        let (Some(target), Some(source)) = (target.as_object_mut(), source.as_object()) else { return };
+        for (key, value) in source {
+            add_missing(target.entry(key).or_insert_with(|| value.clone()), value);
+        }
+    }
+    let mut restored = earlier.clone();
+    add_missing(&mut restored, &merge(live, earlier));
+    restored
+}
+
 /// Whether `live` has the managed fields of `wanted`, and none that `wanted` omits.
 pub(crate) fn is_same(live: &Value, wanted: &Value) -> bool {
     let mut merged = merge(live, wanted);
@@ -291,6 +304,17 @@ mod tests {
         live["policy"]["states"][0]["actions"][0]["retry"] = json!({"count": 3});
         live["policy"]["states"][0]["actions"][0]["rollover"]["copy_alias"] = false.into();
         assert!(is_same(&live, &wanted));
+    }
+
+    #[test]
+    fn restoring_a_policy_keeps_the_foreign_phases_of_both_versions() {
+        let ([mut earlier, _], [mut live, _]) =
+            (render(Kind::Elasticsearch, ""), render(Kind::Elasticsearch, "keep: 9d"));
+        earlier["policy"]["phases"]["warm"] = json!({"min_age": "2d"});
+        live["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
+        let restored = restore(&live, &earlier);
+        earlier["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
+        assert_eq!(restored, earlier);
     }
 
     #[test]

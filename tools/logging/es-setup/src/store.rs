@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
@@ -24,6 +25,8 @@ pub(crate) struct Store<'a> {
     document: Document,
     /// For each stream that was read, why its policy and template are not ours.
     conflicts: BTreeMap<String, Option<Conflict>>,
+    /// The live objects that undo replaces by a journal of an early release.
+    legacy: BTreeMap<String, Value>,
     /// Receives the error of the first change that the server rejects.
     rejection: &'a RefCell<Option<Error>>,
 }
@@ -40,7 +43,7 @@ impl<'a> Store<'a> {
         document: Document,
         rejection: &'a RefCell<Option<Error>>,
     ) -> Self {
-        Self { cluster, kind, document, conflicts: BTreeMap::new(), rejection }
+        Self { cluster, kind, document, conflicts: BTreeMap::new(), legacy: BTreeMap::new(), rejection }
     }
 
     /// Looks for another owner of a stream. Policy and template are refused together, since a new policy
@@ -127,7 +130,8 @@ impl Objects for Store<'_> {
         if let Some(path) = name.strip_suffix(ISM_TEMPLATE) {
             return self.set_ism_template(path, &object["ism_template"]);
         }
-        self.cluster.put(name, object)?;
+        let restored = self.legacy.get(name).map(|live| merge::restore(live, object));
+        self.cluster.put(name, restored.as_ref().unwrap_or(object))?;
         // The policy is written whatever happens here, and `unresolved` reports the indexes left behind.
         if let Some(id) = name.strip_prefix(ISM)
             && let Err(error) = self.cluster.change_policy(id, &object["policy"])
@@ -181,6 +185,12 @@ impl Objects for Store<'_> {
 
     fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
         effective::findings(&self.cluster, &self.document, self.kind)
+    }
+
+    /// Such a journal cannot tell which fields others have added since, so `write` keeps all unmanaged ones.
+    fn is_original(&mut self, name: &str, live: &Value, _applied_at: SystemTime) -> Result<bool> {
+        self.legacy.insert(name.to_owned(), live.clone());
+        Ok(true)
     }
 
     fn at_once(&self) -> usize {

@@ -1,6 +1,7 @@
 //! The saved objects of a space, as objects of the change engine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::SystemTime;
 
 use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
@@ -54,6 +55,8 @@ pub(crate) struct Store {
     copied: Vec<Refused>,
     /// The objects that stay without `prune`.
     unpruned: Vec<String>,
+    /// The live data views that undo replaces by a journal of an early release.
+    legacy_views: BTreeMap<String, Value>,
 }
 
 impl Store {
@@ -67,7 +70,16 @@ impl Store {
         let objects: Vec<_> = objects.iter().collect();
         let cache = import::read_all(&client, &objects)?;
         let copied = import::refuse_copied(&client, &objects, &cache)?;
-        Ok(Self { client, owner, overwrite, prune, cache, copied, unpruned: Vec::new() })
+        Ok(Self {
+            client,
+            owner,
+            overwrite,
+            prune,
+            cache,
+            copied,
+            unpruned: Vec::new(),
+            legacy_views: BTreeMap::new(),
+        })
     }
 
     /// Deletes objects, except those that a remaining object refers to.
@@ -165,15 +177,31 @@ impl Objects for Store {
         compare::is_edited(live, read_back)
     }
 
+    /// Such a journal cannot tell which formats users have added to a view since, so `make` keeps them all.
+    fn is_original(&mut self, name: &str, live: &Value, _applied_at: SystemTime) -> Result<bool> {
+        if text(live, "type") == VIEW {
+            self.legacy_views.insert(name.to_owned(), live.clone());
+        }
+        Ok(true)
+    }
+
     fn at_once(&self) -> usize {
         usize::MAX
     }
 
     fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
-        let written: Vec<_> = changes.iter().filter_map(|one| one.object.as_ref()).collect();
+        let to_write = |one: &Wanted| {
+            let object = one.object.as_ref()?;
+            Some(
+                self.legacy_views
+                    .get(&one.name)
+                    .map_or_else(|| object.clone(), |live| compare::merge(live, object)),
+            )
+        };
+        let written: Vec<_> = changes.iter().filter_map(to_write).collect();
         let removed: Vec<_> =
             changes.iter().filter(|one| one.object.is_none()).map(|one| one.name.as_str()).collect();
-        let mut refused = import::run(&self.client, &written)?;
+        let mut refused = import::run(&self.client, &written.iter().collect::<Vec<_>>())?;
         if !refused.is_empty() {
             // What was refused may still show them.
             let by = "not removed, since others are refused";
