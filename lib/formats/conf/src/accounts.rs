@@ -41,6 +41,23 @@ pub struct Secret {
     pub name: String,
     /// The hash; never printed.
     hash: String,
+    changed_on: Option<i64>,
+    max_age_days: Option<i64>,
+    inactive_days: Option<i64>,
+    expires_on: Option<i64>,
+}
+
+/// The effect of the dates in `/etc/shadow` on a login (shadow(5)).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expiry {
+    /// Nothing has expired.
+    Valid,
+    /// The password must be changed at the next login.
+    Password,
+    /// The password expired so long ago that it can no longer be changed.
+    Inactive,
+    /// The account has expired.
+    Account,
 }
 
 impl std::fmt::Debug for Secret {
@@ -58,6 +75,20 @@ impl User {
 }
 
 impl Secret {
+    /// Returns what has expired on a day, counted from 1970-01-01.
+    pub fn expiry(&self, today: i64) -> Expiry {
+        let age = self.changed_on.map(|day| today.saturating_sub(day));
+        let overdue =
+            age.zip(self.max_age_days).map(|(age, max)| age.saturating_sub(max)).filter(|days| *days > 0);
+        match overdue {
+            _ if self.expires_on.is_some_and(|day| today >= day) => Expiry::Account,
+            _ if self.changed_on == Some(0) => Expiry::Password,
+            Some(days) if self.inactive_days.is_some_and(|limit| days > limit) => Expiry::Inactive,
+            Some(_) => Expiry::Password,
+            None => Expiry::Valid,
+        }
+    }
+
     /// Whether anybody gets in without a password.
     pub fn is_empty(&self) -> bool {
         self.hash.is_empty()
@@ -105,7 +136,16 @@ pub fn groups(text: &str) -> Vec<Group> {
 pub fn secrets(text: &str) -> Vec<Secret> {
     let secret = |(line, fields): (u32, Vec<&str>)| {
         let [name, hash, ..] = fields[..] else { return None };
-        Some(Secret { line, name: name.to_owned(), hash: hash.to_owned() })
+        let days = |index: usize| fields.get(index)?.parse().ok().filter(|days: &i64| *days >= 0);
+        Some(Secret {
+            line,
+            name: name.to_owned(),
+            hash: hash.to_owned(),
+            changed_on: days(2),
+            max_age_days: days(4),
+            inactive_days: days(6),
+            expires_on: days(7),
+        })
     };
     rows(text).filter_map(secret).collect()
 }
@@ -138,6 +178,15 @@ mod tests {
         assert!(users[0].has_shell() && !users[1].has_shell());
         assert_eq!((users[1].line, users[1].group), (2, 65534));
         assert_eq!(groups("sudo:x:27:ann,bob\nadm:x:4:\n")[0].members, ["ann", "bob"]);
+    }
+
+    #[test]
+    fn passwords_and_accounts_expire_by_their_dates() {
+        let expiry = |dates: &str| secrets(&format!("ann:*:{dates}:"))[0].expiry(100);
+        let found =
+            [":::::", "10:0:90:7::101", "0:::::", "10:0:89:7::", "10:0:80:7:9:", "10:::::100"].map(expiry);
+        let (valid, password) = (Expiry::Valid, Expiry::Password);
+        assert_eq!(found, [valid, valid, password, password, Expiry::Inactive, Expiry::Account]);
     }
 
     #[test]

@@ -21,6 +21,7 @@
 pub mod accounts;
 pub mod apt;
 pub mod apt_conf;
+pub mod authorized_keys;
 pub mod dnf;
 pub mod dpkg;
 mod error;
@@ -31,6 +32,7 @@ pub mod keepalived;
 pub mod nftables;
 pub mod os_release;
 pub mod sshd;
+pub mod sudoers;
 pub mod sysctl;
 
 pub use error::{Error, Problem};

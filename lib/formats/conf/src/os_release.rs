@@ -44,6 +44,11 @@ impl OsRelease {
         release
     }
 
+    /// Returns the ID with the version, such as `debian-12`.
+    pub fn name_and_version(&self) -> String {
+        self.version.as_ref().map_or_else(|| self.id.clone(), |version| format!("{}-{version}", self.id))
+    }
+
     /// The family it belongs to.
     pub fn family(&self) -> Family {
         let names = || std::iter::once(&self.id).chain(&self.like).map(String::as_str);

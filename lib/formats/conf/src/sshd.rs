@@ -105,6 +105,11 @@ pub fn first<'a>(lines: &'a [Line], keyword: &str) -> Option<&'a Line> {
     matched.or_else(|| all.next())
 }
 
+/// Whether a text matches a pattern with `*` and `?`.
+pub fn matches(pattern: &str, text: &str) -> bool {
+    crate::sysctl::part_matches(pattern.as_bytes(), text.as_bytes())
+}
+
 /// The words of a line: keyword and value may have an `=` between them, words may be quoted, and
 /// a `#` begins a comment where a word could.
 fn words(line: &str) -> Vec<String> {

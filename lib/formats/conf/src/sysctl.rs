@@ -129,7 +129,7 @@ fn matches(pattern: &str, key: &str) -> bool {
 }
 
 /// Greedy with one step back, so linear in practice and never exponential.
-fn part_matches(pattern: &[u8], text: &[u8]) -> bool {
+pub(crate) fn part_matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t, mut star) = (0, 0, None);
     while t < text.len() {
         let class = pattern[p.min(pattern.len())..].first().and_then(|first| match first {

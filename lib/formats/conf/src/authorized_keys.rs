@@ -1,0 +1,180 @@
+//! Lines of `authorized_keys` and of principals files (sshd(8), `AUTHORIZED_KEYS FILE FORMAT`).
+
+use data_encoding::BASE64;
+
+const FLAGS: [&str; 15] = [
+    "agent-forwarding",
+    "cert-authority",
+    "no-agent-forwarding",
+    "no-port-forwarding",
+    "no-pty",
+    "no-touch-required",
+    "no-user-rc",
+    "no-verify-required",
+    "no-x11-forwarding",
+    "port-forwarding",
+    "pty",
+    "restrict",
+    "user-rc",
+    "verify-required",
+    "x11-forwarding",
+];
+const VALUED: [&str; 8] =
+    ["command", "environment", "expiry-time", "from", "permitlisten", "permitopen", "principals", "tunnel"];
+/// Key types, and the number of fields after the type in their wire format.
+const TYPES: [(&str, usize); 8] = [
+    ("ssh-ed25519", 1),
+    ("ssh-rsa", 2),
+    ("ssh-dss", 4),
+    ("ecdsa-sha2-nistp256", 2),
+    ("ecdsa-sha2-nistp384", 2),
+    ("ecdsa-sha2-nistp521", 2),
+    ("sk-ssh-ed25519@openssh.com", 2),
+    ("sk-ecdsa-sha2-nistp256@openssh.com", 3),
+];
+
+/// The options before a key or principal.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Options(Vec<(String, String)>);
+
+/// A public key with its options.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Key {
+    /// Its options.
+    pub options: Options,
+    /// Its type, such as `ssh-ed25519`.
+    pub kind: &'static str,
+    /// The key in wire format; empty if it is not base64.
+    pub blob: Vec<u8>,
+}
+
+impl Options {
+    /// Returns an option's value, which is empty for a flag. Names are in lower case.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.0.iter().find(|(option, _)| option == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Whether the session can have a terminal.
+    pub fn allows_terminal(&self) -> bool {
+        let last = self.0.iter().rfind(|(name, _)| ["pty", "no-pty", "restrict"].contains(&name.as_str()));
+        last.is_none_or(|(name, _)| name == "pty")
+    }
+
+    /// Reads the options at the start of a line, and returns the rest. sshd ignores a line with an
+    /// unknown option or an unquoted value.
+    fn parse(mut rest: &str) -> Option<(Self, &str)> {
+        let mut options = Vec::new();
+        loop {
+            let (name, after) = rest.split_at(rest.find([',', '=', ' ', '\t'])?);
+            let name = name.to_lowercase();
+            let mut value = "";
+            rest = after;
+            if VALUED.contains(&name.as_str()) {
+                let quoted = rest.strip_prefix("=\"")?;
+                let (end, _) = quoted.match_indices('"').find(|(at, _)| !quoted[..*at].ends_with('\\'))?;
+                (value, rest) = (&quoted[..end], &quoted[end + 1..]);
+            } else if !FLAGS.contains(&name.as_str()) {
+                return None;
+            }
+            options.push((name, value.to_owned()));
+            match rest.strip_prefix(',') {
+                Some(next) => rest = next,
+                None => return Some((Self(options), rest.strip_prefix([' ', '\t'])?)),
+            }
+        }
+    }
+}
+
+impl Key {
+    /// Whether the blob is a complete key of its type, and not one that was cut off or wrapped.
+    pub fn is_well_formed(&self) -> bool {
+        self.fields().is_some_and(|fields| {
+            fields.first() == Some(&self.kind.as_bytes()) && TYPES.contains(&(self.kind, fields.len() - 1))
+        })
+    }
+
+    /// Returns the size of an RSA key's modulus.
+    pub fn rsa_bits(&self) -> Option<usize> {
+        let modulus = *self.fields().filter(|_| self.kind == "ssh-rsa")?.get(2)?;
+        let start = modulus.iter().position(|byte| *byte != 0)?;
+        Some((modulus.len() - start) * 8 - modulus[start].leading_zeros() as usize)
+    }
+
+    fn fields(&self) -> Option<Vec<&[u8]>> {
+        let (mut fields, mut rest) = (Vec::new(), self.blob.as_slice());
+        while !rest.is_empty() {
+            let (length, after) = rest.split_first_chunk()?;
+            let (field, after) = after.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+            fields.push(field);
+            rest = after;
+        }
+        Some(fields)
+    }
+}
+
+/// Returns the keys of a file.
+pub fn keys(text: &str) -> Vec<Key> {
+    let key = |options, text: &str| {
+        let mut words = text.split_whitespace();
+        let name = words.next()?;
+        let (kind, _) = TYPES.into_iter().find(|(kind, _)| *kind == name)?;
+        Some(Key { options, kind, blob: BASE64.decode(words.next()?.as_bytes()).unwrap_or_default() })
+    };
+    let line = |line| {
+        key(Options::default(), line)
+            .or_else(|| Options::parse(line).and_then(|(options, rest)| key(options, rest)))
+    };
+    entries(text).filter_map(line).collect()
+}
+
+/// Returns the options of each principal in an `AuthorizedPrincipalsFile`.
+pub fn principals(text: &str) -> Vec<Options> {
+    let options = |line: &str| {
+        let line = line.split('#').next().unwrap_or(line).trim_end();
+        if line.contains([' ', '\t']) { Some(Options::parse(line)?.0) } else { Some(Options::default()) }
+    };
+    entries(text).filter_map(options).collect()
+}
+
+fn entries(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
+
+    #[test]
+    fn quoted_values_may_hold_commas_blanks_and_quotes() {
+        let found =
+            keys(&format!("# a\nRestrict,command=\"echo \\\"a, b\\\"\",from=\"10.*\" {KEY} ann\n{KEY}\n"));
+        assert_eq!(found[0].options.get("command"), Some("echo \\\"a, b\\\""));
+        assert_eq!(found[0].options.get("from"), Some("10.*"));
+        assert_eq!(found.iter().map(|key| key.options.allows_terminal()).collect::<Vec<_>>(), [false, true]);
+    }
+
+    #[test]
+    fn a_line_with_a_bad_option_is_no_key() {
+        for options in ["no-such-option", "from=10.0.0.1", "command=\"open", "pty,"] {
+            assert_eq!(keys(&format!("{options} {KEY}")), [], "{options}");
+        }
+    }
+
+    #[test]
+    fn a_key_that_was_cut_off_or_has_another_type_is_malformed() {
+        let is_well_formed = |line: &str| keys(line)[0].is_well_formed();
+        assert!(is_well_formed(KEY));
+        assert!(!is_well_formed(&KEY[..KEY.len() - 8]) && !is_well_formed(&KEY.replace("ed25519 ", "rsa ")));
+    }
+
+    #[test]
+    fn a_principal_may_have_options() {
+        let found = principals("admins # all\ncommand=\"true\" robots\nbad option\n");
+        assert_eq!(
+            found.iter().map(|options| options.get("command")).collect::<Vec<_>>(),
+            [None, Some("true")]
+        );
+    }
+}
