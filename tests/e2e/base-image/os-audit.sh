@@ -133,7 +133,7 @@ index = {"schemaVersion": 2, "manifests": [blob(json.dumps(manifest).encode(), "
 (work / "layout/index.json").write_text(json.dumps(index))
 (work / "layout/oci-layout").write_text('{"imageLayoutVersion":"1.0.0"}')
 END
-judged() { os-audit "$@" --profile kubernetes-node | jq -c 'del(.target, .place)' || true; }
+judged() { os-audit "$@" --profile kubernetes-node | jq -c 'del(.target, .place, .root)' || true; }
 judged --root "$small" >"$WORK/by-tree"
 judged --image "oci:$WORK/layout" >"$WORK/by-image"
 diff "$WORK/by-tree" "$WORK/by-image" >"$ERR" || fail "an image is judged otherwise than its tree"

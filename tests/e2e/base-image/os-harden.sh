@@ -19,7 +19,8 @@ printf 'guest::19000:0:99999:7:::\n' >>"$one/etc/shadow"
 printf 'guest:x:1001:\n' >>"$one/etc/group"
 mkdir -p "$one/home/guest" "$one/etc/systemd/system/multi-user.target.wants"
 chown 1001:1001 "$one/home/guest"
-: >"$one/srv/open" && chmod 0666 "$one/srv/open"
+# shellcheck disable=SC2016 # Neither a shell nor Ansible may expand these names.
+for name in open '{{ item }} $HOME {% raw' $'it\'s "\\n\xf0\x9f\x98\x80\n'; do : >"$one/srv/$name" && chmod 0666 "$one/srv/$name"; done
 printf 'net.ipv4.conf.all.accept_redirects = 1\nkernel.kptr_restrict=0\n' >>"$one/etc/sysctl.conf"
 printf 'net/ipv4/ip_forward = 0\n' >"$one/etc/sysctl.d/zzz-local.conf"
 printf '[Unit]\n[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >"$one/usr/lib/systemd/system/vsftpd.service"
@@ -54,8 +55,7 @@ proved "sshd goes by it, whatever a file before ours says"
 expect 0 os-harden undo --root "$one"
 [ "$(contents "$one")" = "$(cat "$WORK/before")" ] || fail "undo: $(diff <(contents "$one") "$WORK/before" | head -5)"
 proved "undo gives everything back byte for byte, with its bits and owners"
-# usermod leaves copies of what it changes.
-as_after() { diff <(contents "$1" | grep -v 'etc/[a-z]*-\( \|$\)') <(grep -v 'etc/[a-z]*-\( \|$\)' "$WORK/after") >"$OUT"; }
+as_after() { diff <(contents "$1") "$WORK/after" >"$OUT"; }
 
 # openSUSE's daemon has its file below /usr: one in /etc would take the place of all that it says.
 suse=$(tree suse)

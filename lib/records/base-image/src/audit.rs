@@ -37,6 +37,10 @@ pub enum Remedy {
         owner: Option<String>,
         /// The group's name; null to leave it.
         group: Option<String>,
+        /// The bits that the rule forbids, in octal. os-harden only clears these and sets the sticky
+        /// bit; null stands for all that `mode` lacks.
+        #[serde(default)]
+        forbidden: Option<String>,
     },
     /// A file has this content; null if there should be none.
     File {
@@ -46,6 +50,15 @@ pub enum Remedy {
         content: Option<String>,
         /// The permission bits of a new one, in octal.
         mode: String,
+        /// The group of a new one; null for root's.
+        #[serde(default)]
+        group: Option<String>,
+        /// Whether an existing file keeps its content.
+        #[serde(default)]
+        keep_existing: bool,
+        /// Whether this is only for images, and would harm a running machine.
+        #[serde(default)]
+        image_only: bool,
     },
     /// A kernel parameter has this value.
     Sysctl {
@@ -53,6 +66,9 @@ pub enum Remedy {
         key: String,
         /// The value.
         value: String,
+        /// The values that pass, and so are never replaced.
+        #[serde(default)]
+        accepted: Option<Accepted>,
     },
     /// The SSH daemon goes by this value.
     Sshd {
@@ -60,6 +76,9 @@ pub enum Remedy {
         keyword: String,
         /// The value.
         value: String,
+        /// The values that pass, and so are never replaced.
+        #[serde(default)]
+        accepted: Option<Accepted>,
     },
     /// A kernel module cannot be loaded.
     Module {
@@ -83,6 +102,9 @@ pub enum Remedy {
         key: String,
         /// The value.
         value: String,
+        /// The values that pass, and so are never replaced.
+        #[serde(default)]
+        accepted: Option<Accepted>,
     },
     /// No line of a file has this word.
     Word {
@@ -105,6 +127,21 @@ pub enum Remedy {
         /// Its name.
         name: String,
     },
+}
+
+/// The values that pass a rule: those that meet all of these conditions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default)]
+pub struct Accepted {
+    /// One of these, or a stricter umask, mode, algorithm list or `PermitRootLogin`; empty for any value.
+    pub any: Vec<String>,
+    /// The lowest number; null for no limit.
+    pub min: Option<i64>,
+    /// The highest number; null for no limit.
+    pub max: Option<i64>,
+    /// Items that a comma-separated list must not have.
+    pub without: Vec<String>,
 }
 
 /// How a file writes keys and values.
@@ -159,4 +196,10 @@ pub struct Audit {
     pub not_applicable: u64,
     /// Directories nobody looked into: other file systems are mounted there.
     pub unseen: Vec<String>,
+    /// The absolute path of a tree, links resolved; null for a machine or an image.
+    #[serde(default)]
+    pub root: Option<String>,
+    /// The SHA-256 of the system's machine ID; null if it has none.
+    #[serde(default)]
+    pub machine_id_sha256: Option<String>,
 }

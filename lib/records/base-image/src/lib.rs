@@ -6,7 +6,7 @@ mod iam;
 mod image_builder;
 mod pod_image;
 
-pub use audit::{Audit, AuditFinding, AuditPlace, Remedy, SettingForm};
+pub use audit::{Accepted, Audit, AuditFinding, AuditPlace, Remedy, SettingForm};
 pub use base::{Base, BaseState, PackageUpdate};
 pub use iam::{Access, SmallerPolicy};
 pub use image_builder::ImageBuilderRequest;

@@ -6,9 +6,11 @@ use std::time::SystemTime;
 
 use conf::accounts::{self, Group, Secret, User};
 use conf::os_release::OsRelease;
-use conf::sshd::{self, Line};
-use conf::sysctl::{self, Assignment};
+use conf::sshd::Line;
+use hardening::Files;
+use hardening::kernel::Parameters;
 
+use crate::rules::Access;
 use crate::system::System;
 
 /// An operating system, and what is known of it.
@@ -16,6 +18,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) system: &'a System,
     /// When it is judged.
     pub(crate) now: SystemTime,
+    /// The file rules of the profile, selected or not: a new file must not break them.
+    pub(crate) file_rules: Vec<Access>,
     accounts: OnceCell<Result<Known, String>>,
     sshd: OnceCell<Option<Result<Sshd, String>>>,
     sysctl: OnceCell<Result<Parameters, String>>,
@@ -37,15 +41,6 @@ pub(crate) struct Known {
 pub(crate) struct Sshd {
     pub(crate) lines: Vec<Line>,
     pub(crate) version: Option<(u32, u32)>,
-}
-
-/// What files assign to the kernel's parameters, in the order of who reads them.
-pub(crate) struct Parameters {
-    pub(crate) at_boot: Vec<Assignment>,
-    /// The same, and `/etc/sysctl.conf`, which procps reads last.
-    pub(crate) by_hand: Vec<Assignment>,
-    /// What ufw sets whenever it starts.
-    pub(crate) ufw: Vec<Assignment>,
 }
 
 const SSHD: [&str; 3] = ["/usr/sbin/sshd", "/usr/local/sbin/sshd", "/usr/bin/sshd"];
@@ -71,6 +66,7 @@ impl<'a> Facts<'a> {
         Self {
             system,
             now,
+            file_rules: Vec::new(),
             accounts: OnceCell::new(),
             sshd: OnceCell::new(),
             sysctl: OnceCell::new(),
@@ -109,48 +105,12 @@ impl<'a> Facts<'a> {
     }
 
     fn read_sshd(&self, program: &str) -> Result<Sshd, String> {
-        let [own, shipped] = sshd::CONFIG;
-        let config = if self.system.has(own) { own } else { shipped };
-        let text = self.system.text(config)?.unwrap_or_default();
-        let mut unread = None;
-        let lines = sshd::read(config, &text, &mut |pattern| {
-            let mut files = Vec::new();
-            for path in self.system.named(pattern) {
-                match self.system.text(&path) {
-                    Ok(text) => files.push((path, text.unwrap_or_default())),
-                    Err(why) => unread = Some(why),
-                }
-            }
-            files
-        });
-        let version = version_of(&self.system.bytes(program)?.unwrap_or_default());
-        unread.map_or(Ok(Sshd { lines, version }), Err)
+        let lines = hardening::sshd::read(self.system)?;
+        Ok(Sshd { lines, version: version_of(&self.system.bytes(program)?.unwrap_or_default()) })
     }
 
     pub(crate) fn sysctl(&self) -> Result<&Parameters, String> {
-        let found = self.sysctl.get_or_init(|| {
-            let read = |path: &str| {
-                Ok::<_, String>(sysctl::parse(path, &self.system.text(path)?.unwrap_or_default()))
-            };
-            let mut at_boot = Vec::new();
-            for path in self.system.layered(&sysctl::DIRECTORIES, ".conf") {
-                at_boot.extend(read(&path)?);
-            }
-            let mut by_hand = at_boot.clone();
-            by_hand.extend(read(sysctl::LAST)?);
-            let has = |path: &str, line: &str| {
-                Ok::<_, String>(
-                    self.system.text(path)?.is_some_and(|text| text.lines().any(|one| one.trim() == line)),
-                )
-            };
-            let ufw = if has("/etc/ufw/ufw.conf", "ENABLED=yes")? {
-                read("/etc/ufw/sysctl.conf")?
-            } else {
-                Vec::new()
-            };
-            Ok(Parameters { at_boot, by_hand, ufw })
-        });
-        found.as_ref().map_err(Clone::clone)
+        self.sysctl.get_or_init(|| Parameters::read(self.system)).as_ref().map_err(Clone::clone)
     }
 
     /// Installed packages of the distribution with their versions; `None` if its database is none

@@ -10,6 +10,7 @@ mod settings;
 mod sshd;
 
 use base_image_records::{AuditFinding, Remedy};
+use hardening::Files;
 use records::{Finding, Status};
 
 use crate::facts::Facts;
@@ -87,7 +88,12 @@ pub(crate) fn judge(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFindin
         vec![Found::not_applicable(format!("no {}", rule.needs.join(" or ")))]
     };
     let may_mend = !rule.mend_unless.iter().any(|path| facts.system.has(path));
-    let found = found.into_iter().map(|found| if may_mend { found } else { found.mended_by(None) });
+    // A record cannot carry a file name that is not UTF-8.
+    let has_exact_path =
+        |found: &Found| found.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER));
+    let found = found
+        .into_iter()
+        .map(|found| if may_mend && has_exact_path(&found) { found } else { found.mended_by(None) });
     found.map(|found| finding(rule, target, found)).collect()
 }
 
@@ -95,14 +101,14 @@ fn look(rule: &Rule, facts: &Facts) -> Result<Vec<Found>, String> {
     let one = |found: Result<Found, String>| found.map(|found| vec![found]);
     match &rule.test {
         Test::File(access) => files::access(access, facts),
-        Test::Content(content) => files::content(content, facts),
+        Test::Content(content) => files::content(content, rule.images, facts),
         Test::Search(search) => files::search(search, facts),
         Test::Accounts(what) => accounts::look(*what, facts),
         Test::Sshd { keyword, value } => sshd::look(keyword, value, facts),
         Test::Sysctl { key, value } => one(kernel::parameter(key, value, facts)),
         Test::Mount { path, options } => one(kernel::mount(path, options, facts)),
         Test::Module { name, wanted } => one(kernel::module(name, *wanted, facts)),
-        Test::Service { units, switch } => one(services::look(units, *switch, facts)),
+        Test::Service { units, switch } => services::look(units, *switch, facts),
         Test::Package { names, there } => one(packages::installed(names, *there, facts)),
         Test::Setting(setting) => one(settings::look(setting, facts)),
         Test::Words(words) => settings::words(words, facts),

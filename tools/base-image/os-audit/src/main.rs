@@ -37,9 +37,24 @@
 //! Rules that cannot be checked are `unknown`, which never passes. Rules for software that is not installed
 //! are `not_applicable`.
 //!
-//! A folder is checked as if it were the root of the system. Files of containers are skipped, and so are
-//! mounted file systems, which the last record names. End-of-life dates may come from this machine
-//! (distro-info-data).
+//! A value that is stricter than the rule passes: a umask with more bits, a mode with fewer, a subset of the
+//! algorithms, a stricter `PermitRootLogin`.
+//!
+//! A folder is checked as if it were the root of the system. Mounted file systems are skipped, and the last
+//! record names them. End-of-life dates may come from this machine (distro-info-data).
+//!
+//! # Files of containers
+//!
+//! Images, container file systems and volumes are skipped. Their locations come from:
+//!
+//! - the configuration files, units and command lines of containerd, CRI-O, Docker, the kubelet, k3s, RKE2,
+//!   k0s and microk8s, and their defaults
+//! - `hostPath` and `local` volumes in the manifests on the node, and the mounts of existing containers
+//! - links and bind mounts to any of these
+//! - directory names such as `pvc-UID` and `io.containerd.*`
+//!
+//! System directories that a pod mounts, such as `/etc` or `/var/log`, are still checked. A `hostPath` volume
+//! that only the API server knows, with no container on this node, is not recognized.
 //!
 //! # Rules
 //!
@@ -57,7 +72,8 @@
 //! - {id: swappiness, why: databases wait for swap, sysctl: {key: vm.swappiness, max: 10}}
 //! ```
 //!
-//! A rule checks one of `file` (path, mode, owner, group), `content`, `setuid`, `search`, `accounts`, `sshd`,
+//! A rule checks one of `file` (path, mode, owner, group; `shared_with` allows the group bits for one group
+//! only), `content`, `setuid`, `search`, `accounts`, `sshd`,
 //! `sysctl`, `mount`, `module`, `service`, `package`, `setting`, `words`, `sources` or `release`. Compare the
 //! value with `is`, `min`, `max` or `without`. `set` is the value that os-harden writes, `default` the value
 //! if nothing sets it. With `advice: true` the rule only warns; with `mend: false` os-harden does not fix it,
@@ -80,11 +96,12 @@ use base_image_records::{Audit, AuditFinding};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Moment, Out};
 use gate_options::{Case, Junit};
+use hardening::Files;
 use oci::Place;
 use records::Status;
 
 use crate::facts::Facts;
-use crate::rules::{Profile, Rule};
+use crate::rules::{Profile, Rule, Test};
 use crate::system::System;
 
 #[derive(Parser)]
@@ -122,9 +139,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn audit(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
-    let rules = rules(args)?;
+    let mut rules = rules(args)?;
     let (target, system) = system(args)?;
-    let facts = Facts::new(&system, args.moment.time());
+    let mut facts = Facts::new(&system, args.moment.time());
+    for rule in &rules {
+        if let Test::File(access) = &rule.test {
+            facts.file_rules.push(access.clone());
+        }
+    }
+    rules.retain(|rule| {
+        (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
+    });
     let found: Vec<_> = rules.iter().flat_map(|rule| judge::judge(rule, &target, &facts)).collect();
     cases.extend(found.iter().map(|found| Case::from(&found.finding)));
     found.iter().try_for_each(|found| out.emit(found))?;
@@ -157,9 +182,6 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
         let why = format!("the profile {} has no rule {name}", args.profile.word());
         return Err(Error::invalid("reading arguments", why));
     }
-    rules.retain(|rule| {
-        (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
-    });
     Ok(rules)
 }
 
@@ -190,13 +212,14 @@ fn counts(args: &Args, target: String, facts: &Facts, found: &[AuditFinding]) ->
         target,
         place: facts.system.place,
         profile: args.profile.word().to_owned(),
-        distro: distro
-            .map(|os| os.version.map_or_else(|| os.id.clone(), |version| format!("{}-{version}", os.id))),
+        distro: distro.map(|os| os.name_and_version()),
         pass: count(Status::Pass),
         warn: count(Status::Warn),
         fail: count(Status::Fail),
         unknown: count(Status::Unknown),
         not_applicable: count(Status::NotApplicable),
         unseen: facts.system.unseen.clone(),
+        root: args.root.as_ref().and_then(|root| Some(root.canonicalize().ok()?.display().to_string())),
+        machine_id_sha256: hardening::machine_id_sha256(facts.system),
     }
 }

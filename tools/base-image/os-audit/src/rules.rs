@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::SettingForm;
-use conf::sshd;
+use base_image_records::{Accepted, SettingForm};
+use hardening::Scale;
 use records::Severity;
 use yaml::{Field, Keys, Problem, Problems};
 
@@ -118,6 +118,8 @@ pub(crate) struct Access {
     pub(crate) owner: Option<String>,
     /// Any of these; the first is what it becomes.
     pub(crate) groups: Vec<String>,
+    /// If set, the group bits of `mode` are allowed for this group only.
+    pub(crate) shared_with: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -223,21 +225,18 @@ pub(crate) struct Expected {
     pub(crate) set: Option<String>,
     /// What it is where nobody says.
     pub(crate) default: Option<String>,
+    pub(crate) scale: Scale,
 }
 
 impl Expected {
     /// Whether a value will do.
     pub(crate) fn holds(&self, value: &str) -> bool {
-        let number = value.parse().ok().or_else(|| i64::try_from(sshd::seconds(value)?).ok());
-        let fits = |bound: Option<i64>, fits: fn(&i64, &i64) -> bool| {
-            bound.is_none_or(|bound| number.is_some_and(|number| fits(&number, &bound)))
-        };
-        let is_one = self.any.is_empty() || self.any.iter().any(|one| one.eq_ignore_ascii_case(value));
-        // A list may take from the default ones (`-`) or add to them (`+`, `^`).
-        let list = if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };
-        let is_clean =
-            !list.split(',').any(|one| self.without.iter().any(|bad| one.eq_ignore_ascii_case(bad)));
-        is_one && fits(self.min, i64::ge) && fits(self.max, i64::le) && is_clean
+        self.scale.accepts(&self.accepted(), value)
+    }
+
+    /// The conditions, as a remedy carries them.
+    pub(crate) fn accepted(&self) -> Accepted {
+        Accepted { any: self.any.clone(), min: self.min, max: self.max, without: self.without.clone() }
     }
 
     /// The same in words.
@@ -390,8 +389,9 @@ fn access(field: &Field) -> Option<Test> {
     let mode = keys.required("mode", octal);
     let owner = keys.optional("owner", Field::text);
     let groups = keys.or("group", Vec::new(), texts);
+    let shared_with = keys.optional("shared_with", Field::text);
     keys.finish();
-    Some(Test::File(Access { paths: paths?, mode: mode?, owner, groups }))
+    Some(Test::File(Access { paths: paths?, mode: mode?, owner, groups, shared_with }))
 }
 
 fn octal(field: &Field) -> Option<u32> {
@@ -417,12 +417,12 @@ fn content(field: &Field) -> Option<Test> {
 fn named(field: &Field, name: &'static str) -> Option<(String, Expected)> {
     let mut keys = field.keys()?;
     let name = keys.required(name, Field::text);
-    let value = expected(&mut keys);
+    let value = expected(&mut keys, name.as_deref());
     keys.finish();
     Some((name?, value))
 }
 
-fn expected(keys: &mut Keys) -> Expected {
+fn expected(keys: &mut Keys, name: Option<&str>) -> Expected {
     let number = |field: &Field| field.number(i64::MIN..=i64::MAX);
     Expected {
         any: keys.or("is", Vec::new(), texts),
@@ -431,6 +431,7 @@ fn expected(keys: &mut Keys) -> Expected {
         without: keys.or("without", Vec::new(), texts),
         set: keys.optional("set", Field::text),
         default: keys.optional("default", Field::text),
+        scale: name.map(Scale::for_key).unwrap_or_default(),
     }
 }
 
@@ -463,7 +464,7 @@ fn setting(field: &Field) -> Option<Test> {
     });
     let section = keys.optional("section", Field::text);
     let key = keys.required("key", Field::text);
-    let value = expected(&mut keys);
+    let value = expected(&mut keys, key.as_deref());
     keys.finish();
     Some(Test::Setting(Setting { file: file?, form, section, key: key?, value }))
 }

@@ -35,7 +35,7 @@ rules:
 - {id: at-allow-access, for: machines, cis: "2.4.2.1", why: it says who may have commands run, file: {path: /etc/at.allow, mode: "0640", owner: root, group: [daemon, root]}}
 - {id: cron-spool-access, for: machines, why: crontabs of users hold what they run and their secrets, file: {path: /var/spool/cron/crontabs/*, mode: "0600"}}
 - {id: sshd-config-access, for: machines, cis: "5.1.1", why: who may write it lets himself in, file: {path: [/etc/ssh/sshd_config, /etc/ssh/sshd_config.d/*.conf], mode: "0600", owner: root, group: root}}
-- {id: ssh-host-key-access, severity: high, cis: "5.1.2", why: who has the key is this host to everybody, file: {path: /etc/ssh/ssh_host_*_key, mode: "0640", owner: root, group: [root, ssh_keys]}}
+- {id: ssh-host-key-access, severity: high, cis: "5.1.2", why: who has the key is this host to everybody, file: {path: /etc/ssh/ssh_host_*_key, mode: "0640", owner: root, group: [root, ssh_keys], shared_with: ssh_keys}}
 - {id: ssh-host-pub-access, severity: low, cis: "5.1.3", why: who may write it confuses whoever compares, file: {path: /etc/ssh/ssh_host_*_key.pub, mode: "0644", owner: root, group: root}}
 - {id: authorized-keys-access, severity: high, why: who may write it lets himself in; the daemon ignores it then, file: {path: [/root/.ssh/authorized_keys, /home/*/.ssh/authorized_keys], mode: "0644"}}
 - {id: ssh-folder-access, severity: high, why: private keys lie there, file: {path: [/root/.ssh, /home/*/.ssh], mode: "0700"}}
@@ -109,11 +109,11 @@ rules:
 - {id: sshd-strict-modes, for: machines, severity: high, why: keys that others may write are no keys, sshd: {keyword: StrictModes, is: "yes"}}
 - {id: sshd-x11, for: machines, stig: UBTU-22-255040, why: the server reaches the screen of whoever logs in, sshd: {keyword: X11Forwarding, is: "no"}}
 - {id: sshd-pam, for: machines, cis: "5.1.22", stig: UBTU-22-255065, why: limits of sessions and accounts are PAM's, sshd: {keyword: UsePAM, is: "yes"}}
-- {id: sshd-tries, for: machines, cis: "5.1.16", why: every connection is a chance to guess, sshd: {keyword: MaxAuthTries, min: 1, max: 4}}
-- {id: sshd-sessions, for: machines, severity: low, cis: "5.1.17", why: one connection could take all the machine has, sshd: {keyword: MaxSessions, min: 1, max: 10}}
+- {id: sshd-tries, for: machines, cis: "5.1.16", why: every connection is a chance to guess, sshd: {keyword: MaxAuthTries, max: 4}}
+- {id: sshd-sessions, for: machines, severity: low, cis: "5.1.17", why: one connection could take all the machine has, sshd: {keyword: MaxSessions, max: 10}}
 - {id: sshd-grace, for: machines, cis: "5.1.13", why: connections that never log in take the places of others, sshd: {keyword: LoginGraceTime, min: 1, max: 60}}
 - {id: sshd-alive, for: machines, severity: low, cis: "5.1.7", why: connections whose other end is gone stay open, sshd: {keyword: ClientAliveInterval, min: 1, max: 900, set: "60"}}
-- {id: sshd-alive-count, for: machines, severity: low, cis: "5.1.7", why: connections whose other end is gone stay open, sshd: {keyword: ClientAliveCountMax, min: 1, max: 10}}
+- {id: sshd-alive-count, for: machines, severity: low, cis: "5.1.7", why: connections whose other end is gone stay open, sshd: {keyword: ClientAliveCountMax, min: 1, max: 10, set: "3"}}
 - {id: sshd-log, for: machines, cis: "5.1.14", why: it has to say who logged in, sshd: {keyword: LogLevel, is: [INFO, VERBOSE]}}
 - {id: sshd-gssapi, for: machines, severity: low, cis: "5.1.9", why: what is not used is one thing less to break, sshd: {keyword: GSSAPIAuthentication, is: "no"}}
 - {id: sshd-ciphers, for: machines, severity: high, cis: "5.1.6", why: who listens reads along one day, fix: take the weak ones out of Ciphers, sshd: {keyword: Ciphers, without: [3des-cbc, aes128-cbc, aes192-cbc, aes256-cbc, arcfour, arcfour128, arcfour256, blowfish-cbc, cast128-cbc, rijndael-cbc@lysator.liu.se]}}
@@ -147,8 +147,8 @@ rules:
 - {id: sysctl-martians, for: [minimal], severity: low, cis: "3.3.9", why: nobody hears of packets from impossible addresses, sysctl: {key: net.ipv4.conf.all.log_martians, is: "1"}}
 - {id: sysctl-source-route, for: machines, cis: "3.3.8", why: a packet finds its way around firewalls, sysctl: {key: net.ipv4.conf.all.accept_source_route, is: "0"}}
 - {id: sysctl-source-route-default, for: machines, cis: "3.3.8", why: new interfaces begin with it, sysctl: {key: net.ipv4.conf.default.accept_source_route, is: "0"}}
-- {id: sysctl-source-route6, for: machines, cis: "3.3.8", why: a packet finds its way around firewalls, sysctl: {key: net.ipv6.conf.all.accept_source_route, is: "0", default: "0"}}
-- {id: sysctl-source-route6-default, for: machines, cis: "3.3.8", why: new interfaces begin with it, sysctl: {key: net.ipv6.conf.default.accept_source_route, is: "0", default: "0"}}
+- {id: sysctl-source-route6, for: machines, cis: "3.3.8", why: a packet finds its way around firewalls, sysctl: {key: net.ipv6.conf.all.accept_source_route, max: 0, default: "0"}}
+- {id: sysctl-source-route6-default, for: machines, cis: "3.3.8", why: new interfaces begin with it, sysctl: {key: net.ipv6.conf.default.accept_source_route, max: 0, default: "0"}}
 - {id: sysctl-syncookies, for: machines, cis: "3.3.10", stig: UBTU-22-253010, why: half-open connections keep others out, sysctl: {key: net.ipv4.tcp_syncookies, is: ["1", "2"], default: "1"}}
 
 # Modules that are loaded for whoever brings such a disk or packet.

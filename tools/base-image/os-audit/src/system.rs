@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use base_image_records::AuditPlace;
-use glob::{MatchOptions, Pattern};
+use hardening::Files;
+use hardening::pod_data::PodData;
 
 /// So many links one path may lead through, as in the kernel.
 const LINKS: usize = 40;
@@ -34,6 +35,8 @@ pub(crate) struct System {
     pub(crate) place: AuditPlace,
     /// Directories where another file system is mounted, which nobody looked into.
     pub(crate) unseen: Vec<String>,
+    /// Directories of containers; only the volumes among them were entered.
+    pub(crate) pod_data: PodData,
     /// Contents of the tree's small files: several rules look into the same.
     read: RefCell<BTreeMap<String, Arc<[u8]>>>,
 }
@@ -62,7 +65,7 @@ pub(crate) enum Kind {
 impl System {
     fn new(place: AuditPlace, root: Option<PathBuf>) -> Self {
         let read = RefCell::default();
-        Self { nodes: BTreeMap::new(), root, place, unseen: Vec::new(), read }
+        Self { nodes: BTreeMap::new(), root, place, unseen: Vec::new(), pod_data: PodData::default(), read }
     }
 
     /// Whether it runs, so that the kernel can be asked.
@@ -114,17 +117,7 @@ impl System {
         }
     }
 
-    /// Whether something is there, links followed.
-    pub(crate) fn has(&self, path: &str) -> bool {
-        self.find(path).is_some()
-    }
-
-    /// What a file says; nothing if there is none, and why if it cannot be read.
-    pub(crate) fn text(&self, path: &str) -> Result<Option<String>, String> {
-        Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-    }
-
-    /// The same as it is.
+    /// Returns a file's content, or `None` if there is no such file.
     pub(crate) fn bytes(&self, path: &str) -> Result<Option<Arc<[u8]>>, String> {
         let Some((place, Node { kind: Kind::File(kept), .. })) = self.find(path) else { return Ok(None) };
         let known = || self.read.borrow().get(&place).cloned();
@@ -140,9 +133,20 @@ impl System {
         }
         Ok(Some(content))
     }
+}
 
-    /// The names in a directory, in order; none if there is no such directory.
-    pub(crate) fn names(&self, directory: &str) -> Vec<String> {
+impl Files for System {
+    type Error = String;
+
+    fn text(&self, path: &str) -> Result<Option<String>, String> {
+        Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    fn resolve(&self, path: &str) -> Option<String> {
+        self.find(path).map(|(place, _)| place)
+    }
+
+    fn names(&self, directory: &str) -> Vec<String> {
         let inside = match self.find(directory) {
             Some((place, Node { kind: Kind::Directory, .. })) => format!("{}/", &place[1..]),
             // The root itself is no entry of anything.
@@ -152,39 +156,6 @@ impl System {
         let ahead = self.nodes.range(inside.clone()..).map(|(path, _)| path);
         let names = ahead.take_while(|path| path.starts_with(&inside)).map(|path| &path[inside.len()..]);
         names.filter(|name| !name.is_empty() && !name.contains('/')).map(str::to_owned).collect()
-    }
-
-    /// The paths a pattern names, in order; only its last parts may hold signs of patterns.
-    pub(crate) fn named(&self, pattern: &str) -> Vec<String> {
-        let Some(first) = pattern.find(['*', '?', '[']) else {
-            return if self.has(pattern) { vec![pattern.to_owned()] } else { Vec::new() };
-        };
-        let Ok(whole) = Pattern::new(pattern) else { return Vec::new() };
-        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
-        let mut found = vec![pattern[..pattern[..first].rfind('/').unwrap_or(0)].to_owned()];
-        for _ in pattern[first..].split('/') {
-            found = found.iter().flat_map(|path| self.inside(path)).collect();
-        }
-        found.retain(|path| whole.matches_with(path, options));
-        found
-    }
-
-    fn inside(&self, directory: &str) -> Vec<String> {
-        let place = if directory.is_empty() { "/" } else { directory };
-        self.names(place).iter().map(|name| format!("{directory}/{name}")).collect()
-    }
-
-    /// The files of a kind in several directories, by name; one hides those of its name in later
-    /// directories, as with sysctl.d, modprobe.d and the like.
-    pub(crate) fn layered(&self, directories: &[&str], ending: &str) -> Vec<String> {
-        let mut by_name: BTreeMap<String, String> = BTreeMap::new();
-        for directory in directories {
-            for name in self.names(directory).into_iter().filter(|name| name.ends_with(ending)) {
-                let path = format!("{directory}/{name}");
-                by_name.entry(name).or_insert(path);
-            }
-        }
-        by_name.into_values().collect()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Texts of configurations, changed where they have to be and nowhere else.
 
 use base_image_records::SettingForm;
-use conf::{apt_conf, fstab};
+use conf::fstab;
 
 /// Goes before a line that is taken out of use.
 const MARK: &str = "#os-harden# ";
@@ -57,9 +57,14 @@ pub(crate) fn setting(
             line(text, key, gap.unwrap_or("\t"), value)
         }
         (SettingForm::Apt, _) => {
-            let is_there = apt_conf::options(text).iter().any(|option| option.name == key.to_lowercase());
-            let kept = text.lines().filter(|line| !(is_there && line.trim_start().starts_with(key)));
-            let kept: String = kept.map(|line| format!("{line}\n")).collect();
+            // A line with other statements or scopes stays; the last assignment wins anyway.
+            let is_only_it = |line: &&str| {
+                let value = line.trim().strip_prefix(key).and_then(|rest| rest.strip_suffix("\";"));
+                value
+                    .and_then(|rest| rest.trim_start().strip_prefix('"'))
+                    .is_some_and(|value| !value.contains('"'))
+            };
+            let kept: String = text.split_inclusive('\n').filter(|line| !is_only_it(line)).collect();
             append(&kept, &format!("{key} \"{value}\";"))
         }
         (SettingForm::Equals, None) => line(text, key, " = ", value),
@@ -109,15 +114,16 @@ pub(crate) fn without(text: &str, word: &str, with: Option<&str>) -> String {
 pub(crate) fn mount(text: &str, path: &str, options: &[String]) -> String {
     let lines = text.split_inclusive('\n').map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        if line.trim_start().starts_with('#') || fields.len() < 4 || !fstab::is_same_place(fields[1], path) {
+        if line.trim_start().starts_with('#') || fields.len() < 3 || !fstab::is_same_place(fields[1], path) {
             return line.to_owned();
         }
-        let has = |option: &&String| fstab::has_option(fields[3], option);
+        let has = |option: &&String| fields.get(3).is_some_and(|present| fstab::has_option(present, option));
         let added: String =
             options.iter().filter(|option| !has(option)).map(|option| format!(",{option}")).collect();
-        // The fourth field, wherever it begins.
-        let end = fields[3].as_ptr() as usize - line.as_ptr() as usize + fields[3].len();
-        format!("{}{added}{}", &line[..end], &line[end..])
+        // The options, or the type if there are none.
+        let (field, start) = fields.get(3).map_or((fields[2], " defaults"), |field| (field, ""));
+        let end = field.as_ptr() as usize - line.as_ptr() as usize + field.len();
+        format!("{}{start}{added}{}", &line[..end], &line[end..])
     });
     lines.collect()
 }
@@ -146,6 +152,8 @@ mod tests {
         assert_eq!(set("[Journal]\nA=1\n"), "[Journal]\nA=1\nStorage=persistent\n");
         let apt = setting("A::B \"1\";\n", SettingForm::Apt, None, "A::B", "0");
         assert_eq!(apt, "A::B \"0\";\n");
+        let shared = "A::B \"1\"; C \"2\";\nA::BC \"3\";\n";
+        assert_eq!(setting(shared, SettingForm::Apt, None, "A::B", "0"), format!("{shared}A::B \"0\";\n"));
     }
 
     #[test]
@@ -163,6 +171,7 @@ mod tests {
         let changed = mount(text, "/tmp", &options);
         assert_eq!(changed, text.replacen("tmpfs defaults  0", "tmpfs defaults,nodev,nosuid  0", 1));
         assert_eq!(mount(&changed, "/tmp", &options), changed);
+        assert_eq!(mount("tmpfs /tmp tmpfs\n", "/tmp", &options), "tmpfs /tmp tmpfs defaults,nodev,nosuid\n");
         assert_eq!(comment("a\nb\n", 2), "a\n#os-harden# b\n");
     }
 

@@ -1,61 +1,204 @@
-//! What os-audit found, as it comes through the pipe.
+//! Reads and validates the output of os-audit.
 
-use base_image_records::{Audit, AuditFinding, AuditPlace, Remedy};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use base_image_records::{Accepted, Audit, AuditFinding, AuditPlace, Remedy};
 use change_options::Place;
-use cli::{Error, Input};
+use cli::{Context, Input};
+use conf::os_release::OsRelease;
+use hardening::Files;
+use records::Finding;
 use serde::Deserialize;
 
-/// What an audit consists of.
+use crate::error::{Error, Result};
+use crate::staged::Staged;
+
 #[derive(Deserialize)]
 #[serde(tag = "record", rename_all = "lowercase")]
 enum Record {
     Finding(Box<AuditFinding>),
-    Audit(Audit),
+    Audit(Box<Audit>),
 }
 
-/// What has to be mended, and where it was found.
+/// A complete audit.
 #[derive(Debug)]
 pub(crate) struct Findings {
-    pub(crate) target: String,
-    place: AuditPlace,
-    pub(crate) remedies: Vec<Remedy>,
+    pub(crate) audit: Audit,
+    pub(crate) fixes: Vec<Fix>,
+    /// Failed and unknown checks without a remedy.
+    pub(crate) manual: Vec<Finding>,
+}
+
+/// A failed check and its remedy.
+#[derive(Debug)]
+pub(crate) struct Fix {
+    pub(crate) finding: Finding,
+    pub(crate) remedy: Remedy,
 }
 
 impl Findings {
-    /// Reads them to the record that ends them: half an audit would look like a system that is well.
+    /// Requires the closing record: half an audit would look like a healthy system.
     pub(crate) fn read(input: &Input) -> cli::Result<Self> {
-        let mut remedies = Vec::new();
-        let mut end = None;
+        let (mut fixes, mut manual) = (Vec::new(), Vec::new());
+        let mut end: Option<Box<Audit>> = None;
         for record in input.records::<Record>()? {
             match record? {
-                Record::Finding(found) => remedies.extend(found.remedy),
-                Record::Audit(audit) => end = Some(audit),
+                Record::Finding(found) => match *found {
+                    AuditFinding { finding, remedy: Some(remedy), .. } => {
+                        fixes.push(Fix::new(finding, remedy).doing("reading what os-audit found")?);
+                    }
+                    AuditFinding { finding, .. } => manual.extend(finding.is_bad().then_some(finding)),
+                },
+                Record::Audit(audit) => {
+                    let system = |audit: &Audit| {
+                        (audit.place, audit.root.clone().unwrap_or_else(|| audit.target.clone()))
+                    };
+                    if let Some(first) = end.filter(|first| system(first) != system(&audit)) {
+                        let why = format!(
+                            "these are findings of two systems, {} and {}",
+                            first.target, audit.target
+                        );
+                        return Err(cli::Error::invalid(format!("reading {input}"), why));
+                    }
+                    end = Some(audit);
+                }
             }
         }
-        let Some(Audit { target, place, .. }) = end else {
+        let Some(audit) = end else {
             let why = "no record `audit` ends the findings: os-audit failed, or was cut off";
-            return Err(Error::invalid(format!("reading {input}"), why));
+            return Err(cli::Error::invalid(format!("reading {input}"), why));
         };
-        Ok(Self { target, place, remedies })
+        Ok(Self { audit: *audit, fixes, manual })
     }
 
-    /// What was found in a tree is not to be mended on this machine, nor the other way round.
-    pub(crate) fn are_of(&self, place: &Place) -> cli::Result<()> {
-        let doing = "comparing what was judged with what would change";
-        let target = &self.target;
-        match (self.place, place.is_live()) {
+    /// Fails unless the audit was of the system that would change.
+    pub(crate) fn check_origin(&self, place: &Place) -> cli::Result<()> {
+        let refusal =
+            |why: String| cli::Error::invalid("comparing what was judged with what would change", why);
+        let Audit { target, root, distro, machine_id_sha256, .. } = &self.audit;
+        match (self.audit.place, place.is_live()) {
             (AuditPlace::Machine, true) if *target != place.host()? => {
-                let why = format!("these are findings of {target}, but this is {}", place.host()?);
-                Err(Error::invalid(doing, why))
+                return Err(refusal(format!(
+                    "these are findings of {target}, but this is {}",
+                    place.host()?
+                )));
             }
             (AuditPlace::Machine, false) => {
-                Err(Error::invalid(doing, format!("these are findings of the running machine {target}")))
+                return Err(refusal(format!("these are findings of the running machine {target}")));
             }
             (AuditPlace::Tree | AuditPlace::Image, true) => {
                 let why = format!("these are findings of {target}, not of this machine");
-                Err(Error::invalid(doing, why).hint(format!("os-harden … --root {target}")))
+                return Err(refusal(why).hint(format!("os-harden … --root {target}")));
             }
-            _ => Ok(()),
+            _ => {}
         }
+        let system = Staged::open(place)?;
+        let audited = root.as_ref().unwrap_or(target);
+        let release = system.text("/etc/os-release").doing("reading the release")?;
+        let own_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
+        let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
+        let why = if self.audit.place == AuditPlace::Tree && is_other_tree(Path::new(audited), &place.root) {
+            format!("these are findings of {audited}, not of {}", place.root.display())
+        } else if differ(distro, &own_distro) {
+            format!(
+                "these are findings of {}, but this is {}",
+                distro.clone().unwrap_or_default(),
+                own_distro.unwrap_or_default()
+            )
+        } else if differ(machine_id_sha256, &hardening::machine_id_sha256(&system)) {
+            "these are findings of a system with another machine ID".to_owned()
+        } else {
+            return Ok(());
+        };
+        Err(refusal(why).hint("run os-audit on this system"))
+    }
+}
+
+/// A tree that is no longer at the audited path may have been moved or mounted elsewhere.
+fn is_other_tree(audited: &Path, root: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    ["etc", "usr"].iter().any(|name| audited.join(name).exists()) && identity(audited) != identity(root)
+}
+
+impl Fix {
+    /// Validates a remedy, and derives the fields that earlier releases did not write.
+    fn new(finding: Finding, mut remedy: Remedy) -> Result<Self> {
+        validate(&remedy)?;
+        let want = finding.want.as_deref().unwrap_or_default();
+        match &mut remedy {
+            Remedy::Sysctl { value, accepted, .. }
+            | Remedy::Sshd { value, accepted, .. }
+            | Remedy::Setting { value, accepted, .. } => {
+                accepted.get_or_insert_with(|| parse_want(want, value));
+            }
+            Remedy::File { keep_existing, image_only, .. } => {
+                *keep_existing |= want == "a file";
+                *image_only |= ["machine-id-empty", "random-seed-absent"].contains(&finding.check.as_str());
+            }
+            _ => {}
+        }
+        Ok(Self { finding, remedy })
+    }
+
+    /// Returns the finding to print if the remedy does not take effect.
+    pub(crate) fn without_effect(&self) -> Finding {
+        Finding {
+            tool: crate::TOOL.to_owned(),
+            why: format!("{}; the automatic fix has no effect here", self.finding.why),
+            fix: Some("change it by hand, and check that no other rule contradicts this one".to_owned()),
+            ..self.finding.clone()
+        }
+    }
+}
+
+/// Reads `1 to 4`, `2 or more`, `10 or less` and `INFO or VERBOSE`.
+fn parse_want(want: &str, target: &str) -> Accepted {
+    let range = |min: &str, max: &str| Accepted {
+        min: min.parse().ok(),
+        max: max.parse().ok(),
+        ..Accepted::default()
+    };
+    match want.split(' ').collect::<Vec<_>>()[..] {
+        [min, "to", max] => range(min, max),
+        [min, "or", "more"] => range(min, ""),
+        [max, "or", "less"] => range("", max),
+        _ => {
+            let words = want.split(" or ").filter(|word| !word.is_empty());
+            Accepted { any: words.chain([target]).map(str::to_owned).collect(), ..Accepted::default() }
+        }
+    }
+}
+
+pub(crate) fn octal(mode: &str) -> Result<u32> {
+    let bits = u32::from_str_radix(mode, 8).ok().filter(|mode| *mode <= 0o7777);
+    bits.ok_or_else(|| Error::invalid(format!("`{mode}` is not a file mode")))
+}
+
+/// A path is absolute, and whatever is written into a file is one line.
+fn validate(remedy: &Remedy) -> Result<()> {
+    let (path, words): (&str, Vec<&str>) = match remedy {
+        Remedy::Access { path, mode, .. } | Remedy::File { path, mode, .. } => {
+            octal(mode)?;
+            (path, Vec::new())
+        }
+        Remedy::Sysctl { key, value, .. } => ("/", vec![key, value]),
+        Remedy::Sshd { keyword, value, .. } => ("/", vec![keyword, value]),
+        Remedy::Module { name } | Remedy::Lock { name } => ("/", vec![name]),
+        Remedy::Mask { unit } if unit.contains('/') => (unit.trim_start_matches('/'), vec![unit]),
+        Remedy::Mask { unit } => ("/", vec![unit]),
+        Remedy::Setting { path, key, value, section, .. } => {
+            (path, vec![key, value, section.as_deref().unwrap_or("x")])
+        }
+        Remedy::Word { path, word, .. } => (path, vec![word]),
+        Remedy::Mount { path, options } => (path, options.iter().map(String::as_str).collect()),
+    };
+    if !path.starts_with('/') {
+        return Err(Error::invalid(format!("`{path}` is not an absolute path")));
+    }
+    match words.iter().find(|word| word.is_empty() || word.contains(['\n', '\r', '\0'])) {
+        Some(word) => Err(Error::invalid(format!("{word:?} is more than one line, so it is not written"))),
+        None => Ok(()),
     }
 }

@@ -27,12 +27,36 @@
 //! $ ansible-playbook -i nodes.ini harden.yaml
 //! ```
 //!
+//! # What a fix does
+//!
+//! A fix only tightens. A value that passes its rule stays, a mode only loses bits, a umask only gains bits,
+//! and a list of algorithms gains none. Fixes stay when a later audit skips their rule; `undo` reverts them.
+//!
+//! `apply` reads every fixed setting back, as os-audit does. A fix that does not take effect is printed as a
+//! finding, with status 1. Findings that only you can fix do not change the status; they are named on standard
+//! error, as in `46 fixed, 5 need you`. New mount options, disabled modules and the settings of systemd's
+//! services take effect at the next boot.
+//!
+//! Findings are refused if they are of another tree, distribution or machine, or if a failing value has changed
+//! to another failing value since the audit. Findings that pass by now are skipped.
+//!
 //! # Lockout protection
 //!
-//! os-harden does not lock you out. If the changes would leave no administrator who can log in (with a shell,
-//! a key or password that SSH accepts, and root rights), it makes none of them. Add a key first, or skip the
-//! rule with `os-audit --skip`. On a running machine, it tests the new SSH configuration before loading it;
-//! if the test fails, it reverts everything.
+//! os-harden evaluates SSH logins on the tree as it will be. If the changes close a way in and leave no
+//! administrator, it makes none of them. Add a key first, or skip the rule with `os-audit --skip`. It considers:
+//!
+//! - the account: its shell, lock, and the expiry of account and password; `pam_access` and `pam_nologin`
+//! - the daemon: `Match`, `AllowUsers` and the other lists, `AuthenticationMethods`, `PermitRootLogin`,
+//!   `ForceCommand`, `ChrootDirectory`, accepted algorithms, revoked keys, host keys
+//! - each key: its options, and whether the user can read its file and `StrictModes` accepts it
+//! - root rights: a root shell through sudoers (with includes, aliases and negation), doas or su, and the
+//!   password that these require
+//! - users of a directory, such as LDAP, named in `/etc/nsswitch.conf`
+//!
+//! Files cannot prove that a certificate, an `AuthorizedKeysCommand` or a login from certain addresses works. If
+//! only such logins remain, os-harden continues with a warning. It also names administrators who lose access
+//! while others keep it. On a running machine, it tests the new SSH configuration before loading it; if the test
+//! fails, it reverts everything.
 //!
 //! # Files
 //!
@@ -44,38 +68,53 @@
 //!
 //! # Ansible and shell
 //!
-//! `plan --as ansible` and `plan --as shell` print the changes for other machines with the same image. Edited
-//! files are written as a whole.
+//! `plan --as ansible` and `plan --as shell` print the fixes for other machines with the same image. Both need a
+//! POSIX shell and awk there. They edit single lines of each machine's own files, keep its stricter values, and
+//! print the paths that they change. Fixes for images only, such as an empty machine ID, are skipped on a
+//! running machine. They keep no journal. The full lockout check runs on the audited system only; if it relied
+//! on key files, the script stops on a machine that has none of them.
 //!
 //! # Exit status
 //!
-//! 0 done, or nothing to change, or printed as tasks; 1 changes pending, refused because nobody could log in,
-//! or `undo` refused because a file was changed since; 2 findings that are incomplete, invalid or of another
-//! system; 3 another run is active, or a file could not be written: try again.
+//! 0 all fixes are in effect, or printed as tasks; 1 changes pending, a fix had no effect, refused because
+//! nobody could log in, or `undo` refused because a file was changed since; 2 findings that are incomplete,
+//! invalid, outdated or of another system; 3 another run is active, or a file could not be written: try again.
 
 mod access;
 mod edit;
+mod error;
 mod findings;
+mod fix;
 mod guard;
 mod render;
-mod work;
+mod staged;
+mod state;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::time::SystemTime;
 
 use change::Tree;
 use change_options::{Keep, Place, Undo};
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, Steps};
-use node::Machine;
+use nix::sys::stat::{Mode, umask};
+use records::{Change, Finding, Rule, Severity};
 
 use crate::access::Access;
-use crate::findings::Findings;
-use crate::work::Work;
+use crate::findings::{Findings, Fix};
+use crate::staged::Staged;
 
 const TOOL: &str = "os-harden";
+const INTERRUPTED: Rule = Rule::new(
+    TOOL,
+    "unfinished-change",
+    Severity::High,
+    "an interrupted change was rolled back, and these findings lack some of its fixes",
+)
+.fix("run os-audit and os-harden again");
 
 #[derive(Parser)]
 struct Args {
@@ -127,28 +166,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Verb::Plan { job, form } => {
-            let (tree, work) = job.look(None)?;
-            if let Some(first) = work.locks_out() {
-                return refuse(first, out);
-            }
-            let Some(form) = form else { return change_options::plan(&tree, &work.wanted(), out) };
-            let plan = tree.plan(&work.wanted()).doing("comparing")?;
-            let changed: BTreeSet<_> = plan.changes().filter_map(|change| change.path.clone()).collect();
-            let text = match form {
-                Form::Ansible => render::ansible(&work, &changed),
-                Form::Shell => render::shell(&work, &changed),
-            };
-            out.write(text.as_bytes())?;
-            Ok(Answer::Yes)
-        }
-        Verb::Apply { job, keep } => {
-            let (tree, work) = job.look(Some(out))?;
-            if let Some(first) = work.locks_out() {
-                return refuse(first, out);
-            }
-            change_options::apply(&tree, &work.wanted(), keep.keep, out)
-        }
+        Verb::Plan { job, form } => plan(job, *form, out),
+        Verb::Apply { job, keep } => apply(job, keep.keep, out),
         Verb::Undo(Undo { place, id }) => {
             let name = place.host().unwrap_or_else(|_| place.root.display().to_string());
             change_options::undo(&tree(place, &name)?, *id, out)
@@ -156,31 +175,126 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn refuse(first: &str, out: &mut Out) -> cli::Result {
+fn plan(job: &Job, form: Option<Form>, out: &mut Out) -> cli::Result {
+    let (findings, tree) = job.read()?;
+    let before = Staged::open(&job.place)?;
+    if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
+        return Err(refusal);
+    }
+    let staging = fix::stage(&before, &findings.fixes)?;
+    let verdict = guard::check(&before, &staging.after, SystemTime::now());
+    if !report_lockout(&verdict, out)? {
+        return Ok(Answer::No);
+    }
+    let ineffective = still_failing(&findings.fixes, &staging.after)?;
+    let answer = if let Some(form) = form {
+        let text = match form {
+            Form::Ansible => render::ansible(&before, &staging.fixes, &verdict.key_files),
+            Form::Shell => render::shell(&before, &staging.fixes, &verdict.key_files),
+        };
+        out.write(text.as_bytes())?;
+        Answer::Yes
+    } else {
+        let planned = change_options::plan(&tree, &staging.after.wanted(), out)?;
+        if out.findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
+    };
+    report_rest(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
+    Ok(answer)
+}
+
+fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
+    // New directories must be readable by services, and writable by root alone.
+    umask(Mode::S_IWGRP | Mode::S_IWOTH);
+    let (findings, tree) = job.read()?;
+    let rolled_back = roll_back(&tree, out)?;
+    let before = Staged::open(&job.place)?;
+    let interrupted = INTERRUPTED.holds(&findings.audit.target, false);
+    if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
+        return if rolled_back.is_empty() { Err(refusal) } else { out.findings([interrupted]) };
+    }
+    let staging = fix::stage(&before, &findings.fixes)?;
+    if !report_lockout(&guard::check(&before, &staging.after, SystemTime::now()), out)? {
+        return Ok(Answer::No);
+    }
+    let wanted = staging.after.wanted();
+    let planned = tree.plan(&wanted).doing("comparing")?;
+    change_options::apply(&tree, &wanted, keep, out)?;
+
+    let mut failing = still_failing(&findings.fixes, &before)?;
+    let is_fixed = |fix: &&&Fix| !failing.contains(&fix.without_effect());
+    let fixed = staging.fixes.iter().filter(is_fixed).count();
+    // An audit of the half-changed tree has no findings for what the rollback has reverted.
+    let is_redone = |old: &Change| {
+        planned.changes().any(|new| new.path == old.path && new.after_sha256 == old.before_sha256)
+    };
+    if !rolled_back.iter().all(is_redone) {
+        failing.push(interrupted);
+    }
+    let answer = out.findings(&failing)?;
+    report_rest(&format!("{fixed} fixed"), &[failing, findings.manual].concat());
+    Ok(answer)
+}
+
+/// Reverts what an interrupted run left behind, and returns those changes.
+fn roll_back(tree: &Tree, out: &mut Out) -> cli::Result<Vec<Change>> {
+    let mut changes = Vec::new();
+    if tree.has_journals().doing("comparing")? {
+        let mut writer = tree.open().doing("taking the lock")?;
+        for taken in writer.recover().doing("undoing an unfinished change")? {
+            cli::warn(format!("change {} was left unfinished: undone", taken.id));
+            for path in &taken.foreign {
+                cli::warn(format!("{} was changed by another program: left alone", path.display()));
+            }
+            changes.extend(taken.changes);
+        }
+    }
+    changes.iter().try_for_each(|change| out.emit(change))?;
+    Ok(changes)
+}
+
+/// Returns the findings whose fix is not in effect on a tree.
+fn still_failing(fixes: &[Fix], tree: &Staged) -> cli::Result<Vec<Finding>> {
+    let mut failing = Vec::new();
+    for fix in fixes {
+        if !state::passes(tree, &fix.remedy).doing("reading the settings back")? {
+            failing.push(fix.without_effect());
+        }
+    }
+    Ok(failing)
+}
+
+/// Prints the guard's warnings, and returns whether the changes may be made.
+fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> {
+    verdict
+        .warnings
+        .iter()
+        .for_each(|warning| cli::warn(format!("checking who can still log in: {warning}")));
+    let Some(advice) = verdict.refusal else { return Ok(true) };
     cli::warn_hint(
         "checking who can still log in: nobody could, so nothing is changed",
-        format!("{first}, or leave the rule out with os-audit --skip"),
+        format!("{advice}, or leave the rule out with os-audit --skip"),
     );
     Steps::new(out).failed("log-in", "guard")?;
-    Ok(Answer::No)
+    Ok(false)
+}
+
+fn report_rest(done: &str, rest: &[Finding]) {
+    if !rest.is_empty() {
+        let checks: BTreeSet<_> = rest.iter().map(|finding| finding.check.as_str()).collect();
+        let need = if rest.len() == 1 { "needs" } else { "need" };
+        cli::warn_hint(
+            format!("{done}, {} {need} you: {}", rest.len(), Vec::from_iter(checks).join(", ")),
+            "os-audit shows the file and the fix of each",
+        );
+    }
 }
 
 impl Job {
-    /// Looks at what has to change; who is about to change it clears up after a killed run first.
-    fn look(&self, recover: Option<&mut Out>) -> cli::Result<(Tree, Work)> {
+    fn read(&self) -> cli::Result<(Findings, Tree)> {
         let findings = Findings::read(&self.file)?;
-        findings.are_of(&self.place)?;
-        let tree = tree(&self.place, &findings.target)?;
-        if let Some(out) = recover {
-            change_options::recover(&tree, out)?;
-        }
-        let machine = if self.place.is_live() { Machine::running() } else { Machine::tree(&self.place.root) };
-        let mut work = Work::new(machine);
-        for remedy in &findings.remedies {
-            work.take(remedy).doing("reading what os-audit found")?;
-        }
-        work.finish().doing("looking at the system")?;
-        Ok((tree, work))
+        findings.check_origin(&self.place)?;
+        let tree = tree(&self.place, &findings.audit.target)?;
+        Ok((findings, tree))
     }
 }
 

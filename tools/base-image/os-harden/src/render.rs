@@ -1,158 +1,213 @@
-//! The same changes as tasks of Ansible, or as a script.
+//! Renders fixes as a shell script or an Ansible playbook for other machines.
+//!
+//! Both call the functions of `render/functions.sh`, which read and edit each machine's own files. No content
+//! of the audited system is copied.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quoting::{shell as quoted, yaml_text as yaml};
+use base_image_records::{Remedy, SettingForm};
+use conf::accounts;
+use hardening::settings::{self, Key};
+use hardening::{Files, Scale};
 
-use crate::work::{Draft, Work};
+use crate::findings::{Fix, octal};
+use crate::staged::Staged;
+use crate::state::{self, Requirement, STICKY};
 
-const UNITS: &str = "/etc/systemd/system";
+const FUNCTIONS: &str = include_str!("render/functions.sh");
+const TITLE: &str = "# By os-harden: for machines like the one that was judged.\n";
 
-/// What is done to files, whoever does it.
-enum Step<'a> {
-    Write(&'a str, &'a Draft, &'a str),
-    Remove(&'a str),
-    Mask(String),
-    Access(&'a str, u32, (u32, u32)),
-    Lock(&'a str),
+/// A group of commands. They run in this order, so that nothing changes before the key check.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Task {
+    KeyCheck,
+    Files,
+    Settings,
+    Parameters,
+    Units,
+    Sshd,
 }
 
-/// Those that change something. Hashes of passwords are in none.
-fn steps<'a>(work: &'a Work, changed: &BTreeSet<String>) -> Vec<Step<'a>> {
-    let is_changed = |path: &str| changed.contains(path);
-    let files = work.files.iter().filter(|(path, draft)| is_changed(path) && !draft.secret);
-    let files = files.map(|(path, draft)| match &draft.text {
-        Some(text) => Step::Write(path, draft, text),
-        None => Step::Remove(path),
-    });
-    let masks = work.masks.iter().map(|unit| format!("{UNITS}/{unit}")).filter(|path| is_changed(path));
-    let access = work.access.iter().filter(|(path, _)| is_changed(path));
-    let access = access.map(|(path, (mode, owner))| Step::Access(path, *mode, *owner));
-    let locked = work.locked.iter().map(|name| Step::Lock(name));
-    files.chain(masks.map(Step::Mask)).chain(access).chain(locked).collect()
-}
-
-/// A playbook for machines that are made from this tree.
-pub(crate) fn ansible(work: &Work, changed: &BTreeSet<String>) -> String {
-    let mut text =
-        "# By os-harden: for machines like the one that was judged.\n- name: Harden\n  hosts: all\n  \
-                    gather_facts: false\n  tasks:\n"
-            .to_owned();
-    let mut task = |name: &str, module: &str, arguments: &[(&str, String)]| {
-        text += &format!("    - name: {}\n      {module}:\n", yaml(name));
-        for (key, value) in arguments {
-            text += &format!("        {key}: {value}\n");
-        }
-    };
-    let belongs =
-        |(user, group): (u32, u32)| [("owner", format!("\"{user}\"")), ("group", format!("\"{group}\""))];
-    let mut folders = BTreeSet::new();
-    let steps = steps(work, changed);
-    for step in &steps {
-        match step {
-            Step::Write(path, draft, content) => {
-                let folder = path.rsplit_once('/').map_or("/", |(folder, _)| folder);
-                if !work.has(folder) && folders.insert(folder) {
-                    task(
-                        folder,
-                        "ansible.builtin.file",
-                        &[("path", yaml(folder)), ("state", "directory".into()), ("mode", "\"0755\"".into())],
-                    );
-                }
-                // Nothing in it is a template.
-                let mut arguments =
-                    vec![("dest", yaml(path)), ("content", format!("!unsafe {}", yaml(content)))];
-                arguments.push(("mode", format!("\"{:04o}\"", draft.mode)));
-                arguments.extend(belongs(draft.owner));
-                task(path, "ansible.builtin.copy", &arguments);
-            }
-            Step::Remove(path) => {
-                task(path, "ansible.builtin.file", &[("path", yaml(path)), ("state", "absent".into())]);
-            }
-            Step::Mask(path) => {
-                let arguments = [
-                    ("path", yaml(path)),
-                    ("src", "/dev/null".into()),
-                    ("state", "link".into()),
-                    ("force", "true".into()),
-                ];
-                task(path, "ansible.builtin.file", &arguments);
-            }
-            Step::Access(path, mode, owner) => {
-                let mut arguments = vec![("path", yaml(path)), ("mode", format!("\"{mode:04o}\""))];
-                arguments.extend(belongs(*owner));
-                task(path, "ansible.builtin.file", &arguments);
-            }
-            Step::Lock(name) => {
-                let arguments = [("name", yaml(name)), ("password_lock", "true".into())];
-                task(&format!("Lock {name}"), "ansible.builtin.user", &arguments);
-            }
+impl Task {
+    fn name(self) -> &'static str {
+        match self {
+            Self::KeyCheck => "Check that an administrator has a key",
+            Self::Files => "Restrict files",
+            Self::Settings => "Edit settings",
+            Self::Parameters => "Set kernel parameters",
+            Self::Units => "Mask units",
+            Self::Sshd => "Configure the SSH daemon",
         }
     }
-    for (what, command) in reloads(work, &steps) {
-        let arguments = [("cmd", yaml(&command)), ("removes", "/run/systemd/system".into())];
-        task(what, "ansible.builtin.command", &arguments);
+
+    /// Returns the command that makes a running machine use the changes.
+    fn reload(self, tree: &Staged) -> Option<&'static str> {
+        let is_debian =
+            ["/lib", "/usr/lib"].iter().any(|lib| tree.has(&format!("{lib}/systemd/system/ssh.service")));
+        match self {
+            Self::Parameters => Some("sysctl -q --system"),
+            Self::Units => Some("systemctl daemon-reload"),
+            Self::Sshd if is_debian => Some("systemctl try-reload-or-restart ssh.service"),
+            Self::Sshd => Some("systemctl try-reload-or-restart sshd.service"),
+            _ => None,
+        }
     }
-    if steps.is_empty() { text.replace("  tasks:\n", "  tasks: []\n") } else { text }
 }
 
-/// A script for machines that are made from this tree; a second run changes nothing.
-pub(crate) fn shell(work: &Work, changed: &BTreeSet<String>) -> String {
-    const START: &str = r#"#!/bin/sh
-# By os-harden: for machines like the one that was judged.
-# shellcheck disable=SC2016 # what files hold is text
-set -eu
-umask 022
-# put MODE OWNER PATH CONTENT: the old or the new file is there, whole.
-put() {
-  mkdir -p "${3%/*}"
-  printf %s "$4" >"$3.os-harden"
-  chown "$2" "$3.os-harden"
-  chmod "$1" "$3.os-harden"
-  mv -f "$3.os-harden" "$3"
-}
-"#;
-    let mut text = START.to_owned();
-    let steps = steps(work, changed);
-    for step in &steps {
-        text += &match step {
-            Step::Write(path, Draft { mode, owner: (user, group), .. }, content) => {
-                format!("put {mode:04o} {user}:{group} {} {}\n", quoted(path), quoted(content))
-            }
-            Step::Remove(path) => format!("rm -f {}\n", quoted(path)),
-            Step::Mask(path) => format!("ln -sfn /dev/null {}\n", quoted(path)),
-            Step::Access(path, mode, (user, group)) => {
-                let path = quoted(path);
-                format!("chown {user}:{group} {path}\nchmod {mode:04o} {path}\n")
-            }
-            Step::Lock(name) => format!("usermod -L {}\n", quoted(name)),
-        };
+pub(crate) fn shell(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
+    let tasks = tasks(tree, fixes, key_files);
+    let mut text = format!("#!/bin/sh\n{TITLE}{FUNCTIONS}");
+    for (task, commands) in &tasks {
+        text += &format!("\n# {}\n{}\n", task.name(), commands.join("\n"));
     }
-    let reloads = reloads(work, &steps);
+    let reloads: String =
+        tasks.keys().filter_map(|task| task.reload(tree)).map(|command| format!("  {command}\n")).collect();
     if !reloads.is_empty() {
-        let commands: String = reloads.iter().map(|(_, command)| format!("  {command}\n")).collect();
-        text += &format!("if [ -d /run/systemd/system ]; then\n{commands}fi\n");
+        text += &format!("\nif [ -d /run/systemd/system ]; then\n{reloads}fi\n");
     }
     text
 }
 
-/// Who has to hear of it, on a machine that runs.
-fn reloads(work: &Work, steps: &[Step]) -> Vec<(&'static str, String)> {
-    let writes = |folder: &str| {
-        steps.iter().any(|step| matches!(step, Step::Write(path, ..) if path.starts_with(folder)))
+/// Commands are `!unsafe` and go to standard input, so that Ansible expands neither `{{ }}` nor `$NAME`.
+pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
+    let tasks = tasks(tree, fixes, key_files);
+    let mut text = format!("{TITLE}- name: Harden\n  hosts: all\n  gather_facts: false\n");
+    if tasks.is_empty() {
+        return text + "  tasks: []\n";
+    }
+    text += "  vars:\n    os_harden_functions: !unsafe |\n";
+    text.extend(FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
+    text += "  tasks:\n";
+    for (task, commands) in &tasks {
+        text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
+        text.extend(commands.iter().map(|command| format!("          - !unsafe {}\n", yaml_string(command))));
+        text += r#"      ansible.builtin.command:
+        cmd: /bin/sh -s
+        stdin: "{{ os_harden_functions }}{{ os_harden_commands | join('\n') }}"
+      register: os_harden_result
+      changed_when: os_harden_result.stdout != ""
+"#;
+    }
+    for command in tasks.keys().filter_map(|task| task.reload(tree)) {
+        text += &format!(
+            "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: /run/systemd/system\n"
+        );
+    }
+    text
+}
+
+/// Ansible's parser rejects the surrogate pairs of JSON strings.
+fn yaml_string(text: &str) -> String {
+    let escape = |sign| match sign {
+        '"' | '\\' => format!("\\{sign}"),
+        ' '..='~' => sign.to_string(),
+        _ => format!("\\U{:08x}", u32::from(sign)),
     };
-    let mut reloads = Vec::new();
-    if steps.iter().any(|step| matches!(step, Step::Mask(_))) {
-        reloads.push(("Units", "systemctl daemon-reload".to_owned()));
+    format!("\"{}\"", text.chars().map(escape).collect::<String>())
+}
+
+fn tasks(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> BTreeMap<Task, Vec<String>> {
+    let mut tasks: BTreeMap<Task, Vec<String>> = BTreeMap::new();
+    if !key_files.is_empty() {
+        let paths: Vec<_> = key_files.iter().map(String::as_str).collect();
+        tasks.insert(Task::KeyCheck, vec![call("require_key", &paths)]);
     }
-    if writes("/etc/sysctl") {
-        reloads.push(("Kernel parameters", "sysctl -q --system".to_owned()));
+    for fix in fixes {
+        let (task, command) = command(tree, &fix.remedy);
+        let commands = tasks.entry(task).or_default();
+        if !commands.contains(&command) {
+            commands.push(command);
+        }
     }
-    if writes("/etc/ssh/") {
-        let is_debian =
-            ["/lib", "/usr/lib"].iter().any(|lib| work.has(&format!("{lib}/systemd/system/ssh.service")));
-        let unit = if is_debian { "ssh" } else { "sshd" };
-        reloads.push(("SSH daemon", format!("systemctl try-reload-or-restart {unit}.service")));
+    tasks
+}
+
+fn command(tree: &Staged, remedy: &Remedy) -> (Task, String) {
+    let text = |value: &Option<String>| value.clone().unwrap_or_default();
+    match remedy {
+        Remedy::Access { path, mode, owner, group, forbidden } => {
+            let forbidden = state::forbidden_bits(mode, forbidden.as_deref()).unwrap_or_default();
+            let sticky = octal(mode).unwrap_or_default() & STICKY;
+            let expected = closed_directory_owner(tree, path, forbidden).filter(|_| owner.is_none());
+            let (forbidden, sticky) = (format!("{forbidden:04o}"), format!("{sticky:o}"));
+            (
+                Task::Files,
+                call("restrict", &[path, &forbidden, &sticky, &text(owner), &text(group), &text(&expected)]),
+            )
+        }
+        Remedy::File { path, content, mode, group, keep_existing, image_only } => {
+            let command = match content {
+                Some(content) => call("put", &[path, mode, &text(group), content]),
+                None => call("remove", &[path]),
+            };
+            let unless_there =
+                if *keep_existing { format!("[ -e {} ] || ", quoting::shell(path)) } else { String::new() };
+            let unless_running = if *image_only { "[ -d /run/systemd/system ] || " } else { "" };
+            (Task::Files, format!("{unless_running}{unless_there}{command}"))
+        }
+        Remedy::Sysctl { key, value, accepted } => (
+            Task::Parameters,
+            call("parameter", &[key, value, &rule(&Requirement::new(key, value, accepted.as_ref()))]),
+        ),
+        Remedy::Sshd { keyword, value, accepted } => {
+            let rule = rule(&Requirement::new(keyword, value, accepted.as_ref()));
+            (Task::Sshd, call("sshd_setting", &[keyword, value, &rule]))
+        }
+        Remedy::Setting { path, form, section, key, value, accepted } => {
+            let rule = rule(&Requirement::new(key, value, accepted.as_ref()));
+            let file = settings::main_file(path);
+            let own = Key { file, form: *form, section: section.as_deref(), name: key }.file_to_edit();
+            let form = match form {
+                SettingForm::Words => "words",
+                SettingForm::Equals => "equals",
+                SettingForm::Apt => "apt",
+            };
+            (Task::Settings, call("setting", &[form, file, &own, &text(section), key, value, &rule]))
+        }
+        Remedy::Module { name } => (Task::Settings, call("block_module", &[name])),
+        Remedy::Mask { unit } => (Task::Units, call("mask", &[unit])),
+        Remedy::Word { path, word, with } => {
+            (Task::Settings, call("remove_word", &[path, word, &text(with)]))
+        }
+        Remedy::Mount { path, options } => {
+            let commands: Vec<_> =
+                options.iter().map(|option| call("mount_option", &[path, option])).collect();
+            (Task::Settings, commands.join("; "))
+        }
+        Remedy::Lock { name } => (Task::Settings, call("lock", &[name])),
     }
-    reloads
+}
+
+/// Closing a home or `.ssh` shuts its user out on a machine where another account owns it.
+fn closed_directory_owner(tree: &Staged, path: &str, forbidden: u32) -> Option<String> {
+    let stat = tree.stat(path).filter(|stat| stat.is_directory && forbidden & 0o001 != 0)?;
+    let users = accounts::users(&tree.text("/etc/passwd").ok()??);
+    users
+        .into_iter()
+        .find(|user| user.id == stat.user && hardening::is_within(path, &user.home))
+        .map(|user| user.name)
+}
+
+/// Encodes the values that pass, for the shell function `correct`.
+fn rule(requirement: &Requirement) -> String {
+    let Requirement { scale, accepted, .. } = requirement;
+    let bound = |bound: Option<i64>| bound.map(|bound| bound.to_string()).unwrap_or_default();
+    match scale {
+        Scale::Umask => "umask".to_owned(),
+        Scale::Mode => "mode".to_owned(),
+        _ if *scale == Scale::Algorithms || !accepted.without.is_empty() => {
+            format!("list;{};{}", accepted.any.join(","), accepted.without.join(","))
+        }
+        _ if accepted.any.is_empty() => format!("range;{};{}", bound(accepted.min), bound(accepted.max)),
+        _ => {
+            let words: BTreeSet<_> = accepted.any.iter().flat_map(|word| scale.equivalents(word)).collect();
+            format!("any;{}", Vec::from_iter(words).join(";"))
+        }
+    }
+}
+
+fn call(function: &str, arguments: &[&str]) -> String {
+    arguments
+        .iter()
+        .fold(function.to_owned(), |line, argument| format!("{line} {}", quoting::shell(argument)))
 }

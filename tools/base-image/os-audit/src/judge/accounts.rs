@@ -110,7 +110,8 @@ fn homes(known: &Known, facts: &Facts) -> Vec<Found> {
     let found = people.filter(|user| user.has_shell()).filter_map(|user| {
         let (place, node) = facts.system.find(&user.home)?;
         let mode = format!("{:04o}", node.mode & 0o7750);
-        let remedy = Remedy::Access { path: place.clone(), mode, owner: None, group: None };
+        let forbidden = Some("0027".to_owned());
+        let remedy = Remedy::Access { path: place.clone(), mode, owner: None, group: None, forbidden };
         // Closing a folder of somebody else, such as /usr/bin or an SFTP chroot, shuts its users out.
         let is_own = if facts.has_owners() {
             node.owner.0 == user.id

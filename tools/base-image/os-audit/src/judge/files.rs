@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use base_image_records::Remedy;
+use hardening::{Files, is_within};
 use records::Status;
 
 use super::Found;
@@ -42,11 +43,12 @@ pub(super) fn access(wanted: &Access, facts: &Facts) -> Result<Vec<Found>, Strin
         let is_owned = !has_owners
             || (wanted.owner.as_deref().is_none_or(|owner| user(uid) == Some(owner))
                 && (groups.is_empty() || groups.iter().any(|name| group(gid) == Some(name))));
-        let well = node.mode & !wanted.mode == 0 && is_owned;
+        let allowed = allowed_bits(wanted, node, group(gid));
+        let well = node.mode & !(allowed | STICKY) == 0 && is_owned;
         let named = |name: Option<&str>, id: u32| name.map_or_else(|| id.to_string(), str::to_owned);
         let owners =
             |user: &str, group: &str| if has_owners { format!(" {user}:{group}") } else { String::new() };
-        let mode = node.mode & wanted.mode;
+        let mode = node.mode & (allowed | STICKY);
         let now = owners(&named(user(uid), uid), &named(group(gid), gid));
         let owner = wanted.owner.clone();
         let best = groups.first().map(|group| (*group).clone());
@@ -57,19 +59,48 @@ pub(super) fn access(wanted: &Access, facts: &Facts) -> Result<Vec<Found>, Strin
             owner: owner.filter(|_| has_owners),
             // Any of several groups will do.
             group: best.filter(|_| has_owners && !groups.iter().any(|name| group(gid) == Some(name))),
+            forbidden: Some(format!("{:04o}", 0o6777 & !allowed)),
         };
-        found.push(
-            Found::holds(well)
-                .at(place, None)
-                .is(format!("{:04o}{now}", node.mode))
-                .should_be(format!("{:04o}{want} or stricter", wanted.mode))
-                .mended_by(remedy),
-        );
+        let obstacle = wanted.owner.is_none().then(|| obstacle(&path, &place, node, facts)).flatten();
+        let one = Found::holds(well).at(place, None).is(format!("{:04o}{now}", node.mode));
+        let one = one.should_be(format!("{allowed:04o}{want} or stricter"));
+        found.push(match obstacle.filter(|_| !well) {
+            Some(why) => one.note(why),
+            None => one.mended_by(remedy),
+        });
     }
     if found.is_empty() {
         found.push(Found::not_applicable("only links to devices"));
     }
     Ok(broken_or_one(found))
+}
+
+fn allowed_bits(wanted: &Access, node: &Node, group: Option<&str>) -> u32 {
+    let mut bits = wanted.mode;
+    // A pattern for files may also match a directory, which must stay searchable.
+    if matches!(node.kind, Kind::Directory) && bits & 0o111 == 0 {
+        bits |= 0o200 | ((bits & 0o444) >> 2);
+    }
+    if wanted.shared_with.as_deref().is_some_and(|name| Some(name) != group) {
+        bits &= !0o070;
+    }
+    bits
+}
+
+/// Explains why a file in a user's home must not be restricted: it belongs to another account.
+fn obstacle(path: &str, place: &str, node: &Node, facts: &Facts) -> Option<String> {
+    let users = &facts.accounts().ok().filter(|_| facts.has_owners())?.users;
+    let mut residents = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
+    let user = residents.clone().find(|user| user.id != 0)?;
+    if residents.any(|user| user.id == node.owner.0) {
+        None
+    } else if !is_within(place, &facts.system.resolve(&user.home)?) {
+        Some(format!("{path} is a link to a file that {} does not own", user.name))
+    } else {
+        // sshd reads authorized_keys with the rights of the user.
+        path.ends_with("/.ssh")
+            .then(|| format!("{} does not own it and would lose access: chown it first", user.name))
+    }
 }
 
 /// All that are broken, or the first where none is.
@@ -82,12 +113,16 @@ pub(super) fn broken_or_one(mut found: Vec<Found>) -> Vec<Found> {
     found
 }
 
-pub(super) fn content(wanted: &Content, facts: &Facts) -> Result<Vec<Found>, String> {
+pub(super) fn content(wanted: &Content, image_only: bool, facts: &Facts) -> Result<Vec<Found>, String> {
     let paths = facts.system.named(&wanted.path);
+    let (mode, group) = new_file_access(&wanted.path, facts);
     let remedy = |path: &str, content: Option<&str>| Remedy::File {
         path: path.to_owned(),
         content: content.map(str::to_owned),
-        mode: "0644".to_owned(),
+        mode: format!("{mode:04o}"),
+        group: group.clone(),
+        keep_existing: wanted.state == State::Present,
+        image_only,
     };
     let at = |yes, path: &str| Found::holds(yes).at(path, None);
     Ok(match wanted.state {
@@ -103,10 +138,23 @@ pub(super) fn content(wanted: &Content, facts: &Facts) -> Result<Vec<Found>, Str
         }
         State::Empty => {
             let text = facts.system.text(&wanted.path)?.unwrap_or_default();
-            let found = at(text.trim().is_empty(), &wanted.path).should_be("empty");
+            // Emptying this would skip the units of the first boot (machine-id(5)).
+            let is_unset = wanted.path == "/etc/machine-id" && text.trim() == "uninitialized";
+            let found = at(text.trim().is_empty() || is_unset, &wanted.path).should_be("empty");
             vec![found.mended_by(remedy(&wanted.path, Some("")))]
         }
     })
+}
+
+/// Returns a mode and group with which a new file passes the profile's file rules.
+fn new_file_access(path: &str, facts: &Facts) -> (u32, Option<String>) {
+    let is_match = |pattern: &String| glob::Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(path));
+    let rules = facts.file_rules.iter().filter(|rule| rule.paths.iter().any(is_match));
+    let exists = |name: &&String| {
+        facts.accounts().is_ok_and(|known| known.groups.iter().any(|group| group.name == **name))
+    };
+    let group = rules.clone().flat_map(|rule| &rule.groups).find(exists).cloned();
+    (rules.fold(0o644, |mode, rule| mode & rule.mode), group)
 }
 
 pub(super) fn search(search: &Search, facts: &Facts) -> Result<Vec<Found>, String> {
@@ -126,12 +174,14 @@ pub(super) fn search(search: &Search, facts: &Facts) -> Result<Vec<Found>, Strin
         (Search::Unowned, Kind::File(_) | Kind::Directory) => is_unowned(node),
         _ => false,
     };
+    let is_hosts = |path: &str| !is_made_up(path) && !facts.system.pod_data.contains(&format!("/{path}"));
     let bad: Vec<_> =
-        facts.system.all().filter(|(path, node)| !is_made_up(path) && is_bad(path, node)).collect();
+        facts.system.all().filter(|(path, node)| is_bad(path, node) && is_hosts(path)).collect();
     let mut found: Vec<_> =
         bad.iter().take(MOST).map(|(path, node)| one(search, &format!("/{path}"), node)).collect();
     if bad.len() > MOST {
-        found.push(Found::holds(false).is(format!("{} more", bad.len() - MOST)));
+        let rest = Found::holds(false).is(format!("{} more", bad.len() - MOST));
+        found.push(rest.note(format!("an audit lists {MOST} at a time")));
     }
     if found.is_empty() {
         found.push(Found::holds(true));
@@ -141,8 +191,8 @@ pub(super) fn search(search: &Search, facts: &Facts) -> Result<Vec<Found>, Strin
 
 fn one(search: &Search, path: &str, node: &Node) -> Found {
     let access = |mode: u32| {
-        let mode = format!("{mode:04o}");
-        Some(Remedy::Access { path: path.to_owned(), mode, owner: None, group: None })
+        let (mode, forbidden) = (format!("{mode:04o}"), Some(format!("{:04o}", node.mode & !mode)));
+        Some(Remedy::Access { path: path.to_owned(), mode, owner: None, group: None, forbidden })
     };
     let (current, remedy) = match search {
         // It may be there for a reason.
@@ -185,7 +235,13 @@ mod tests {
         set("b", 0o664);
         let system = crate::system::System::tree(folder.path()).unwrap();
         let facts = Facts::new(&system, SystemTime::now());
-        let wanted = Access { paths: vec!["/etc/[ab]".into()], mode: 0o640, owner: None, groups: vec![] };
+        let wanted = Access {
+            paths: vec!["/etc/[ab]".into()],
+            mode: 0o640,
+            owner: None,
+            groups: vec![],
+            shared_with: None,
+        };
         let found = access(&wanted, &facts).unwrap();
         assert_eq!(found.len(), 1);
         assert_eq!(found[0].file.as_deref(), Some("/etc/b"));

@@ -4,28 +4,20 @@ use std::fs;
 
 use base_image_records::Remedy;
 use conf::fstab::{self, Fstab};
-use conf::sysctl::{self, Reader};
+use conf::sysctl;
+use hardening::Files;
+use hardening::kernel::module_block;
 
 use super::{Found, services, value};
 use crate::facts::Facts;
 use crate::rules::Expected;
 
-const MODPROBE: [&str; 5] = [
-    "/etc/modprobe.d",
-    "/run/modprobe.d",
-    "/usr/local/lib/modprobe.d",
-    "/usr/lib/modprobe.d",
-    "/lib/modprobe.d",
-];
-
 pub(super) fn parameter(key: &str, expected: &Expected, facts: &Facts) -> Result<Found, String> {
     let files = facts.sysctl()?;
     let name = sysctl::normal(key);
-    let remedy = expected.target().map(|value| Remedy::Sysctl { key: key.to_owned(), value });
-    let readers =
-        [(&files.at_boot, Reader::Systemd), (&files.by_hand, Reader::Procps), (&files.ufw, Reader::Procps)];
-    let winners: Vec<_> =
-        readers.into_iter().filter_map(|(lines, reader)| sysctl::winner(lines, &name, reader)).collect();
+    let accepted = Some(expected.accepted());
+    let remedy = expected.target().map(|value| Remedy::Sysctl { key: key.to_owned(), value, accepted });
+    let winners = files.winners(key);
     let is_good =
         |line: &&&sysctl::Assignment| line.value.as_ref().is_some_and(|value| expected.holds(value));
     // Whoever reads them: one bad end is enough.
@@ -51,7 +43,7 @@ pub(super) fn parameter(key: &str, expected: &Expected, facts: &Facts) -> Result
 }
 
 pub(super) fn module(name: &str, wanted: bool, facts: &Facts) -> Result<Found, String> {
-    let forbidden = forbidden(name, facts)?;
+    let forbidden = module_block(facts.system, name)?;
     let at = |found: Found| match &forbidden {
         Some((file, line)) => found.at(file, Some(*line)),
         None => found,
@@ -78,22 +70,6 @@ fn built_in(name: &str, facts: &Facts) -> Result<Option<String>, String> {
         if facts.system.text(&path)?.is_some_and(|text| plain(&text).lines().any(|line| line.ends_with(&end)))
         {
             return Ok(Some(path));
-        }
-    }
-    Ok(None)
-}
-
-/// The line that keeps a module from being loaded even by its name.
-fn forbidden(name: &str, facts: &Facts) -> Result<Option<(String, u32)>, String> {
-    for path in facts.system.layered(&MODPROBE, ".conf") {
-        let text = facts.system.text(&path)?.unwrap_or_default();
-        for (number, line) in (1..).zip(text.lines()) {
-            if let ["install", module, program, ..] = line.split_whitespace().collect::<Vec<_>>()[..]
-                && plain(module) == plain(name)
-                && (program.ends_with("/true") || program.ends_with("/false"))
-            {
-                return Ok(Some((path, number)));
-            }
         }
     }
     Ok(None)
@@ -140,9 +116,17 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
         return Ok(found.at(file, None).should_be(want));
     };
     let lacks: Vec<_> = options.iter().filter(|option| !fstab::has_option(has, option)).cloned().collect();
-    let remedy =
-        (file == "/etc/fstab").then(|| Remedy::Mount { path: path.to_owned(), options: lacks.clone() });
-    Ok(Found::holds(lacks.is_empty()).at(file, Some(*line)).is(has).should_be(want).mended_by(remedy))
+    let found = Found::holds(lacks.is_empty()).at(file, Some(*line)).is(has).should_be(want);
+    let is_on_it = |store: &&String| {
+        let mounts =
+            entries.iter().map(|(_, target, _)| target).filter(|target| hardening::is_within(store, target));
+        mounts.max_by_key(|target| target.len()).is_some_and(|target| fstab::is_same_place(target, path))
+    };
+    if let Some(store) = facts.system.pod_data.stores.iter().find(is_on_it).filter(|_| !lacks.is_empty()) {
+        return Ok(found.note(format!("the option would also restrict the containers in {store}")));
+    }
+    Ok(found
+        .mended_by((file == "/etc/fstab").then(|| Remedy::Mount { path: path.to_owned(), options: lacks })))
 }
 
 /// What the unit says that mounts a path at boot; the last `Options=` counts (systemd.mount(5)).

@@ -2,6 +2,7 @@
 
 use conf::apt::{Form, Source, Sources as File};
 use conf::os_release::Family;
+use hardening::Files;
 
 use super::Found;
 use crate::facts::Facts;

@@ -6,6 +6,7 @@
 use std::fs;
 use std::time::SystemTime;
 
+use hardening::Files;
 use records::Status;
 
 use super::Found;

@@ -1,6 +1,7 @@
 //! Units: installed, wanted at boot, masked.
 
 use base_image_records::Remedy;
+use hardening::Files;
 
 use super::Found;
 use crate::facts::Facts;
@@ -34,39 +35,42 @@ enum Unit {
 }
 
 /// On if one of the units starts at boot, off if none does.
-pub(super) fn look(units: &[String], wanted: Switch, facts: &Facts) -> Result<Found, String> {
+pub(super) fn look(units: &[String], wanted: Switch, facts: &Facts) -> Result<Vec<Found>, String> {
     let on = wanted == Switch::On;
-    let names = units.join(" or ");
-    let mut states = Vec::new();
+    let mut found = Vec::new();
     for unit in units {
-        states.push((unit, state(unit, facts)?));
-    }
-    let started = states.iter().find_map(|(unit, state)| match state {
-        Unit::Wanted(by) => Some((unit, by)),
-        _ => None,
-    });
-    if let Some((unit, by)) = started {
-        let found = Found::holds(on).at(by, None).is(format!("{unit} is enabled"));
-        let remedy = Remedy::Mask { unit: (*unit).clone() };
-        return Ok(found.should_be(if on { "enabled" } else { "masked" }).mended_by(remedy));
-    }
-    let Some((unit, state)) = states.iter().find(|(_, state)| *state != Unit::Missing) else {
-        return Ok(if on {
-            Found::holds(false).is("none is installed").should_be(format!("{names} enabled"))
-        } else {
-            Found::not_applicable(format!("{names} is not installed"))
+        let state = state(unit, facts)?;
+        let remedy = Remedy::Mask { unit: unit.clone() };
+        let word = if state == Unit::Masked { "masked" } else { "disabled" };
+        found.push(match &state {
+            Unit::Missing => continue,
+            Unit::Wanted(by) => {
+                let found = Found::holds(on).at(by, None).is(format!("{unit} is enabled"));
+                if on {
+                    return Ok(vec![found.should_be("enabled")]);
+                }
+                found.should_be("masked").mended_by(remedy)
+            }
+            _ if wanted == Switch::Masked => {
+                let found = Found::holds(state == Unit::Masked).is(format!("{unit} is {word}"));
+                found.should_be("masked").mended_by(remedy)
+            }
+            _ => Found::holds(!on).is(format!("{unit} is {word}")).should_be(if on {
+                "enabled"
+            } else {
+                "not enabled"
+            }),
         });
-    };
-    let word = if *state == Unit::Masked { "masked" } else { "disabled" };
-    if wanted == Switch::Masked {
-        let found = Found::holds(*state == Unit::Masked).is(format!("{unit} is {word}")).should_be("masked");
-        return Ok(found.mended_by(Remedy::Mask { unit: (*unit).clone() }));
     }
-    Ok(Found::holds(!on).is(format!("{unit} is {word}")).should_be(if on {
-        "enabled"
-    } else {
-        "not enabled"
-    }))
+    let names = units.join(" or ");
+    Ok(match (on, !found.is_empty()) {
+        (true, false) => {
+            vec![Found::holds(false).is("none is installed").should_be(format!("{names} enabled"))]
+        }
+        (false, false) => vec![Found::not_applicable(format!("{names} is not installed"))],
+        (true, true) => found.into_iter().take(1).collect(),
+        (false, true) => super::files::broken_or_one(found),
+    })
 }
 
 /// The files of a unit that starts at boot: its own, then its drop-ins. None if it does not start.

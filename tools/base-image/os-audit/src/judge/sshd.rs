@@ -26,9 +26,17 @@ pub(super) fn look(keyword: &str, expected: &Expected, facts: &Facts) -> Result<
     };
     // What is compiled in has none of the ciphers anybody forbids, or the rule names a default.
     let default = default.or_else(|| (!expected.without.is_empty()).then_some(""));
-    let remedy = expected.target().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value });
+    let accepted = Some(expected.accepted());
+    let remedy = expected.target().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value, accepted });
     let mut found = value(expected, line.map(|line| line.value.as_str()), default).mended_by(remedy);
     if let Some(line) = line {
+        // Before OpenSSH 8.2, 0 was the strictest value; since then it disables the check.
+        if lower == "clientalivecountmax"
+            && line.value == "0"
+            && daemon.version.is_some_and(|version| version < (8, 2))
+        {
+            found = Found::holds(true).is("0").should_be(expected.words());
+        }
         found = found.at(&line.file, Some(line.number));
     }
     let mut all = vec![found];

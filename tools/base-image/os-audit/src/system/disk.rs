@@ -1,6 +1,6 @@
 //! Trees on this machine, and the machine itself.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt;
@@ -10,11 +10,13 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use base_image_records::AuditPlace;
+use hardening::Files;
+use hardening::pod_data::{self, PodData};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::statfs::{self, FsType, statfs};
 
-use super::{Kind, Node, System};
+use super::{FILE_BYTES, Kind, Node, System};
 
 /// File systems that hold a machine's own files; the rest is the kernel's, or another machine's.
 const OWN: [FsType; 8] = [
@@ -29,26 +31,34 @@ const OWN: [FsType; 8] = [
     FsType(0x2fc1_2fc1),
 ];
 
-/// Other systems' files: of containers and their images. What the kubelet and containerd put there
-/// for them is everybody's to write.
-const OTHERS: [&str; 16] = [
-    "run/containerd",
-    "run/docker",
-    "run/k0s/containerd",
-    "run/k3s/containerd",
-    "var/lib/containerd",
-    "var/lib/containers",
-    "var/lib/docker",
-    "var/lib/k0s/containerd",
-    "var/lib/k0s/kubelet/pods",
-    "var/lib/kubelet/pods",
-    "var/lib/rancher/k3s/agent/containerd",
-    "var/lib/rancher/k3s/agent/kubelet/pods",
-    "var/lib/rancher/rke2/agent/containerd",
-    "var/snap/microk8s/common/run/containerd",
-    "var/snap/microk8s/common/var/lib/containerd",
-    "var/snap/microk8s/common/var/lib/kubelet/pods",
-];
+/// Direct reads, for the configuration that decides which directories the walk skips.
+struct Disk<'a> {
+    root: &'a Path,
+}
+
+impl Files for Disk<'_> {
+    type Error = String;
+
+    fn text(&self, path: &str) -> Result<Option<String>, String> {
+        let place = self.resolve(path).filter(|place| self.root.join(&place[1..]).is_file());
+        let bytes = place.map(|place| read(self.root, Path::new(&place[1..]), FILE_BYTES)).transpose()?;
+        Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    fn names(&self, directory: &str) -> Vec<String> {
+        let entries =
+            files::within(self.root, Path::new(directory)).ok().and_then(|place| fs::read_dir(place).ok());
+        let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
+        let mut names: Vec<_> = names.filter_map(|name| name.into_string().ok()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    fn resolve(&self, path: &str) -> Option<String> {
+        let place = files::within(self.root, Path::new(path)).ok().filter(|place| place.exists())?;
+        Some(format!("/{}", place.strip_prefix(self.root).ok()?.display()))
+    }
+}
 
 impl System {
     /// The tree below a directory; what is mounted in it is left out.
@@ -70,8 +80,16 @@ impl System {
         let device = fs::metadata(root)?.dev();
         fs::read_dir(root)?;
         let ahead = Ahead { folders: vec![PathBuf::new()], busy: 0, mounted: HashSet::from([device]) };
-        let walk =
-            Walk { root, device, running: self.is_running(), ahead: Mutex::new(ahead), more: Condvar::new() };
+        self.pod_data = PodData::find(&Disk { root });
+        let stores = &self.pod_data.stores;
+        let walk = Walk {
+            root,
+            device,
+            running: self.is_running(),
+            stores,
+            ahead: Mutex::new(ahead),
+            more: Condvar::new(),
+        };
         let seen = Mutex::new(Vec::new());
         let hands = thread::available_parallelism().map_or(1, usize::from).min(4);
         thread::scope(|scope| {
@@ -96,6 +114,7 @@ struct Walk<'a> {
     root: &'a Path,
     device: u64,
     running: bool,
+    stores: &'a BTreeSet<String>,
     ahead: Mutex<Ahead>,
     more: Condvar,
 }
@@ -166,9 +185,13 @@ impl Walk<'_> {
             let Ok(found) = entry.metadata() else { continue };
             let name = String::from_utf8_lossy(path.as_os_str().as_bytes()).into_owned();
             let kind = if found.is_dir() {
+                // Its own mode is the pods' as well.
+                if pod_data::is_store_name(&name) {
+                    continue;
+                }
                 if found.dev() != self.device && !self.is_ours(&path, found.dev()) {
                     seen.unseen.push(format!("/{name}"));
-                } else if !OTHERS.contains(&name.as_str()) {
+                } else if !self.stores.contains(&format!("/{name}")) {
                     folders.push(path);
                 }
                 Kind::Directory

@@ -1,0 +1,90 @@
+//! Read access to the files of a system.
+
+use std::collections::BTreeMap;
+
+use glob::Pattern;
+
+/// The files of a system, by absolute path. Links are followed as from inside it.
+pub trait Files {
+    /// The reason why an existing file cannot be read.
+    type Error;
+
+    /// Returns a file's text, or `None` if there is no such file.
+    fn text(&self, path: &str) -> Result<Option<String>, Self::Error>;
+
+    /// Returns the sorted names in a directory.
+    fn names(&self, directory: &str) -> Vec<String>;
+
+    /// Returns the path without links, or `None` if nothing is there.
+    fn resolve(&self, path: &str) -> Option<String>;
+
+    /// Whether something is there.
+    fn has(&self, path: &str) -> bool {
+        self.resolve(path).is_some()
+    }
+
+    /// Returns the sorted paths that match a glob pattern.
+    fn named(&self, pattern: &str) -> Vec<String> {
+        let Some(first) = pattern.find(['*', '?', '[']) else {
+            return if self.has(pattern) { vec![pattern.to_owned()] } else { Vec::new() };
+        };
+        let (start, rest) = pattern.split_at(pattern[..first].rfind('/').unwrap_or(0));
+        let mut found = vec![start.to_owned()];
+        for segment in rest.split('/').filter(|segment| !segment.is_empty()) {
+            let Ok(segment) = Pattern::new(segment) else { return Vec::new() };
+            let matching = |directory: &String| -> Vec<String> {
+                let names = self.names(&format!("{directory}/")).into_iter();
+                names.filter(|name| segment.matches(name)).map(|name| format!("{directory}/{name}")).collect()
+            };
+            found = found.iter().flat_map(matching).collect();
+        }
+        found
+    }
+
+    /// Returns the drop-ins of several directories, sorted by name. A file hides those of its name in
+    /// later directories, as in sysctl.d(5).
+    fn layered(&self, directories: &[&str], ending: &str) -> Vec<String> {
+        let mut by_name: BTreeMap<String, String> = BTreeMap::new();
+        for directory in directories {
+            for name in self.names(directory).into_iter().filter(|name| name.ends_with(ending)) {
+                let path = format!("{directory}/{name}");
+                by_name.entry(name).or_insert(path);
+            }
+        }
+        by_name.into_values().collect()
+    }
+}
+
+/// Whether a path is a directory or lies below it.
+pub fn is_within(path: &str, directory: &str) -> bool {
+    let rest = path.strip_prefix(directory.trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Returns a digest of the machine ID, which itself is confidential (machine-id(5)).
+pub fn machine_id_sha256(system: &impl Files) -> Option<String> {
+    let text = system.text("/etc/machine-id").ok()??;
+    (!["", "uninitialized"].contains(&text.trim())).then(|| files::sha256_hex(text.trim().as_bytes()))
+}
+
+/// Paths and texts, without links.
+impl Files for [(&str, &str)] {
+    type Error = std::convert::Infallible;
+
+    fn text(&self, path: &str) -> Result<Option<String>, Self::Error> {
+        Ok(self.iter().find(|(file, _)| *file == path).map(|(_, text)| (*text).to_owned()))
+    }
+
+    fn names(&self, directory: &str) -> Vec<String> {
+        let prefix = format!("{}/", directory.trim_end_matches('/'));
+        let names = self.iter().filter_map(|(file, _)| file.strip_prefix(&prefix)?.split('/').next());
+        let mut names: Vec<_> = names.map(str::to_owned).collect();
+        names.sort_unstable();
+        names.dedup();
+        names
+    }
+
+    fn resolve(&self, path: &str) -> Option<String> {
+        self.iter().any(|(file, _)| is_within(file, path)).then(|| path.trim_end_matches('/').to_owned())
+    }
+}

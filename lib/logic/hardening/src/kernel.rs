@@ -1,0 +1,60 @@
+//! Kernel parameters and disabled modules, as the files configure them.
+
+use conf::sysctl::{self, Assignment, Reader};
+
+use crate::Files;
+
+const MODPROBE: [&str; 5] = [
+    "/etc/modprobe.d",
+    "/run/modprobe.d",
+    "/usr/local/lib/modprobe.d",
+    "/usr/lib/modprobe.d",
+    "/lib/modprobe.d",
+];
+
+/// The assignments that each program applies, in order.
+#[derive(Debug)]
+pub struct Parameters {
+    systemd: Vec<Assignment>,
+    procps: Vec<Assignment>,
+    ufw: Vec<Assignment>,
+}
+
+impl Parameters {
+    /// Reads sysctl.d, `/etc/sysctl.conf`, and the file of ufw if that is enabled.
+    pub fn read<F: Files + ?Sized>(system: &F) -> Result<Self, F::Error> {
+        let read = |path: &str| system.text(path).map(|text| sysctl::parse(path, &text.unwrap_or_default()));
+        let mut systemd = Vec::new();
+        for path in system.layered(&sysctl::DIRECTORIES, ".conf") {
+            systemd.extend(read(&path)?);
+        }
+        let procps = [systemd.clone(), read(sysctl::LAST)?].concat();
+        let ufw = system.text("/etc/ufw/ufw.conf")?.unwrap_or_default();
+        let has_ufw = ufw.lines().any(|line| line.trim() == "ENABLED=yes");
+        Ok(Self { systemd, procps, ufw: if has_ufw { read("/etc/ufw/sysctl.conf")? } else { Vec::new() } })
+    }
+
+    /// Returns the line that wins at boot, after `sysctl --system` and after a start of ufw, where one does.
+    pub fn winners(&self, key: &str) -> Vec<&Assignment> {
+        let name = sysctl::normal(key);
+        let readers =
+            [(&self.systemd, Reader::Systemd), (&self.procps, Reader::Procps), (&self.ufw, Reader::Procps)];
+        readers.into_iter().filter_map(|(lines, reader)| sysctl::winner(lines, &name, reader)).collect()
+    }
+}
+
+/// Returns file and number of the line that keeps a module from being loaded, even by its name.
+pub fn module_block<F: Files + ?Sized>(system: &F, name: &str) -> Result<Option<(String, u32)>, F::Error> {
+    for path in system.layered(&MODPROBE, ".conf") {
+        let text = system.text(&path)?.unwrap_or_default();
+        for (number, line) in (1..).zip(text.lines()) {
+            if let ["install", module, program, ..] = line.split_whitespace().collect::<Vec<_>>()[..]
+                && module.replace('-', "_") == name.replace('-', "_")
+                && (program.ends_with("/true") || program.ends_with("/false"))
+            {
+                return Ok(Some((path, number)));
+            }
+        }
+    }
+    Ok(None)
+}

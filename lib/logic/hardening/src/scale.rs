@@ -1,0 +1,148 @@
+//! Compares the values of a setting, so that a fix never loosens one.
+
+use base_image_records::Accepted;
+use conf::sshd;
+
+const BOOLEANS: [[&str; 6]; 2] =
+    [["yes", "true", "on", "1", "with", "enable"], ["no", "false", "off", "0", "without", "disable"]];
+/// From loose to strict; the second and third mean the same.
+const ROOT_LOGINS: [&str; 5] = ["yes", "prohibit-password", "without-password", "forced-commands-only", "no"];
+
+/// The meaning of "stricter" for a setting.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Scale {
+    /// Words, booleans and numbers: only the rule says what passes.
+    #[default]
+    Plain,
+    /// Octal; more bits are stricter.
+    Umask,
+    /// Octal; fewer bits are stricter.
+    Mode,
+    /// Comma-separated; a subset is stricter.
+    Algorithms,
+    /// The values of `PermitRootLogin`.
+    RootLogin,
+}
+
+impl Scale {
+    /// Returns the scale of a key or keyword.
+    pub fn for_key(key: &str) -> Self {
+        match key.to_lowercase().as_str() {
+            "permitrootlogin" => Self::RootLogin,
+            "home_mode" | "dir_mode" | "sys_dir_mode" | "ttyperm" => Self::Mode,
+            "ciphers" | "macs" | "pubkeyacceptedkeytypes" => Self::Algorithms,
+            key if key.ends_with("algorithms") => Self::Algorithms,
+            key if key.ends_with("umask") || key == "streamlocalbindmask" => Self::Umask,
+            _ => Self::Plain,
+        }
+    }
+
+    /// Whether a value passes.
+    pub fn accepts(self, accepted: &Accepted, value: &str) -> bool {
+        let number = match value {
+            // apt's shortest interval.
+            "always" => Some(1),
+            _ => value.parse().ok().or_else(|| i64::try_from(sshd::seconds(value)?).ok()),
+        };
+        let is_in_range = accepted.min.is_none_or(|min| number.is_some_and(|number| number >= min))
+            && accepted.max.is_none_or(|max| number.is_some_and(|number| number <= max));
+        // A list may remove from the default (`-`) or add to it (`+`, `^`).
+        let list = if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };
+        is_in_range
+            && list.split(',').all(|item| !contains(&accepted.without, item))
+            && (accepted.any.is_empty() || accepted.any.iter().any(|wanted| self.is_as_strict(value, wanted)))
+    }
+
+    /// Returns the value to write in place of `current`: `target`, with all restrictions of `current`.
+    pub fn tighten(self, accepted: &Accepted, current: Option<&str>, target: &str) -> String {
+        let current = current.unwrap_or_default();
+        let width = target.len();
+        match (self, octal(current).zip(octal(target))) {
+            (Self::Umask, Some((current, target))) => format!("{:0width$o}", current | target),
+            (Self::Mode, Some((current, target))) => format!("{:0width$o}", current & target),
+            (Self::Algorithms, _) if is_explicit_list(current) => {
+                let kept: Vec<_> = current.split(',').filter(|item| self.accepts(accepted, item)).collect();
+                if kept.is_empty() { target.to_owned() } else { kept.join(",") }
+            }
+            _ => target.to_owned(),
+        }
+    }
+
+    /// Returns a word, and the other words that mean the same or something stricter.
+    pub fn equivalents(self, wanted: &str) -> Vec<&str> {
+        let is_wanted = |word: &&str| word.eq_ignore_ascii_case(wanted);
+        match (self, ROOT_LOGINS.iter().position(is_wanted)) {
+            (Self::RootLogin, Some(2)) => ROOT_LOGINS[1..].to_vec(),
+            (Self::RootLogin, Some(rank)) => ROOT_LOGINS[rank..].to_vec(),
+            _ => BOOLEANS
+                .iter()
+                .find(|words| words[..3].iter().any(is_wanted))
+                .map_or(vec![wanted], |words| words.to_vec()),
+        }
+    }
+
+    fn is_as_strict(self, value: &str, wanted: &str) -> bool {
+        match (self, octal(value).zip(octal(wanted))) {
+            (Self::Umask, Some((value, wanted))) => wanted & !value == 0,
+            (Self::Mode, Some((value, wanted))) => value & !wanted == 0,
+            (Self::Algorithms, _) if is_explicit_list(value) && is_explicit_list(wanted) => {
+                value.split(',').all(|item| wanted.split(',').any(|allowed| allowed == item))
+            }
+            _ => self.equivalents(wanted).iter().any(|word| word.eq_ignore_ascii_case(value)),
+        }
+    }
+}
+
+fn contains(words: &[String], word: &str) -> bool {
+    words.iter().any(|one| one.eq_ignore_ascii_case(word))
+}
+
+fn is_explicit_list(value: &str) -> bool {
+    !value.is_empty() && !value.starts_with(['+', '-', '^'])
+}
+
+/// A comment may follow the number.
+fn octal(value: &str) -> Option<u32> {
+    u32::from_str_radix(value.split_whitespace().next()?.trim_matches('"'), 8).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn any(word: &str) -> Accepted {
+        Accepted { any: vec![word.to_owned()], ..Accepted::default() }
+    }
+
+    #[test]
+    fn a_fixed_umask_or_mode_passes_and_allows_nothing_new() {
+        for bits in 0..=0o777 {
+            let value = format!("{bits:o}");
+            let umask = Scale::Umask.tighten(&any("027"), Some(&value), "027");
+            let mode = Scale::Mode.tighten(&any("0750"), Some(&value), "0750");
+            assert!(Scale::Umask.accepts(&any("027"), &umask) && Scale::Mode.accepts(&any("0750"), &mode));
+            assert_eq!((bits & !octal(&umask).unwrap(), octal(&mode).unwrap() & !bits), (0, 0), "{value}");
+        }
+    }
+
+    #[test]
+    fn stricter_values_and_other_spellings_pass() {
+        for (key, wanted, passing, failing) in [
+            ("UMASK", "027", "\"0077\" # private", "072"),
+            ("HOME_MODE", "0750", "500", "0705"),
+            ("PermitRootLogin", "without-password", "No", "yes"),
+            ("Ciphers", "aes256-ctr,aes128-ctr", "aes256-ctr", "+aes256-ctr"),
+            ("Compress", "yes", "true", "off"),
+            ("kernel.sysrq", "0", "0", "no"),
+        ] {
+            let accepts = |value| Scale::for_key(key).accepts(&any(wanted), value);
+            assert!(accepts(passing) && !accepts(failing), "{key}");
+        }
+    }
+
+    #[test]
+    fn a_fixed_list_gains_no_algorithm() {
+        let fixed = |current| Scale::Algorithms.tighten(&any("a,b,c"), current, "a,b,c");
+        assert_eq!([fixed(Some("weak,b")), fixed(Some("weak")), fixed(None)], ["b", "a,b,c", "a,b,c"]);
+    }
+}

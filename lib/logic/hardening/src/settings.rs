@@ -1,0 +1,178 @@
+//! Files of keys and values, with their drop-ins. The last assignment wins.
+
+use base_image_records::SettingForm;
+use conf::apt_conf;
+
+use crate::Files;
+
+const DROP_IN: &str = "99-zz-bareplane-hardening";
+const APT: &str = "/etc/apt/apt.conf";
+const PWQUALITY: &str = "/etc/security/pwquality.conf";
+const PAM_PASSWORD_STACKS: [&str; 3] =
+    ["/etc/pam.d/password-auth", "/etc/pam.d/system-auth", "/etc/pam.d/common-password"];
+const SYSTEMD: [&str; 5] =
+    ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd", "/lib/systemd"];
+
+/// A key of a configuration.
+#[derive(Clone, Copy, Debug)]
+pub struct Key<'a> {
+    /// The main file.
+    pub file: &'a str,
+    /// Its syntax.
+    pub form: SettingForm,
+    /// The section, if the file has sections.
+    pub section: Option<&'a str>,
+    /// The key's name.
+    pub name: &'a str,
+}
+
+/// The value in effect, and its source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Value {
+    /// The file that sets it.
+    pub file: String,
+    /// The line in that file.
+    pub line: u32,
+    /// The value.
+    pub text: String,
+    /// Whether it is an argument of a PAM module, which no configuration file overrides.
+    pub is_pam_argument: bool,
+}
+
+/// Returns the main file to which the result of [`Key::file_to_edit`] belongs.
+pub fn main_file(path: &str) -> &str {
+    path.split_once(&format!(".d/{DROP_IN}")).map_or(path, |(main, _)| main)
+}
+
+impl Key<'_> {
+    /// Returns the file to which os-harden writes: its own drop-in where the program reads those last.
+    pub fn file_to_edit(&self) -> String {
+        match self.form {
+            SettingForm::Apt => format!("{APT}.d/{DROP_IN}"),
+            _ if self.systemd_name().is_some() => format!("{}.d/{DROP_IN}.conf", self.file),
+            _ => self.file.to_owned(),
+        }
+    }
+
+    /// Returns the value in effect, or `None` if the default applies.
+    pub fn read<F: Files + ?Sized>(&self, system: &F) -> Result<Option<Value>, F::Error> {
+        let mut last = None;
+        for file in self.sources(system) {
+            if let Some((line, text)) = self.last_assignment(&system.text(&file)?.unwrap_or_default()) {
+                last = Some(Value { file, line, text, is_pam_argument: false });
+            }
+        }
+        if self.file == PWQUALITY {
+            return Ok(self.pam_argument(system)?.or(last));
+        }
+        // Without it, useradd(8) derives the mode of a home from UMASK.
+        if last.is_none() && self.name == "HOME_MODE" {
+            return Ok(Self { name: "UMASK", ..*self }.read(system)?.and_then(|umask| {
+                let bits = u32::from_str_radix(umask.text.trim_matches('"'), 8).ok()?;
+                Some(Value { text: format!("{:04o}", 0o777 & !bits), ..umask })
+            }));
+        }
+        Ok(last)
+    }
+
+    fn systemd_name(&self) -> Option<&str> {
+        self.file.strip_prefix("/etc/systemd/").filter(|_| self.section.is_some())
+    }
+
+    /// Lists the files in the order in which the program reads them.
+    fn sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
+        if self.form == SettingForm::Apt {
+            let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, ending)| ending == "conf");
+            let names = system.names(&format!("{APT}.d")).into_iter().filter(is_read);
+            return names.map(|name| format!("{APT}.d/{name}")).chain([APT.to_owned()]).collect();
+        }
+        if let Some(name) = self.systemd_name() {
+            let main =
+                SYSTEMD.iter().map(|directory| format!("{directory}/{name}")).find(|path| system.has(path));
+            let directories = SYSTEMD.map(|directory| format!("{directory}/{name}.d"));
+            let drop_ins = system.layered(&directories.each_ref().map(String::as_str), ".conf");
+            return main.into_iter().chain(drop_ins).collect();
+        }
+        let drop_ins =
+            if self.file == PWQUALITY { system.named(&format!("{PWQUALITY}.d/*.conf")) } else { Vec::new() };
+        drop_ins.into_iter().chain([self.file.to_owned()]).collect()
+    }
+
+    fn pam_argument<F: Files + ?Sized>(&self, system: &F) -> Result<Option<Value>, F::Error> {
+        let mut last = None;
+        for file in PAM_PASSWORD_STACKS {
+            for (line, text) in (1..).zip(system.text(file)?.unwrap_or_default().lines()) {
+                let text = text.split('#').next().unwrap_or_default();
+                let arguments = text.split_once("pam_pwquality.so").map_or("", |(_, arguments)| arguments);
+                let mut pairs = arguments.split_whitespace().filter_map(|argument| argument.split_once('='));
+                if let Some((_, value)) = pairs.rfind(|(name, _)| *name == self.name) {
+                    last = Some(Value {
+                        file: file.to_owned(),
+                        line,
+                        text: value.to_owned(),
+                        is_pam_argument: true,
+                    });
+                }
+            }
+        }
+        Ok(last)
+    }
+
+    fn last_assignment(&self, text: &str) -> Option<(u32, String)> {
+        if self.form == SettingForm::Apt {
+            let found = apt_conf::options(text)
+                .into_iter()
+                .rfind(|option| option.name == self.name.to_lowercase())?;
+            return Some((found.line, found.value));
+        }
+        let (mut section, mut found) = (None, None);
+        for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+            if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
+                section = Some(name);
+                continue;
+            }
+            let pair = match self.form {
+                SettingForm::Words => line.split_once(char::is_whitespace),
+                _ => line.split_once('='),
+            };
+            if let Some((key, value)) = pair
+                && key.trim() == self.name
+                && (self.section.is_none() || self.section == section)
+            {
+                let value = value.split(" #").next().unwrap_or(value).split("\t#").next().unwrap_or(value);
+                found = Some((number, value.trim().to_owned()));
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(files: &[(&str, &str)], file: &str, form: SettingForm, name: &str) -> Option<String> {
+        Key { file, form, section: None, name }.read(files).unwrap().map(|value| value.text)
+    }
+
+    #[test]
+    fn pwquality_reads_drop_ins_then_its_file_then_arguments() {
+        let files = [
+            ("/etc/security/pwquality.conf.d/site.conf", "minlen = 20\n"),
+            (PWQUALITY, "minlen=12 # short\n"),
+            ("/etc/pam.d/common-password", "password requisite pam_pwquality.so retry=3 minlen=9\n"),
+        ];
+        let found =
+            [1, 2, 3].map(|count| value(&files[..count], PWQUALITY, SettingForm::Equals, "minlen").unwrap());
+        assert_eq!(found, ["20", "12", "9"]);
+    }
+
+    #[test]
+    fn the_umask_decides_the_mode_of_homes_unless_that_is_set() {
+        let mode =
+            |text| value(&[("/etc/login.defs", text)], "/etc/login.defs", SettingForm::Words, "HOME_MODE");
+        assert_eq!(mode("UMASK 077\n").as_deref(), Some("0700"));
+        assert_eq!(mode("HOME_MODE 0755\nUMASK 077\n").as_deref(), Some("0755"));
+        assert_eq!(mode("# UMASK 077\n"), None);
+    }
+}

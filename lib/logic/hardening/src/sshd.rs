@@ -1,0 +1,28 @@
+//! The configuration of the SSH daemon.
+
+use conf::sshd::{self, Line};
+
+use crate::Files;
+
+/// Returns the path of the file that the daemon reads.
+pub fn config_path<F: Files + ?Sized>(system: &F) -> &'static str {
+    let [own, shipped] = sshd::CONFIG;
+    if system.has(own) { own } else { shipped }
+}
+
+/// Reads that file and those that it includes.
+pub fn read<F: Files + ?Sized>(system: &F) -> Result<Vec<Line>, F::Error> {
+    let path = config_path(system);
+    let mut failure = None;
+    let lines = sshd::read(path, &system.text(path)?.unwrap_or_default(), &mut |pattern| {
+        let mut files = Vec::new();
+        for path in system.named(pattern) {
+            match system.text(&path) {
+                Ok(text) => files.push((path, text.unwrap_or_default())),
+                Err(error) => failure = Some(error),
+            }
+        }
+        files
+    });
+    failure.map_or(Ok(lines), Err)
+}

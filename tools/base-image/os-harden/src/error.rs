@@ -1,0 +1,46 @@
+//! The error of reading and staging.
+
+use std::fmt;
+
+use fault::{Fault, Kind};
+
+/// A file could not be read, or a remedy is invalid.
+#[derive(Debug)]
+pub(crate) struct Error {
+    kind: Kind,
+    why: String,
+}
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+impl Error {
+    pub(crate) fn invalid(why: impl Into<String>) -> Self {
+        Self { kind: Kind::Invalid, why: why.into() }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.why)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl Fault for Error {
+    fn kind(&self) -> Kind {
+        self.kind
+    }
+}
+
+impl From<node::Error> for Error {
+    fn from(error: node::Error) -> Self {
+        Self { kind: error.kind(), why: error.to_string() }
+    }
+}
+
+impl From<change::Refused> for Error {
+    fn from(error: change::Refused) -> Self {
+        Self { kind: error.kind, why: error.why }
+    }
+}

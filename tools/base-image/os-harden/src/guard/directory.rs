@@ -1,0 +1,66 @@
+//! Users of LDAP, Active Directory or another name service. The files do not list them, so any of them
+//! may be an administrator.
+
+use conf::authorized_keys;
+use conf::sudoers::Sudoers;
+use hardening::Files;
+
+use super::daemon::{self, Session};
+use super::host::Host;
+use super::{Confidence, keys};
+
+const LOCAL_SOURCES: [&str; 8] =
+    ["files", "systemd", "compat", "mymachines", "altfiles", "usrfiles", "cache", "db"];
+const SERVICES: [&str; 4] = ["sssd", "nslcd", "winbind", "ypbind"];
+
+/// Returns the methods by which a directory user in the groups of sudoers can log in.
+pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
+    if !is_configured(host) || SERVICES.iter().any(|service| host.tree.masks(service)) {
+        return Vec::new();
+    }
+    let groups = host.sudoers.iter().flat_map(Sudoers::groups).collect();
+    let session = Session::new(&host.config, "", groups);
+    let has_command = keys::command(host, &session, "authorizedkeyscommand")
+        .is_some_and(|program| !program.contains("userdbctl"));
+    let works = |method: &str| match daemon::method_name(method) {
+        method if !session.offers(method) => false,
+        "publickey" => has_command || keys::trusts_an_authority(host, &session) || has_key_file(host),
+        "password" => true,
+        "keyboard-interactive" => session.is_on("usepam"),
+        "gssapi-with-mic" => host.tree.has("/etc/krb5.keytab"),
+        _ => false,
+    };
+    let lists = session.required_methods().filter(|list| list.split(',').all(works));
+    lists.map(|list| (list, Confidence::Unverified)).collect()
+}
+
+fn is_configured(host: &Host) -> bool {
+    let text = host.text("/etc/nsswitch.conf").unwrap_or_default();
+    let line = text.lines().find_map(|line| line.trim().strip_prefix("passwd:")).unwrap_or_default();
+    let sources = line.split('#').next().unwrap_or_default().split_whitespace();
+    sources.filter(|word| !word.contains(['[', ']', '='])).any(|source| match source {
+        // Red Hat's systems name it whether they have joined a domain or not.
+        "sss" => {
+            !host.is_complete()
+                || host.tree.has("/etc/sssd/sssd.conf")
+                || !host.tree.names("/etc/sssd/conf.d").is_empty()
+        }
+        "compat" => {
+            host.text("/etc/passwd").is_some_and(|text| text.lines().any(|line| line.starts_with('+')))
+        }
+        source => !LOCAL_SOURCES.contains(&source),
+    })
+}
+
+/// Whether the home of a user who is not local has a key that gives a shell.
+fn has_key_file(host: &Host) -> bool {
+    let patterns = ["/home/*/.ssh/authorized_keys", "/home/*/*/.ssh/authorized_keys"];
+    patterns.iter().flat_map(|pattern| host.tree.named(pattern)).any(|path| {
+        host.tree
+            .stat(&path)
+            .is_some_and(|stat| stat.mode & 0o022 == 0 && host.users.iter().all(|user| user.id != stat.user))
+            && authorized_keys::keys(&host.text(&path).unwrap_or_default())
+                .iter()
+                .any(|key| key.options.get("command").is_none())
+    })
+}

@@ -1,0 +1,195 @@
+//! The accounts of a system, and their access to its files.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use conf::accounts::{self, Expiry, Group, Secret, User};
+use conf::os_release::{Family, OsRelease};
+use conf::sshd::Line;
+use conf::sudoers::Sudoers;
+use hardening::Files;
+
+use super::{Confidence, pam, privilege};
+use crate::staged::{Staged, Stat};
+
+const RESTRICTED_SHELLS: [&str; 6] =
+    ["git-shell", "rbash", "rssh", "scponly", "sftp-server", "mysecureshell"];
+
+/// A system at one time. Unreadable files count as missing.
+pub(super) struct Host<'a> {
+    pub(super) tree: &'a Staged,
+    pub(super) config: Vec<Line>,
+    pub(super) users: Vec<User>,
+    groups: Vec<Group>,
+    secrets: Vec<Secret>,
+    /// `None` if `/etc/sudoers` cannot be read.
+    pub(super) sudoers: Option<Sudoers>,
+    /// The host name that sudo uses.
+    pub(super) name: Option<String>,
+    /// `YYYYMMDDHHMMSS` in UTC.
+    pub(super) now: String,
+    today: i64,
+}
+
+/// A local user.
+pub(super) struct Account<'a> {
+    pub(super) user: &'a User,
+    /// Name and ID of each group.
+    pub(super) groups: Vec<(String, u32)>,
+    pub(super) secret: Option<&'a Secret>,
+    pub(super) expiry: Expiry,
+}
+
+impl Account<'_> {
+    pub(super) fn has_password(&self) -> bool {
+        let in_passwd = || self.user.password.len() > 1 && !self.user.password.starts_with(['!', '*']);
+        self.secret.map_or_else(in_passwd, |secret| secret.opens() && !secret.is_empty())
+    }
+
+    pub(super) fn is_locked(&self) -> bool {
+        self.secret.map_or_else(|| self.user.password.starts_with('!'), Secret::is_locked)
+    }
+
+    pub(super) fn is_in(&self, group: &str) -> bool {
+        self.groups.iter().any(|(name, _)| name == group)
+    }
+}
+
+impl<'a> Host<'a> {
+    pub(super) fn read(tree: &'a Staged, now: SystemTime) -> Self {
+        let text = |path| tree.text(path).ok().flatten().unwrap_or_default();
+        let name =
+            if tree.is_running() { cli::host_name(None).unwrap_or_default() } else { text("/etc/hostname") };
+        let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut host = Self {
+            tree,
+            config: hardening::sshd::read(tree).unwrap_or_default(),
+            users: accounts::users(&text("/etc/passwd")),
+            groups: accounts::groups(&text("/etc/group")),
+            secrets: accounts::secrets(&text("/etc/shadow")),
+            sudoers: None,
+            name: None,
+            now: cli::rfc3339(now).to_string().chars().filter(char::is_ascii_digit).take(14).collect(),
+            today: i64::try_from(seconds / 86400).unwrap_or(i64::MAX),
+        };
+        let name = name.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
+        host.name = name.map(|name| host.name_for_sudo(name));
+        host.sudoers = privilege::read_sudoers(&host);
+        host
+    }
+
+    pub(super) fn text(&self, path: &str) -> Option<String> {
+        self.tree.text(path).ok().flatten()
+    }
+
+    pub(super) fn accounts(&self) -> impl Iterator<Item = Account<'_>> {
+        self.users.iter().map(|user| {
+            let groups = self
+                .groups
+                .iter()
+                .filter(|group| group.id == user.group || group.members.contains(&user.name));
+            let secret = self.secrets.iter().find(|secret| secret.name == user.name);
+            Account {
+                user,
+                groups: groups.map(|group| (group.name.clone(), group.id)).collect(),
+                secret,
+                expiry: secret.map_or(Expiry::Valid, |secret| secret.expiry(self.today)),
+            }
+        })
+    }
+
+    /// Returns whether the account can answer a password prompt.
+    pub(super) fn password(&self, account: &Account) -> Option<Confidence> {
+        if account.has_password() {
+            (account.expiry != Expiry::Inactive).then_some(Confidence::Certain)
+        } else {
+            (account.user.id >= 1000 && pam::has_remote_passwords(self)).then_some(Confidence::Doubtful)
+        }
+    }
+
+    /// Whether the tree has programs at all, and is more than an overlay of configuration files.
+    pub(super) fn is_complete(&self) -> bool {
+        self.tree.has("/bin/sh") || self.tree.has("/usr/bin/sh")
+    }
+
+    /// False for a tree that an unprivileged user unpacked: its owners mean nothing.
+    pub(super) fn has_owners(&self) -> bool {
+        self.tree.stat("/etc").is_none_or(|stat| stat.user == 0)
+    }
+
+    pub(super) fn has_working_shell(&self, account: &Account) -> bool {
+        let shell = if account.user.shell.is_empty() { "/bin/sh" } else { &account.user.shell };
+        account.user.has_shell()
+            && !RESTRICTED_SHELLS.contains(&shell.rsplit('/').next().unwrap_or(shell))
+            && (!self.is_complete() || self.permits(account, shell, 0o1))
+    }
+
+    /// Whether an account can reach a file and has `right` on it: 4 to read, 1 to execute.
+    pub(super) fn permits(&self, account: &Account, path: &str, right: u32) -> bool {
+        let Some(resolved) = self.tree.resolve(path) else { return false };
+        let allows = |path: &str, right: u32| {
+            self.tree.stat(path).is_some_and(|stat| {
+                let is_member = stat.group == account.user.group
+                    || account.groups.iter().any(|(_, id)| *id == stat.group);
+                let shift = if stat.user == account.user.id { 6 } else { 3 * u32::from(is_member) };
+                (stat.mode >> shift) & right != 0
+            })
+        };
+        account.user.id == 0
+            || !self.has_owners()
+            || (allows(path, right)
+                && parents(path).chain(parents(&resolved)).all(|parent| allows(parent, 0o1)))
+    }
+
+    /// Returns the file or directory for which `StrictModes` rejects a path: from the file up to the home,
+    /// each must belong to the user or root, and be writable by nobody else (`safe_path` in OpenSSH).
+    pub(super) fn unsafe_part(&self, user: &User, path: &str) -> Option<String> {
+        let (path, home) =
+            (self.tree.resolve(path).filter(|_| self.has_owners())?, self.tree.resolve(&user.home));
+        let is_safe = |stat: Stat| {
+            [0, user.id].contains(&stat.user)
+                && stat.mode & 0o002 == 0
+                && (stat.mode & 0o020 == 0 || self.is_private_group(user, stat.group))
+        };
+        for part in [path.as_str()].into_iter().chain(parents(&path)) {
+            if !self.tree.stat(part).is_none_or(is_safe) {
+                return Some(part.to_owned());
+            }
+            if home.as_deref() == Some(part) {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Debian's sshd accepts write access for a group whose only member is the user.
+    fn is_private_group(&self, user: &User, id: u32) -> bool {
+        let primary = self.users.iter().filter(|other| other.group == id).map(|other| &other.name);
+        let listed = self.groups.iter().filter(|group| group.id == id).flat_map(|group| &group.members);
+        let members: BTreeSet<_> = primary.chain(listed).collect();
+        members == BTreeSet::from([&user.name]) && self.is_debian()
+    }
+
+    fn is_debian(&self) -> bool {
+        self.text("/etc/os-release").is_some_and(|text| OsRelease::parse(&text).family() == Family::Debian)
+    }
+
+    /// Debian's sudo has `fqdn` on, and so goes by the first name on the host's line in `/etc/hosts`.
+    fn name_for_sudo(&self, name: &str) -> String {
+        let hosts = self.text("/etc/hosts").filter(|_| self.is_debian()).unwrap_or_default();
+        let mut lines =
+            hosts.lines().map(|line| line.split('#').next().unwrap_or_default().split_whitespace().skip(1));
+        let names = lines.find(|names| names.clone().any(|alias| alias == name));
+        names.and_then(|mut names| names.next()).unwrap_or(name).to_owned()
+    }
+
+    pub(super) fn group_name(&self, id: u32) -> Option<&str> {
+        self.groups.iter().find(|group| group.id == id).map(|group| group.name.as_str())
+    }
+}
+
+/// The root is left out: in a tree, its mode is that of a build directory.
+fn parents(path: &str) -> impl Iterator<Item = &str> {
+    Path::new(path).ancestors().skip(1).filter_map(Path::to_str).filter(|parent| parent.len() > 1)
+}

@@ -1,0 +1,233 @@
+//! The public keys and certificates that sshd accepts for an account (sshd(8)).
+
+use std::collections::BTreeSet;
+
+use conf::authorized_keys::{self, Key, Options};
+use conf::sshd::matches;
+use hardening::{Files, is_within};
+
+use super::Confidence;
+use super::daemon::Session;
+use super::host::{Account, Host};
+
+const CERTIFICATES: [&str; 3] = [
+    "ssh-ed25519-cert-v01@openssh.com",
+    "ecdsa-sha2-nistp256-cert-v01@openssh.com",
+    "rsa-sha2-512-cert-v01@openssh.com",
+];
+/// These commands return keys for directory or systemd-homed users only.
+const DIRECTORY_COMMANDS: [&str; 2] = ["sss_ssh_authorizedkeys", "userdbctl"];
+
+/// A key, or a source of keys, that gives a shell.
+pub(super) struct Credential {
+    pub(super) confidence: Confidence,
+    pub(super) file: Option<String>,
+}
+
+/// Returns the credentials of an account, the most reliable first, and notes why others are rejected.
+pub(super) fn find(
+    host: &Host,
+    account: &Account,
+    session: &Session,
+    needs_terminal: bool,
+    obstacles: &mut BTreeSet<String>,
+) -> Vec<Credential> {
+    let mut reject = |path: &str, why: &str| {
+        obstacles.insert(format!("{}: {path}: {why}", account.user.name));
+    };
+    let revoked = session.optional("revokedkeys").map(|path| (path, host.tree.bytes(path).ok().flatten()));
+    if let Some((path, None)) = revoked {
+        reject(path, "RevokedKeys is missing, so sshd rejects all keys");
+        return Vec::new();
+    }
+    let revoked = revoked.and_then(|(_, list)| list).unwrap_or_default();
+    let mut found = Vec::new();
+    let mut seen = BTreeSet::new();
+    for path in key_files(account, session) {
+        let text = read(host, account, session, &path).inspect_err(|why| reject(&path, why));
+        for key in authorized_keys::keys(&text.unwrap_or_default()) {
+            let usable = check_options(host, session, &key.options, needs_terminal)
+                .and_then(|()| check_key(session, &key, &revoked));
+            match usable {
+                // The first matching line of a key decides on its options.
+                _ if key.options.get("from").is_none() && !seen.insert(key.blob.clone()) => {}
+                Ok(confidence) => {
+                    if confidence == Confidence::Doubtful {
+                        reject(&path, "a key is incomplete");
+                    }
+                    found.push(Credential { confidence, file: Some(path.clone()) });
+                }
+                Err(why) => reject(&path, why),
+            }
+        }
+    }
+    let has_principal = match session.optional("authorizedprincipalsfile") {
+        Some(file) => {
+            let principals = authorized_keys::principals(
+                &read(host, account, session, &expand(file, account)).unwrap_or_default(),
+            );
+            principals.iter().any(|options| check_options(host, session, options, needs_terminal).is_ok())
+        }
+        None => session.optional("authorizedprincipalscommand").is_none(),
+    };
+    let has_principal = has_principal || command(host, session, "authorizedprincipalscommand").is_some();
+    let is_for_local_users = |command: &str| !DIRECTORY_COMMANDS.iter().any(|name| command.contains(name));
+    if (has_principal && trusts_an_authority(host, session))
+        || command(host, session, "authorizedkeyscommand").is_some_and(is_for_local_users)
+    {
+        found.push(Credential { confidence: Confidence::Unverified, file: None });
+    }
+    found.sort_by_key(|credential| std::cmp::Reverse(credential.confidence));
+    found
+}
+
+/// Returns the `from` lists of an account's keys.
+pub(super) fn source_patterns(host: &Host, account: &Account, session: &Session) -> Vec<String> {
+    let keys = key_files(account, session)
+        .into_iter()
+        .flat_map(|path| authorized_keys::keys(&host.text(&path).unwrap_or_default()));
+    keys.filter_map(|key| key.options.get("from").map(str::to_owned)).collect()
+}
+
+pub(super) fn trusts_an_authority(host: &Host, session: &Session) -> bool {
+    let text = session.optional("trustedusercakeys").and_then(|path| host.text(path)).unwrap_or_default();
+    let revoked =
+        session.optional("revokedkeys").and_then(|path| host.tree.bytes(path).ok()?).unwrap_or_default();
+    accepts_certificates(session)
+        && authorized_keys::keys(&text)
+            .iter()
+            .any(|key| is_accepted(session, "casignaturealgorithms", key) && !is_revoked(key, &revoked))
+}
+
+/// Returns the program of `AuthorizedKeysCommand` or `AuthorizedPrincipalsCommand`, if sshd would run it.
+pub(super) fn command<'a>(host: &Host, session: &Session<'a>, keyword: &str) -> Option<&'a str> {
+    let program = session.optional(keyword)?.split(' ').next()?;
+    session.optional(&format!("{keyword}user"))?;
+    let root = host.users.iter().find(|user| user.id == 0)?;
+    let is_usable = match host.tree.stat(program) {
+        Some(stat) => stat.mode & 0o111 != 0 && host.unsafe_part(root, program).is_none(),
+        None => !host.is_complete() && DIRECTORY_COMMANDS.iter().any(|name| program.contains(name)),
+    };
+    is_usable.then_some(program)
+}
+
+fn key_files(account: &Account, session: &Session) -> Vec<String> {
+    let files = match session.value("authorizedkeysfile") {
+        "" => ".ssh/authorized_keys .ssh/authorized_keys2",
+        files => files,
+    };
+    files
+        .split(' ')
+        .filter(|file| !file.eq_ignore_ascii_case("none"))
+        .map(|file| expand(file, account))
+        .collect()
+}
+
+fn expand(file: &str, account: &Account) -> String {
+    let user = account.user;
+    let expand = |part: &str| {
+        part.replace("%u", &user.name).replace("%h", &user.home).replace("%U", &user.id.to_string())
+    };
+    let file = file.trim_start_matches("~/").split("%%").map(expand).collect::<Vec<_>>().join("%");
+    if file.starts_with('/') { file } else { format!("{}/{file}", user.home.trim_end_matches('/')) }
+}
+
+/// Reads a file as sshd does: with the rights of the user. A missing file is empty.
+fn read(host: &Host, account: &Account, session: &Session, path: &str) -> Result<String, String> {
+    let Some(text) = host.text(path) else { return Ok(String::new()) };
+    if !host.permits(account, path, 0o4) {
+        return Err("the user cannot read it".to_owned());
+    }
+    if host.tree.masks("autofs") && is_automounted(host, path) {
+        return Err("autofs mounts it".to_owned());
+    }
+    match host.unsafe_part(account.user, path).filter(|_| session.is_on("strictmodes")) {
+        Some(part) => Err(format!("StrictModes rejects the owner or mode of {part}")),
+        None => Ok(text),
+    }
+}
+
+fn is_automounted(host: &Host, path: &str) -> bool {
+    let maps = ["/etc/auto.*", "/etc/auto.master.d/*"].iter().flat_map(|pattern| host.tree.named(pattern));
+    maps.filter_map(|map| host.text(&map)).any(|text| {
+        let mut points = text.lines().filter_map(|line| line.split_whitespace().next());
+        points.any(|point| point.starts_with('/') && is_within(path, point))
+    })
+}
+
+fn check_options(
+    host: &Host,
+    session: &Session,
+    options: &Options,
+    needs_terminal: bool,
+) -> Result<(), &'static str> {
+    if options.get("command").is_some() {
+        Err("a key has a forced command")
+    } else if options
+        .get("expiry-time")
+        .is_some_and(|time| time.trim_end_matches(['Z', 'z']) <= host.now.as_str())
+    {
+        Err("a key has expired")
+    } else if options.get("from").is_some_and(|list| !session.is_from(list)) {
+        Err("a key is limited to other clients")
+    } else if needs_terminal && !options.allows_terminal() {
+        Err("a key allows no terminal, and sudoers has requiretty")
+    } else {
+        Ok(())
+    }
+}
+
+fn check_key(session: &Session, key: &Key, revoked: &[u8]) -> Result<Confidence, &'static str> {
+    let is_authority = key.options.get("cert-authority").is_some();
+    let is_allowed = if is_authority {
+        accepts_certificates(session) && is_accepted(session, "casignaturealgorithms", key)
+    } else {
+        key.options.get("principals").is_none() && is_accepted(session, "pubkeyacceptedalgorithms", key)
+    };
+    if !is_allowed
+        || key.rsa_bits().is_some_and(|bits| bits < session.value("requiredrsasize").parse().unwrap_or(1024))
+    {
+        Err("sshd does not accept the type or size of a key")
+    } else if is_revoked(key, revoked) {
+        Err("a key is revoked")
+    } else if is_authority {
+        Ok(Confidence::Unverified)
+    } else {
+        Ok(if key.is_well_formed() { Confidence::Certain } else { Confidence::Doubtful })
+    }
+}
+
+/// The list is text, or a binary KRL that holds keys or their SHA-256 digests.
+fn is_revoked(key: &Key, list: &[u8]) -> bool {
+    if !list.starts_with(b"SSHKRL\n") {
+        return authorized_keys::keys(&String::from_utf8_lossy(list))
+            .iter()
+            .any(|other| other.blob == key.blob);
+    }
+    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let list = hex(list);
+    list.contains(&hex(&key.blob)) || list.contains(&files::sha256_hex(&key.blob))
+}
+
+fn accepts_certificates(session: &Session) -> bool {
+    let list = session.value("pubkeyacceptedalgorithms");
+    CERTIFICATES.iter().any(|algorithm| is_listed(list, algorithm))
+}
+
+fn is_accepted(session: &Session, keyword: &str, key: &Key) -> bool {
+    let algorithms: &[&str] =
+        if key.kind == "ssh-rsa" { &["rsa-sha2-512", "rsa-sha2-256", "ssh-rsa"] } else { &[key.kind] };
+    algorithms.iter().any(|algorithm| is_listed(session.value(keyword), algorithm))
+}
+
+/// A list replaces the default, adds to it (`+`, `^`) or removes from it (`-`).
+fn is_listed(list: &str, algorithm: &str) -> bool {
+    let is_default = !["ssh-rsa", "ssh-dss"].contains(&algorithm);
+    let has = |list: &str| list.split(',').any(|pattern| matches(pattern, algorithm));
+    match list.split_at_checked(1) {
+        None => is_default,
+        Some(("+" | "^", added)) => is_default || has(added),
+        Some(("-", removed)) => is_default && !has(removed),
+        Some(_) => has(list),
+    }
+}

@@ -1,0 +1,133 @@
+//! The parts of the PAM configuration that decide whether an account is admitted (pam.d(5)).
+
+use conf::accounts::Expiry;
+use hardening::Files;
+
+use super::Confidence;
+use super::daemon::is_client;
+use super::host::{Account, Host};
+
+const DIRECTORIES: [&str; 3] = ["/etc/pam.d", "/usr/lib/pam.d", "/usr/etc/pam.d"];
+const MAX_INCLUDE_DEPTH: usize = 4;
+
+/// Returns control, module and arguments of each line of a type, with includes expanded.
+fn stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
+    let exists = DIRECTORIES.iter().any(|directory| host.tree.has(&format!("{directory}/{service}")));
+    expand(host, if exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
+}
+
+fn expand(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>> {
+    let path =
+        |directory| if name.starts_with('/') { name.to_owned() } else { format!("{directory}/{name}") };
+    let text = DIRECTORIES.iter().find_map(|directory| host.text(&path(directory))).unwrap_or_default();
+    let mut lines = Vec::new();
+    for line in text.lines().filter(|_| depth > 0) {
+        let words: Vec<_> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
+        match words[..] {
+            ["@include", file] => lines.extend(expand(host, file, kind, depth - 1)),
+            [own, "include" | "substack", file] if own == kind => {
+                lines.extend(expand(host, file, kind, depth - 1));
+            }
+            [own, ref rest @ ..] if own.trim_start_matches('-') == kind => {
+                lines.push(rest.iter().map(|&word| word.to_owned()).collect());
+            }
+            _ => {}
+        }
+    }
+    lines
+}
+
+fn has_module(line: &[String], module: &str) -> bool {
+    line.iter().any(|word| word.rsplit('/').next() == Some(module))
+}
+
+/// Whether a server checks the passwords of local accounts.
+pub(super) fn has_remote_passwords(host: &Host) -> bool {
+    let modules = ["pam_krb5.so", "pam_ldap.so", "pam_radius_auth.so", "pam_tacplus.so", "pam_winbind.so"];
+    stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| has_module(line, module)))
+}
+
+/// Whether sudo accepts an empty password.
+pub(super) fn accepts_empty_password(host: &Host) -> bool {
+    let lines = stack(host, "sudo", "auth");
+    lines.is_empty() || lines.iter().flatten().any(|word| word == "nullok")
+}
+
+/// Evaluates the account stack of sshd, which also runs after a login by key.
+pub(super) fn admit(host: &Host, account: &Account, client: &str) -> Result<Confidence, &'static str> {
+    let mut confidence = match account.expiry {
+        Expiry::Valid => Confidence::Certain,
+        // The login only continues after a change, which needs the old password.
+        Expiry::Password if account.has_password() => Confidence::Doubtful,
+        _ => return Err("the password has expired, which PAM also enforces for keys"),
+    };
+    let mut may_be_skipped = false;
+    for line in stack(host, "sshd", "account") {
+        let control = line.first().map_or("", String::as_str);
+        if !["required", "requisite"].contains(&control) {
+            may_be_skipped |= control != "optional";
+        } else if has_module(&line, "pam_deny.so") && !may_be_skipped {
+            return Err("PAM denies all accounts to sshd");
+        } else if has_module(&line, "pam_nologin.so") && account.user.id != 0 && host.tree.has("/etc/nologin")
+        {
+            confidence = Confidence::Doubtful;
+        } else if has_module(&line, "pam_access.so") && !is_granted_access(host, account, client) {
+            return Err("pam_access denies the account");
+        } else if ["pam_listfile.so", "pam_succeed_if.so", "pam_time.so"]
+            .iter()
+            .any(|module| has_module(&line, module))
+        {
+            confidence = confidence.min(Confidence::Unverified);
+        }
+    }
+    Ok(confidence)
+}
+
+/// Returns permission, users and origins of each line of access.conf(5).
+fn access_rules(host: &Host) -> Vec<[String; 3]> {
+    let is_used = |line: &Vec<String>| has_module(line, "pam_access.so");
+    let Some(module) = stack(host, "sshd", "account").into_iter().find(is_used) else { return Vec::new() };
+    let patterns = match module.iter().find_map(|word| word.strip_prefix("accessfile=")) {
+        Some(file) => vec![file],
+        None => vec!["/etc/security/access.conf", "/etc/security/access.d/*.conf"],
+    };
+    let texts =
+        patterns.iter().flat_map(|pattern| host.tree.named(pattern)).filter_map(|path| host.text(&path));
+    let rule = |line: &str| {
+        line.splitn(3, ':').map(|field| field.trim().to_owned()).collect::<Vec<_>>().try_into().ok()
+    };
+    texts
+        .flat_map(|text| {
+            text.lines().filter(|line| line.starts_with(['+', '-'])).filter_map(rule).collect::<Vec<_>>()
+        })
+        .collect()
+}
+
+/// A trailing dot makes an origin a network prefix.
+fn origin_pattern(origin: &str) -> String {
+    if origin.ends_with('.') { format!("{origin}*") } else { origin.to_owned() }
+}
+
+/// Returns the origins that access.conf names.
+pub(super) fn source_patterns(host: &Host) -> Vec<String> {
+    access_rules(host)
+        .iter()
+        .flat_map(|[_, _, origins]| origins.split_whitespace().map(origin_pattern))
+        .collect()
+}
+
+/// The first line that matches user and origin decides.
+fn is_granted_access(host: &Host, account: &Account, client: &str) -> bool {
+    let is_user = |word: &str| word == account.user.name || account.is_in(word.trim_matches(['(', ')']));
+    let is_origin = |word: &str| is_client(&origin_pattern(word), client);
+    let rule = access_rules(host)
+        .into_iter()
+        .find(|[_, users, origins]| is_listed(users, &is_user) && is_listed(origins, &is_origin));
+    rule.is_none_or(|[permission, ..]| permission == "+")
+}
+
+fn is_listed(list: &str, is_match: &dyn Fn(&str) -> bool) -> bool {
+    let (list, exceptions) = list.split_once("EXCEPT").unwrap_or((list, ""));
+    list.split([' ', '\t', ',']).any(|word| word == "ALL" || (!word.is_empty() && is_match(word)))
+        && !is_listed(exceptions, is_match)
+}

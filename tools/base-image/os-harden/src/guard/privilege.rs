@@ -1,0 +1,160 @@
+//! The ways in which an account becomes root: sudo, doas and su.
+
+use std::collections::BTreeSet;
+
+use conf::accounts::Secret;
+use conf::sudoers::{Caller, Grant, Include, Password, Sudoers};
+use hardening::Files;
+
+use super::host::{Account, Host};
+use super::{Confidence, pam};
+
+const SUDOERS: [&str; 2] = ["/etc/sudoers", "/usr/etc/sudoers"];
+/// The groups to which distributions give sudo.
+const ADMINISTRATOR_GROUPS: [&str; 3] = ["sudo", "wheel", "admin"];
+const FIRST_USER_ID: u32 = 1000;
+
+/// An account's way to a root shell.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Privilege {
+    pub(super) confidence: Confidence,
+    pub(super) needs_terminal: bool,
+}
+
+/// Reads the policy, without the files that sudo ignores for their name, owner or mode.
+pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
+    let read = |path: String| {
+        let stat = host.tree.stat(&path)?;
+        let is_safe = stat.user == 0 && stat.mode & 0o002 == 0 && (stat.mode & 0o020 == 0 || stat.group == 0);
+        let text = host.text(&path).filter(|_| is_safe || !host.has_owners())?;
+        Some((path, text))
+    };
+    let (path, text) = match SUDOERS.into_iter().find(|path| host.tree.has(path)) {
+        Some(path) => {
+            host.text(path)?;
+            read(path.to_owned()).unwrap_or_default()
+        }
+        None if host.is_complete() => return Some(Sudoers::default()),
+        None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
+    };
+    let short_name = host.name.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
+    Some(Sudoers::read(&path, &text, &mut |include| match include {
+        Include::File(path) => read(path.replace("%h", short_name)).into_iter().collect(),
+        Include::Directory(path) => {
+            let names =
+                host.tree.names(path).into_iter().filter(|name| !name.contains('.') && !name.ends_with('~'));
+            names.filter_map(|name| read(format!("{path}/{name}"))).collect()
+        }
+    }))
+}
+
+/// Returns the account's most reliable way to root, and notes a grant that it cannot use.
+pub(super) fn find(
+    host: &Host,
+    account: &Account,
+    counts_su: bool,
+    obstacles: &mut BTreeSet<String>,
+) -> Option<Privilege> {
+    if account.user.id == 0 {
+        return Some(Privilege { confidence: Confidence::Certain, needs_terminal: false });
+    }
+    let root_password =
+        || host.accounts().find(|root| root.user.id == 0).and_then(|root| host.password(&root));
+    let by_grant = delegated(host, account).and_then(|(grant, confidence)| {
+        let password = match grant.password {
+            Password::None => Some(Confidence::Certain),
+            Password::Own if account.secret.is_some_and(Secret::is_empty) => {
+                pam::accepts_empty_password(host).then_some(Confidence::Certain)
+            }
+            Password::Own => host.password(account),
+            Password::Root => root_password(),
+        };
+        if password.is_none() {
+            obstacles.insert(format!(
+                "{}: sudo or doas would ask for a password that is not set",
+                account.user.name
+            ));
+        }
+        Some(Privilege { confidence: password?.min(confidence), needs_terminal: grant.needs_terminal })
+    });
+    by_grant.or_else(|| {
+        root_password().filter(|_| account.user.id >= FIRST_USER_ID && may_run_su(host, account))?;
+        let confidence = if counts_su { Confidence::Unverified } else { Confidence::Doubtful };
+        Some(Privilege { confidence, needs_terminal: false })
+    })
+}
+
+/// Returns the rights that sudoers or doas.conf give to an account.
+pub(super) fn delegated(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
+    sudo(host, account).or_else(|| Some((doas(host, account)?, Confidence::Certain)))
+}
+
+fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
+    if !may_run(host, account, "sudo") {
+        return None;
+    }
+    let Some(sudoers) = &host.sudoers else {
+        let grant = Grant { password: Password::None, needs_terminal: false };
+        return ADMINISTRATOR_GROUPS
+            .iter()
+            .any(|group| account.is_in(group))
+            .then_some((grant, Confidence::Unverified));
+    };
+    let user = account.user;
+    let caller = Caller {
+        name: &user.name,
+        id: user.id,
+        groups: &account.groups,
+        host: host.name.as_deref(),
+        now: &host.now,
+        matches_unknown: false,
+    };
+    let certain = sudoers.root_access(&caller).map(|grant| (grant, Confidence::Certain));
+    certain.or_else(|| {
+        Some((sudoers.root_access(&Caller { matches_unknown: true, ..caller })?, Confidence::Doubtful))
+    })
+}
+
+/// The last rule without `cmd` that matches decides (doas.conf(5)).
+fn doas(host: &Host, account: &Account) -> Option<Grant> {
+    let paths = ["/etc/doas.conf", "/etc/doas.d/*.conf"].iter().flat_map(|pattern| host.tree.named(pattern));
+    let text = paths.filter_map(|path| host.text(&path)).collect::<Vec<_>>().join("\n");
+    let rules = text
+        .lines()
+        .map(|line| line.split('#').next().unwrap_or_default().split_whitespace().collect::<Vec<_>>());
+    let rule = rules.rev().find(|words| {
+        let (rule, target) =
+            words.split_at(words.iter().position(|word| *word == "as").unwrap_or(words.len()));
+        let is_caller = |name: &&str| {
+            name.strip_prefix(':').map_or(*name == account.user.name, |group| account.is_in(group))
+        };
+        rule.last().is_some_and(is_caller) && matches!(target, [] | ["as", "root"]) && !rule.contains(&"cmd")
+    })?;
+    let password = if rule.contains(&"nopass") { Password::None } else { Password::Own };
+    (rule[0] == "permit" && may_run(host, account, "doas"))
+        .then_some(Grant { password, needs_terminal: false })
+}
+
+fn may_run_su(host: &Host, account: &Account) -> bool {
+    let stack = host.text("/etc/pam.d/su").unwrap_or_default();
+    let is_limit = |line: &&str| {
+        line.starts_with("auth")
+            && line.contains("requi")
+            && line.contains("pam_wheel.so")
+            && !line.contains("deny")
+    };
+    let is_member = |line: &str| match line.split_whitespace().find_map(|word| word.strip_prefix("group=")) {
+        Some(group) => account.is_in(group),
+        None => account.is_in("wheel") || account.is_in("root"),
+    };
+    may_run(host, account, "su") && stack.lines().filter(is_limit).all(is_member)
+}
+
+fn may_run(host: &Host, account: &Account, program: &str) -> bool {
+    let is_runnable = |directory: &&str| {
+        let path = format!("{directory}/{program}");
+        host.tree.stat(&path).is_some_and(|stat| stat.mode & 0o4000 != 0 || !host.has_owners())
+            && host.permits(account, &path, 0o1)
+    };
+    !host.is_complete() || ["/usr/bin", "/bin", "/usr/local/bin"].iter().any(is_runnable)
+}

@@ -1,0 +1,114 @@
+//! Cases that `tests/e2e/base-image/os-harden-lockout.sh` cannot try against a real sshd.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use change_options::Place;
+
+use super::*;
+
+const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB\n";
+const ANNS_KEY: (&str, &str) = ("home/ann/.ssh/authorized_keys", KEY);
+const ROOTS_KEY: (&str, &str) = ("root/.ssh/authorized_keys", KEY);
+const NO_PASSWORDS: &str = "PasswordAuthentication no\nKbdInteractiveAuthentication no\n";
+
+/// Checks the addition of `change` to the top of `config`. ann has sudo, and she and bob have passwords.
+fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
+    let root = tempfile::tempdir().unwrap();
+    let base = [
+        (
+            "etc/passwd",
+            "root:x:0:0::/root:/bin/bash\nann:x:1000:1000::/home/ann:/bin/bash\nbob:x:1001:1001::/home/bob:/bin/bash\n",
+        ),
+        ("etc/group", "root:x:0:\nsudo:x:27:ann\nann:x:1000:\nbob:x:1001:\n"),
+        ("etc/shadow", "root:*:::::::\nann:$y$a:::::::\nbob:$y$b:::::::\n"),
+        ("etc/sudoers", "%sudo ALL=(ALL) ALL\n"),
+        ("etc/ssh/sshd_config", config),
+    ];
+    for (path, text) in base.iter().chain(files) {
+        let path = root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        for part in path.ancestors().take_while(|part| *part != root.path()) {
+            fs::set_permissions(part, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+    let before = Staged::open(&Place { root: root.path().to_owned(), journal: None, host: None }).unwrap();
+    let mut after = before.clone();
+    after.edit("/etc/ssh/sshd_config", 0o600, |text| format!("{change}{text}")).unwrap();
+    check(&before, &after, SystemTime::now())
+}
+
+/// Whether passwords may be disabled.
+fn allows(files: &[(&str, &str)], config: &str) -> bool {
+    verdict(files, config, NO_PASSWORDS).refusal.is_none()
+}
+
+#[test]
+fn passwords_stay_until_an_administrator_has_a_key() {
+    assert!(!allows(&[], "") && !allows(&[("home/bob/.ssh/authorized_keys", KEY)], ""));
+    let allowed = verdict(&[ANNS_KEY], "", NO_PASSWORDS);
+    assert!(allowed.refusal.is_none() && allowed.warnings.is_empty());
+    assert_eq!(Vec::from_iter(allowed.key_files), ["/home/ann/.ssh/authorized_keys"]);
+}
+
+#[test]
+fn root_counts_as_far_as_the_daemon_admits_it() {
+    assert_eq!(
+        verdict(&[ROOTS_KEY], "", NO_PASSWORDS).warnings,
+        ["ann will no longer get a root shell over SSH"]
+    );
+    assert!(!allows(&[ROOTS_KEY], "PermitRootLogin no\n") && !allows(&[ROOTS_KEY], "AllowUsers ann\n"));
+}
+
+// dev-sec/ansible-ssh-hardening#170
+#[test]
+fn a_key_is_not_enough_where_a_second_factor_is_required() {
+    let two = "UsePAM yes\nAuthenticationMethods publickey,keyboard-interactive:pam";
+    let off = "KbdInteractiveAuthentication no\n";
+    assert!(verdict(&[ANNS_KEY], two, off).refusal.unwrap().contains("AuthenticationMethods"));
+    assert_eq!(verdict(&[ANNS_KEY], &format!("{two} publickey,password"), off).refusal, None);
+}
+
+// dev-sec/ansible-ssh-hardening#114
+#[test]
+fn without_pam_a_locked_account_does_not_get_in_by_its_key() {
+    let files = [ROOTS_KEY, ("etc/shadow", "root:!:::::::\nann:$y$a:::::::\n")];
+    assert!(verdict(&files, "UsePAM no\n", NO_PASSWORDS).refusal.unwrap().contains("UsePAM yes"));
+    assert!(allows(&files, "UsePAM yes\n"));
+}
+
+#[test]
+fn directory_users_need_keys_of_their_own() {
+    let nobody = ("etc/passwd", "root:x:0:0::/root:/bin/bash\n");
+    assert!(allows(&[nobody, ("etc/nsswitch.conf", "passwd: files [SUCCESS=return] systemd # ldap\n")], ""));
+    for source in ["sss", "ldap", "winbind", "nis"] {
+        let nsswitch = format!("passwd:\tfiles {source}\n");
+        assert!(!allows(&[nobody, ("etc/nsswitch.conf", &nsswitch)], ""), "{source}");
+    }
+    let joined =
+        [nobody, ("etc/nsswitch.conf", "passwd: sss files\n"), ("usr/bin/sss_ssh_authorizedkeys", "")];
+    let command = "AuthorizedKeysCommand /usr/bin/sss_ssh_authorizedkeys\nAuthorizedKeysCommandUser nobody\n";
+    assert!(allows(&joined, command) && allows(&joined, "Match Group sudo\nPasswordAuthentication yes\n"));
+    assert!(!allows(&joined[2..], command), "it has no keys for local users");
+    assert!(verdict(&[joined[1], ANNS_KEY], "", NO_PASSWORDS).warnings[0].starts_with("directory users"));
+}
+
+#[test]
+fn a_key_for_some_clients_counts_with_a_warning_unless_they_are_local() {
+    let limited = |clients| verdict(&[(ANNS_KEY.0, &format!("from=\"{clients}\" {KEY}"))], "", NO_PASSWORDS);
+    assert!(limited("10.0.0.0/8").warnings[0].ends_with("ann by publickey"));
+    for clients in ["127.0.0.1,::1", "bastion.example.org", "!10.0.0.0/8"] {
+        assert!(limited(clients).refusal.is_some(), "{clients}");
+    }
+}
+
+#[test]
+fn doas_and_su_lead_to_root_too() {
+    let bob = ("home/bob/.ssh/authorized_keys", KEY);
+    assert!(allows(&[bob, ("etc/doas.conf", "permit persist :bob as root\n")], ""));
+    assert!(!allows(&[bob, ("etc/doas.conf", "permit nopass bob cmd reboot\n")], ""));
+    let shadow = ("etc/shadow", "root:$y$r:::::::\nann:$y$a:::::::\nbob:$y$b:::::::\n");
+    assert!(!allows(&[bob, shadow], ""), "bob may not know the password");
+    assert!(allows(&[bob, shadow, ("etc/sudoers", "")], "") && !allows(&[shadow, ("etc/sudoers", "")], ""));
+}
