@@ -144,6 +144,12 @@ need_containerd2() {
     TAGS=no_btrfs,no_devmapper,no_zfs judge containerd $package/cmd/containerd
 }
 
+# sudo for test trees. Its files are unpacked into SUDO_FILES, and not installed on this machine.
+need_sudo_files() {
+  SUDO_FILES=$ORACLES_CACHE/sudo
+  [ -e "$SUDO_FILES/usr/bin/sudo" ] || (UNPACKED=$SUDO_FILES quietly unpack_packages sudo </dev/null)
+}
+
 # Who else judges how a system is set up: Lynis, and OpenSCAP with Debian's content.
 need_hardening_judges() {
   need lynis=lynis oscap=openscap-scanner shellcheck=shellcheck jq=jq || return 1
