@@ -4,6 +4,10 @@
 use conf::apt::{Form, Sources};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
+    for range in conf::apt_preferences::stanzas(text) {
+        assert!(text[range.clone()].lines().all(|line| !line.trim().is_empty()));
+        conf::apt_preferences::field(&text[range], "Pin");
+    }
     for form in [Form::List, Form::Deb822] {
         let mut sources = Sources::new(form, text);
         assert_eq!(sources.as_str(), text);

@@ -20,6 +20,7 @@
 
 pub mod accounts;
 pub mod apt;
+pub mod apt_preferences;
 pub mod apt_conf;
 pub mod authorized_keys;
 pub mod dnf;
