@@ -29,6 +29,10 @@ impl Extra {
         Err(vec![Problem { line: tree.line, column: tree.column, path: String::new(), message, hint: None }])
     }
 
+    pub(crate) fn is(&self, kind: &str) -> bool {
+        self.0["kind"] == kind
+    }
+
     /// Adds it to the others. A kind that is among them gets its fields, and lists
     /// grow; what the platform document has decided stays decided.
     pub(crate) fn join(&self, documents: &mut Vec<Value>) -> Result<()> {

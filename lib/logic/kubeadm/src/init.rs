@@ -105,10 +105,15 @@ pub fn init(platform: &Platform, host: &Host, what: &Init) -> Result<String> {
     {
         return value("v1beta3 supports neither key types nor certificate lifetimes");
     }
+    Ok(documents(&configurations(platform, host, what)?))
+}
+
+/// The same documents as values, for a host of any role.
+pub(crate) fn configurations(platform: &Platform, host: &Host, what: &Init) -> Result<Vec<Value>> {
     let mut made =
         vec![init_configuration(platform, host, what)?, cluster(platform, what)?, kubelet(platform)];
     what.extra.iter().try_for_each(|extra| extra.join(&mut made))?;
-    Ok(documents(&made))
+    Ok(made)
 }
 
 fn init_configuration(platform: &Platform, host: &Host, what: &Init) -> Result<Value> {

@@ -54,6 +54,16 @@ impl<'a> Judge<'a> {
         self.findings.iter().filter(|finding| matches!(finding.status, Status::Warn | Status::Fail))
     }
 
+    /// The failures that show another cluster, node or version than the documents'.
+    pub fn critical(&self) -> impl Iterator<Item = &Finding> {
+        self.reasons().filter(|finding| finding.severity == Severity::Critical)
+    }
+
+    /// Whether files of another role, cluster or version rule out an init or join.
+    pub fn is_occupied(&self) -> bool {
+        self.critical().next().is_some() || self.reasons().any(|finding| finding.check == "stage")
+    }
+
     /// Adds what was found.
     pub fn add(&mut self, check: &str, status: Status, why: impl Into<String>) -> &mut Finding {
         let severity = match status {
@@ -223,7 +233,7 @@ fn own_addresses() -> Vec<(String, IpAddr)> {
 }
 
 /// `v1.36.3` or `Kubernetes v1.36.3`, without what stands around.
-fn version(program: &Path, words: &[&str]) -> Option<String> {
+pub(crate) fn version(program: &Path, words: &[&str]) -> Option<String> {
     let done = process::run(Command::new(program).args(words), &Limits::within(VERSION)).ok()?;
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     let word = said.split_whitespace().find_map(|word| word.strip_prefix('v'))?;

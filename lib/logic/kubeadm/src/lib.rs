@@ -6,15 +6,18 @@
 //! node needs, as kept in a private file. [`cluster_info`] judges what a
 //! cluster says of itself to those who do not trust it yet. [`Site`] tells how far
 //! kubeadm has come on a machine, [`Judge`] what speaks against going on, and
-//! [`Call`] runs it.
+//! [`Call`] runs it. On a node that has joined, [`Judge::compare`] finds the settings that
+//! differ from the [`Desired`] ones.
 
 mod call;
 pub mod cluster_info;
 mod credentials;
 mod document;
+mod drift;
 mod error;
 mod extra;
 mod init;
+mod inspect;
 mod join;
 mod judge;
 mod secret;
@@ -24,9 +27,11 @@ mod written;
 pub use call::{Call, Failure};
 pub use credentials::{Credentials, ca_pin, judge_pin, parse_join_command};
 pub use document::{Api, change, hours};
+pub use drift::{Access, Desired, environment_flags};
 pub use error::{Error, Result};
 pub use extra::Extra;
 pub use init::{Etcd, Init, endpoint, init};
+pub use inspect::Installed;
 pub use join::{Join, join};
 pub use judge::{Judge, connects};
 pub use secret::{CertificateKey, Token, token_secret};

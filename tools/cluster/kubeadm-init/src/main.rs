@@ -5,6 +5,10 @@
 //! machine, `plan` shows what would be done, and `apply` does it. `apply` also
 //! saves the credentials that other nodes need to join.
 //!
+//! A running control plane is never changed. `check`, `plan` and `apply` compare it
+//! with the documents, and print a finding for each setting that was added, changed
+//! or removed. Give them the options that the cluster was created with.
+//!
 //! To print the configuration of a control plane:
 //!
 //! ```console
@@ -34,6 +38,22 @@
 //! - runtime: the container runtime is listening
 //! - cluster: no other cluster answers at the cluster's address
 //!
+//! On a running control plane also:
+//!
+//! - kubernetes-version: the kubelet and the static pods
+//! - membership: the cluster's endpoint and the node's name
+//! - kube-apiserver, kube-controller-manager, kube-scheduler, etcd: flags, volumes,
+//!   variables and image of each static pod, and copies of its manifest
+//! - certificates: their names and key algorithm; missing names of other control
+//!   planes are a warning
+//! - kubelet-flags, kubelet-config: also where `KUBELET_EXTRA_ARGS` overrides them
+//! - kube-proxy, kubeadm-config, node: these `ConfigMaps`, and the node's taints and
+//!   labels; read from the node's own API server (api: it does not answer)
+//! - options: `--patches` and skipped add-ons
+//!
+//! A finding is critical if the version, the cluster's name, endpoint or networks,
+//! or the node's name or address differs.
+//!
 //! An invalid platform document, for example with overlapping networks or an even
 //! number of control planes, is refused with status 2.
 //!
@@ -44,18 +64,26 @@
 //!   for `kubeadm-join`, readable only by their owner. The token is valid for one
 //!   day, the control plane's uploaded certificates for two hours
 //! - `/var/lib/bareplane/kubeadm/init`: exists while a run is unfinished
+//! - `/var/lib/bareplane/kubeadm/settings.json`: the settings that the node was set
+//!   up with
 //!
 //! # Exit status
 //!
-//! 0 the control plane is running, or was before; 1 problems found, changes pending
-//! (`plan`), or refused by kubeadm's preflight checks; 2 invalid arguments or
-//! document; 3 kubeadm failed, or the time limit is reached: try again.
+//! 0 the control plane is set up as the documents say; 1 problems found, a setting
+//! is not in effect, changes pending (`plan`), or refused by kubeadm's preflight
+//! checks; 2 invalid arguments or document; 3 kubeadm failed, or the time limit is
+//! reached: try again.
 //!
 //! # Notes
 //!
-//! If `apply` is interrupted, run it again: it continues, and keeps the
-//! certificates it finds. There is no undo; `kubeadm reset` deletes the node's
-//! state and, with it, the cluster's data.
+//! If `apply` is interrupted, `check` fails until you run it again. It continues
+//! with the certificates it finds, unless a critical setting has changed. There is
+//! no undo; `kubeadm reset` deletes the node's state and, with it, the cluster's
+//! data.
+//!
+//! The options, and with `--root` the settings in the API, are compared with
+//! `settings.json`. After changing them by hand, record that with `apply --force`.
+//! Nodes that were set up without this file are compared with kubeadm's defaults.
 //!
 //! kubeadm reads its configuration from a pipe, so that no secret appears in
 //! arguments or readable files.
@@ -68,7 +96,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, Steps};
-use kubeadm::{Call, CertificateKey, Credentials, Judge, Stage, Token, Verb, cluster_info};
+use kubeadm::{Access, Call, CertificateKey, Credentials, Judge, Stage, Token, Verb, cluster_info};
 use records::Status;
 
 use crate::options::{Job, Looked};
@@ -121,30 +149,44 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Check(job) => {
             let looked = job.look()?;
             looked.document(None)?;
-            let judge = judge(&looked, looked.site.stage().doing("looking at /etc/kubernetes")?)?;
+            let stage = looked.stage()?;
+            let mut judge = judge(&looked, stage)?;
+            match stage {
+                Stage::ControlPlane => judge.findings.extend(looked.compare(Access::Cluster)?.findings),
+                Stage::Begun { verb: Verb::Init, .. } => {
+                    let why = "the control plane was not set up completely";
+                    judge.add("unfinished-change", Status::Fail, why).fix("`kubeadm-init apply` continues");
+                }
+                _ => {}
+            }
             out.findings(judge.findings)
         }
         Command::Plan(job) => {
             let looked = job.look()?;
             let change = kubeadm::change(looked.host(), Some(&looked.document(None)?));
-            match looked.site.stage().doing("looking at /etc/kubernetes")? {
-                Stage::ControlPlane => Ok(Answer::Yes),
-                stage => {
-                    let judge = judge(&looked, stage)?;
-                    judge.reservations().for_each(cli::warn_of);
-                    cli::note(format!("would run: {}", looked.call(stage, String::new(), ANSWER).line()));
-                    out.emit(&change)?;
-                    Ok(Answer::No)
-                }
+            let stage = looked.stage()?;
+            if stage == Stage::ControlPlane {
+                return report(&looked.compare(Access::Cluster)?, out);
             }
+            let judge = judge(&looked, stage)?;
+            if judge.is_occupied() {
+                return report(&judge, out);
+            }
+            judge.reservations().for_each(cli::warn_of);
+            cli::note(format!("would run: {}", looked.call(stage, String::new(), ANSWER).line()));
+            out.emit(&change)?;
+            Ok(Answer::No)
         }
         Command::Apply { job, credentials, timeout, force } => {
             let looked = job.look()?;
-            let stage = looked.site.stage().doing("looking at /etc/kubernetes")?;
-            if stage == Stage::ControlPlane {
-                return Ok(Answer::Yes);
-            }
             looked.document(None)?;
+            let stage = looked.stage()?;
+            if stage == Stage::ControlPlane {
+                if *force {
+                    looked.desired()?.accept_untraceable(&looked.site).doing("recording the settings")?;
+                }
+                return report(&looked.compare(Access::Cluster)?, out);
+            }
             let judge = judge(&looked, stage)?;
             if judge.refuses() && !force {
                 judge.reasons().try_for_each(|one| out.emit(one))?;
@@ -157,12 +199,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
+/// Prints the findings that apply cannot fix, and warns of the minor ones.
+fn report(judge: &Judge, out: &mut Out) -> cli::Result {
+    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
+    let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_bad()).cloned().collect();
+    change_options::report_remaining(0, &remaining, out)
+}
+
 /// Everything that can be told before anything is changed.
 fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
-    let mut judge = Judge::new("kubeadm-init", &looked.platform, looked.host());
+    let mut judge = looked.judge();
     let (status, why) = match stage {
         Stage::Bare => (Status::Pass, "no kubeadm files yet"),
-        Stage::ControlPlane => (Status::Pass, "this is a control plane already: nothing to do"),
+        Stage::ControlPlane => (Status::Pass, "this is a control plane already"),
         Stage::Begun { verb: Verb::Init, .. } => {
             (Status::Warn, "an unfinished init is here: it will be continued")
         }
@@ -175,6 +224,11 @@ fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
     if status == Status::Fail {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
+    let is_reset = looked.site.is_reset().doing("looking at /etc/kubernetes")?;
+    if matches!(stage, Stage::Begun { verb: Verb::Init, .. }) && !is_reset {
+        // kubeadm would continue with the certificates and etcd data of the earlier document.
+        judge.findings.extend(looked.compare(Access::Tree)?.critical().cloned());
+    }
     if !looked.live {
         judge.add(
             "machine",
@@ -186,7 +240,7 @@ fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
     judge.address();
     judge.versions(&looked.kubeadm);
     judge.runtime(&looked.init.socket);
-    if matches!(stage, Stage::Bare) {
+    if is_reset {
         cluster(&looked.endpoint()?, &mut judge);
     }
     Ok(judge)
@@ -228,6 +282,7 @@ fn apply(
     let change = kubeadm::change(looked.host(), Some(&looked.document(None)?));
     let mut call = looked.call(stage, document, timeout);
     call.secrets = credentials.secrets();
+    let desired = looked.desired()?;
     let _lock = looked.site.begin(Verb::Init).doing("beginning")?;
     let mut steps = Steps::new(out);
     if let Err(failure) = call.run() {
@@ -243,10 +298,11 @@ fn apply(
     credentials.ca_cert_hash = kubeadm::ca_pin(&ca).doing("reading the cluster's CA")?;
     let path = kept.unwrap_or_else(|| looked.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
     credentials.store(&path).doing("keeping the credentials")?;
+    desired.record(&looked.judge(), &looked.site).doing("recording the settings")?;
     looked.site.end(Verb::Init).doing("ending")?;
     out.emit(&change)?;
     out.emit(&credentials.record(Some(&path), SystemTime::now()))?;
-    Ok(Answer::Yes)
+    report(&looked.compare(Access::Machine)?, out)
 }
 
 /// What kubeadm's own checks refuse is an answer; the rest is none.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use change_options::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
-use kubeadm::{Api, Call, Credentials, Etcd, Extra, Init, Site, Stage, Verb};
+use kubeadm::{Access, Api, Call, Credentials, Desired, Etcd, Extra, Init, Judge, Site, Stage, Verb};
 use platform::{Host, Platform};
 
 /// What every verb wants to know.
@@ -156,6 +156,26 @@ impl Looked {
             init.blank = false;
         }
         kubeadm::init(&self.platform, self.host(), &init).doing(format!("rendering for {}", self.host().name))
+    }
+
+    pub(crate) fn stage(&self) -> cli::Result<Stage> {
+        self.site.stage_for(Verb::Init).doing("looking at /etc/kubernetes")
+    }
+
+    pub(crate) fn judge(&self) -> Judge<'_> {
+        Judge::new("kubeadm-init", &self.platform, self.host())
+    }
+
+    pub(crate) fn desired(&self) -> cli::Result<Desired> {
+        Desired::of_init(&self.platform, self.host(), &self.init, &self.site).doing("comparing the settings")
+    }
+
+    /// Compares the node with the documents; `access` applies if it is this machine.
+    pub(crate) fn compare(&self, access: Access) -> cli::Result<Judge<'_>> {
+        let mut judge = self.judge();
+        let access = if self.live { access } else { Access::Tree };
+        judge.compare(&self.site, &self.desired()?, access).doing("comparing the settings")?;
+        Ok(judge)
     }
 
     pub(crate) fn endpoint(&self) -> cli::Result<String> {

@@ -20,17 +20,23 @@ const STUMBLE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Everything that can be told before anything is changed.
-pub(crate) fn judge(looked: &Looked, stage: Stage) -> Judge<'_> {
-    let mut judge = machine(looked, stage);
-    if let Some(known) = looked.known().filter(|_| looked.live) {
+pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+    let mut judge = machine(looked, stage)?;
+    if let Some(known) = looked.known().filter(|_| looked.live && !looked.is_in(stage)) {
         cluster(known, &mut judge);
     }
-    judge
+    Ok(judge)
+}
+
+/// Prints the findings that apply cannot fix, and warns of the minor ones.
+pub(crate) fn report(judge: &Judge, out: &mut Out) -> cli::Result {
+    judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
+    change_options::report_remaining(0, &judge.reasons().cloned().collect::<Vec<_>>(), out)
 }
 
 /// The same for somebody who is going to join: a cluster's address is waited for.
-fn judge_patiently(looked: &Looked, stage: Stage) -> Judge<'_> {
-    let mut judge = machine(looked, stage);
+fn judge_patiently(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+    let mut judge = machine(looked, stage)?;
     if let Some(known) = looked.known().filter(|_| looked.live) {
         let endpoint = &known.endpoint;
         if !judge.refuses() && kubeadm::connects(endpoint, ANSWER).is_err() {
@@ -40,17 +46,15 @@ fn judge_patiently(looked: &Looked, stage: Stage) -> Judge<'_> {
         }
         cluster(known, &mut judge);
     }
-    judge
+    Ok(judge)
 }
 
 /// What can be told without the cluster.
-fn machine(looked: &Looked, stage: Stage) -> Judge<'_> {
-    let mut judge = Judge::new("kubeadm-join", &looked.platform, looked.host());
+fn machine(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
+    let mut judge = looked.judge();
     let (status, why) = match (stage, looked.control_plane) {
         (Stage::Bare, _) => (Status::Pass, "no kubeadm files yet"),
-        (Stage::ControlPlane, true) | (Stage::Worker, false) => {
-            (Status::Pass, "this machine has joined: nothing to do")
-        }
+        (Stage::ControlPlane, true) | (Stage::Worker, false) => (Status::Pass, "this machine has joined"),
         (Stage::Begun { verb: Verb::Join, .. }, _) => {
             (Status::Warn, "an unfinished join is here: it will be continued")
         }
@@ -66,9 +70,16 @@ fn machine(looked: &Looked, stage: Stage) -> Judge<'_> {
     if status == Status::Fail {
         found.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
-    if let Some(known) = looked.known() {
+    if matches!(stage, Stage::Begun { verb: Verb::Join, .. })
+        && !looked.site.is_reset().doing("looking at /etc/kubernetes")?
+    {
+        // The unfinished join may have been one to another cluster.
+        judge.findings.extend(looked.compare()?.critical().cloned());
+    }
+    let needs_credentials = !looked.is_in(stage);
+    if let Some(known) = looked.known().filter(|_| needs_credentials) {
         credentials(known, looked.control_plane, &mut judge);
-    } else {
+    } else if needs_credentials {
         let why = "no credentials given, so they cannot be checked";
         let found = judge.add("token", Status::Unknown, why);
         found.fix = Some("`kubeadm-join renew` on a control plane, then --credentials".into());
@@ -79,12 +90,12 @@ fn machine(looked: &Looked, stage: Stage) -> Judge<'_> {
             Status::NotApplicable,
             "an image tree has no addresses, no runtime and no network",
         );
-        return judge;
+        return Ok(judge);
     }
     judge.address();
     judge.versions(&looked.kubeadm);
     judge.runtime(&looked.socket);
-    judge
+    Ok(judge)
 }
 
 /// Whether the token and the key still hold, as far as their times are known.
@@ -150,16 +161,20 @@ fn cluster(known: &Credentials, judge: &mut Judge) {
 }
 
 pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
-    let stage = looked.site.stage().doing("looking at /etc/kubernetes")?;
+    let stage = looked.stage()?;
+    let desired = looked.desired()?;
     if looked.is_in(stage) {
-        return Ok(Answer::Yes);
+        if force {
+            desired.accept_untraceable(&looked.site).doing("recording the settings")?;
+        }
+        return report(&looked.compare()?, out);
     }
     let change = kubeadm::change(looked.host(), Some(&looked.document(true)?));
     // Registering is the last thing a worker does.
     let is_done =
         !looked.control_plane && matches!(stage, Stage::Begun { verb: Verb::Join, registered: true });
-    if !is_done {
-        let judge = if force { judge(looked, stage) } else { judge_patiently(looked, stage) };
+    if !is_done || looked.compare()?.critical().next().is_some() {
+        let judge = if force { judge(looked, stage)? } else { judge_patiently(looked, stage)? };
         if judge.refuses() && !force {
             judge.reasons().try_for_each(|one| out.emit(one))?;
             Steps::new(out).failed("check", "guard")?;
@@ -183,7 +198,8 @@ pub(crate) fn apply(looked: &Looked, timeout: Duration, force: bool, out: &mut O
         };
     }
     steps.done("kubeadm-join")?;
+    desired.record(&looked.judge(), &looked.site).doing("recording the settings")?;
     looked.site.end(Verb::Join).doing("ending")?;
     out.emit(&change)?;
-    Ok(Answer::Yes)
+    report(&looked.compare()?, out)
 }

@@ -6,6 +6,9 @@
 //! On a control plane, `renew` creates the credentials. On the new node, `apply`
 //! joins it to the cluster.
 //!
+//! A node that has joined is never changed. `check`, `plan` and `apply` compare it
+//! with the documents, and print a finding for each setting that differs.
+//!
 //! To join a node:
 //!
 //! ```sh
@@ -42,13 +45,23 @@
 //! - endpoint, cluster-info: the cluster answers, its information is signed with
 //!   the token, and its CA has the expected hash
 //!
+//! On a node that has joined, the credentials need not be valid, and these checks
+//! are added:
+//!
+//! - kubernetes-version: the kubelet and the static pods
+//! - membership: the cluster's endpoint, the node's name, and the CA of the
+//!   credentials
+//! - kubelet-flags, kubelet-config, options, and the static pods of a control plane:
+//!   as in kubeadm-init(1). Without `--extra`, settings that the node received from
+//!   the cluster and the platform document does not cover are accepted
+//!
 //! # Exit status
 //!
-//! 0 joined, now or before, or credentials valid; 1 a check failed (`endpoint` does
-//! if the cluster does not answer), changes pending (`plan`), refused by kubeadm's
-//! preflight checks, or credentials that expire within `--min-ttl`; 2 invalid
-//! arguments, document or file; 3 kubeadm failed or lost the cluster, or the time
-//! limit is reached: try again.
+//! 0 joined as the documents say, or credentials valid; 1 a check failed (`endpoint`
+//! does if the cluster does not answer), a setting is not in effect, changes pending
+//! (`plan`), refused by kubeadm's preflight checks, or credentials that expire within
+//! `--min-ttl`; 2 invalid arguments, document or file; 3 kubeadm failed or lost the
+//! cluster, or the time limit is reached: try again.
 //!
 //! # Notes
 //!
@@ -65,7 +78,8 @@
 //! `apply` waits up to 90 s for the cluster's address: balancers give it up while
 //! no API server is ready, as can happen while another control plane joins.
 //!
-//! If `apply` is interrupted, run it again. To undo a join, use `kubeadm reset`.
+//! If `apply` is interrupted, `check` fails until you run it again. To undo a join,
+//! use `kubeadm reset`.
 
 mod apply;
 mod options;
@@ -76,7 +90,8 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out};
-use kubeadm::Stage;
+use kubeadm::{Stage, Verb};
+use records::Status;
 
 use crate::options::Job;
 
@@ -132,7 +147,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Check(job) => {
             let looked = job.look()?;
             looked.known().map(|_| looked.document(true)).transpose()?;
-            let judge = apply::judge(&looked, looked.stage()?);
+            let stage = looked.stage()?;
+            let mut judge = apply::judge(&looked, stage)?;
+            if looked.is_in(stage) {
+                judge.findings.extend(looked.compare()?.findings);
+            } else if matches!(stage, Stage::Begun { verb: Verb::Join, .. }) {
+                let why = "the node has not joined completely";
+                judge.add("unfinished-change", Status::Fail, why).fix("`kubeadm-join apply` continues");
+            }
             out.findings(judge.findings)
         }
         Command::Plan(job) => {
@@ -140,9 +162,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let document = looked.known().map(|_| looked.document(true)).transpose()?;
             let stage = looked.stage()?;
             if looked.is_in(stage) {
-                return Ok(Answer::Yes);
+                return apply::report(&looked.compare()?, out);
             }
-            apply::judge(&looked, stage).reservations().for_each(cli::warn_of);
+            let judge = apply::judge(&looked, stage)?;
+            if judge.is_occupied() {
+                return apply::report(&judge, out);
+            }
+            judge.reservations().for_each(cli::warn_of);
             cli::note(format!("would run: {}", looked.call(stage, String::new(), apply::ANSWER).line()));
             out.emit(&kubeadm::change(looked.host(), document.as_deref()))?;
             Ok(Answer::No)
@@ -159,7 +185,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl options::Looked {
     fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage().doing("looking at /etc/kubernetes")
+        self.site.stage_for(Verb::Join).doing("looking at /etc/kubernetes")
     }
 
     /// Whether the host is in the cluster as what it should be.

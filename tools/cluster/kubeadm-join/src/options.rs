@@ -6,7 +6,7 @@ use std::time::Duration;
 use change_options::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
-use kubeadm::{Api, Call, Credentials, Join, Site, Stage, Verb};
+use kubeadm::{Access, Api, Call, Credentials, Desired, Extra, Init, Join, Judge, Site, Stage, Verb};
 use platform::{Host, Platform, Role};
 
 /// What joining wants to know.
@@ -33,6 +33,12 @@ pub(crate) struct Job {
     /// Directory with patches for the static pods
     #[arg(long, value_name = "DIR")]
     patches: Option<String>,
+    /// A DNS name for the API, as given to kubeadm-init; only compared with the node
+    #[arg(long, value_name = "NAME")]
+    endpoint: Option<String>,
+    /// Extra kubeadm configuration, as given to kubeadm-init; only compared with the node
+    #[arg(long, value_name = "FILE")]
+    extra: Vec<Input>,
     /// The kubeadm program to run
     #[arg(long, value_name = "PROGRAM", default_value = "kubeadm")]
     kubeadm: PathBuf,
@@ -79,6 +85,8 @@ pub(crate) struct Looked {
     pub(crate) kubeadm: PathBuf,
     api: Api,
     patches: Option<String>,
+    endpoint: Option<String>,
+    extra: Vec<Extra>,
     words: Vec<String>,
 }
 
@@ -111,6 +119,8 @@ impl Job {
             kubeadm: self.kubeadm.clone(),
             api: self.config_version.into(),
             patches: self.patches.clone(),
+            endpoint: self.endpoint.clone(),
+            extra: self.extra.iter().map(|file| file.document(Extra::parse)).collect::<cli::Result<_>>()?,
             words,
             platform,
         })
@@ -132,6 +142,31 @@ impl Looked {
     /// The credentials, if there are any.
     pub(crate) fn known(&self) -> Option<&Credentials> {
         self.credentials.as_ref()
+    }
+
+    pub(crate) fn judge(&self) -> Judge<'_> {
+        Judge::new("kubeadm-join", &self.platform, self.host())
+    }
+
+    pub(crate) fn desired(&self) -> cli::Result<Desired> {
+        let cluster = Init {
+            api: self.api,
+            endpoint: self.endpoint.clone(),
+            socket: self.socket.clone(),
+            patches: self.patches.clone(),
+            extra: self.extra.clone(),
+            ..Init::default()
+        };
+        Desired::of_join(&self.platform, self.host(), &cluster, self.known(), &self.site)
+            .doing("comparing the settings")
+    }
+
+    /// Compares the node with the documents and the credentials.
+    pub(crate) fn compare(&self) -> cli::Result<Judge<'_>> {
+        let mut judge = self.judge();
+        let access = if self.live { Access::Machine } else { Access::Tree };
+        judge.compare(&self.site, &self.desired()?, access).doing("comparing the settings")?;
+        Ok(judge)
     }
 
     pub(crate) fn document(&self, blank: bool) -> cli::Result<String> {

@@ -1,0 +1,244 @@
+//! The settings that kubeadm writes on its own, as its phases print them for Kubernetes 1.34.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use serde_json::Value;
+
+use super::settings::{extra_args, is_zero, items, text};
+use super::{Settings, Source};
+
+pub(super) const PKI: &str = "/etc/kubernetes/pki";
+
+// `{pki}` stands for `certificatesDir`.
+const API_SERVER: &[(&str, &str)] = &[
+    ("--allow-privileged", "true"),
+    ("--authorization-mode", "Node,RBAC"),
+    ("--client-ca-file", "{pki}/ca.crt"),
+    ("--enable-admission-plugins", "NodeRestriction"),
+    ("--enable-bootstrap-token-auth", "true"),
+    ("--etcd-cafile", "{pki}/etcd/ca.crt"),
+    ("--etcd-certfile", "{pki}/apiserver-etcd-client.crt"),
+    ("--etcd-keyfile", "{pki}/apiserver-etcd-client.key"),
+    ("--kubelet-client-certificate", "{pki}/apiserver-kubelet-client.crt"),
+    ("--kubelet-client-key", "{pki}/apiserver-kubelet-client.key"),
+    ("--kubelet-preferred-address-types", "InternalIP,ExternalIP,Hostname"),
+    ("--proxy-client-cert-file", "{pki}/front-proxy-client.crt"),
+    ("--proxy-client-key-file", "{pki}/front-proxy-client.key"),
+    ("--requestheader-allowed-names", "front-proxy-client"),
+    ("--requestheader-client-ca-file", "{pki}/front-proxy-ca.crt"),
+    ("--requestheader-extra-headers-prefix", "X-Remote-Extra-"),
+    ("--requestheader-group-headers", "X-Remote-Group"),
+    ("--requestheader-username-headers", "X-Remote-User"),
+    ("--service-account-key-file", "{pki}/sa.pub"),
+    ("--service-account-signing-key-file", "{pki}/sa.key"),
+    ("--tls-cert-file", "{pki}/apiserver.crt"),
+    ("--tls-private-key-file", "{pki}/apiserver.key"),
+];
+const CONTROLLER_MANAGER: &[(&str, &str)] = &[
+    ("--allocate-node-cidrs", "true"),
+    ("--authentication-kubeconfig", "/etc/kubernetes/controller-manager.conf"),
+    ("--authorization-kubeconfig", "/etc/kubernetes/controller-manager.conf"),
+    ("--bind-address", "127.0.0.1"),
+    ("--client-ca-file", "{pki}/ca.crt"),
+    ("--controllers", "*,bootstrapsigner,tokencleaner"),
+    ("--kubeconfig", "/etc/kubernetes/controller-manager.conf"),
+    ("--leader-elect", "true"),
+    ("--requestheader-client-ca-file", "{pki}/front-proxy-ca.crt"),
+    ("--root-ca-file", "{pki}/ca.crt"),
+    ("--service-account-private-key-file", "{pki}/sa.key"),
+    ("--use-service-account-credentials", "true"),
+];
+const SCHEDULER: &[(&str, &str)] = &[
+    ("--authentication-kubeconfig", "/etc/kubernetes/scheduler.conf"),
+    ("--authorization-kubeconfig", "/etc/kubernetes/scheduler.conf"),
+    ("--bind-address", "127.0.0.1"),
+    ("--kubeconfig", "/etc/kubernetes/scheduler.conf"),
+    ("--leader-elect", "true"),
+];
+const ETCD: &[(&str, &str)] = &[
+    ("--cert-file", "{pki}/etcd/server.crt"),
+    ("--client-cert-auth", "true"),
+    ("--data-dir", "/var/lib/etcd"),
+    ("--key-file", "{pki}/etcd/server.key"),
+    ("--peer-cert-file", "{pki}/etcd/peer.crt"),
+    ("--peer-client-cert-auth", "true"),
+    ("--peer-key-file", "{pki}/etcd/peer.key"),
+    ("--peer-trusted-ca-file", "{pki}/etcd/ca.crt"),
+    ("--snapshot-count", "10000"),
+    ("--trusted-ca-file", "{pki}/etcd/ca.crt"),
+];
+const KUBELET: &[(&str, &str)] = &[
+    ("authentication.anonymous.enabled", "false"),
+    ("authentication.webhook.enabled", "true"),
+    ("authentication.x509.clientCAFile", "{pki}/ca.crt"),
+    ("authorization.mode", "Webhook"),
+    ("healthzBindAddress", "127.0.0.1"),
+    ("healthzPort", "10248"),
+    ("rotateCertificates", "true"),
+    ("staticPodPath", "/etc/kubernetes/manifests"),
+];
+const CLUSTER: &[(&str, &str)] = &[
+    ("caCertificateValidityPeriod", "87600h0m0s"),
+    ("certificateValidityPeriod", "8760h0m0s"),
+    ("certificatesDir", PKI),
+];
+
+/// The settings that kubeadm defaults, or derives from a `ClusterConfiguration` and the node's address.
+pub(super) fn implied(source: Source, cluster: &Value, address: IpAddr) -> Settings {
+    let table = match source {
+        Source::ApiServer => API_SERVER,
+        Source::ControllerManager => CONTROLLER_MANAGER,
+        Source::Scheduler => SCHEDULER,
+        Source::Etcd => ETCD,
+        Source::KubeletConfig => KUBELET,
+        Source::ClusterConfig => CLUSTER,
+        _ => &[],
+    };
+    let pki = cluster["certificatesDir"].as_str().unwrap_or(PKI);
+    let mut settings: Settings =
+        table.iter().map(|(name, value)| ((*name).to_owned(), value.replace("{pki}", pki))).collect();
+    let derived = derived(source, cluster, address).into_iter();
+    settings.extend(derived.map(|(name, value)| (name.to_owned(), value)));
+    if extra_args(&cluster["apiServer"]["extraArgs"]).contains_key("--authorization-config") {
+        settings.remove("--authorization-mode");
+    }
+    settings
+}
+
+fn derived(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'static str, String)> {
+    let loopback: IpAddr =
+        if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+    let url = |address: IpAddr, port: u16| format!("https://{}", SocketAddr::new(address, port));
+    let (networking, etcd) = (&cluster["networking"], &cluster["etcd"]);
+    match source {
+        Source::ApiServer => {
+            let issuer = format!("https://kubernetes.default.svc.{}", text(&networking["dnsDomain"]));
+            let mut flags = vec![("--service-account-issuer", issuer)];
+            if let Some(external) = etcd.get("external") {
+                let servers: Vec<_> = items(&external["endpoints"]).iter().map(text).collect();
+                flags.extend([
+                    ("--etcd-servers", servers.join(",")),
+                    ("--etcd-cafile", text(&external["caFile"])),
+                    ("--etcd-certfile", text(&external["certFile"])),
+                    ("--etcd-keyfile", text(&external["keyFile"])),
+                ]);
+            } else {
+                let advertised = extra_args(&etcd["local"]["extraArgs"]).remove("--advertise-client-urls");
+                flags.push(("--etcd-servers", advertised.unwrap_or_else(|| url(loopback, 2379))));
+            }
+            flags
+        }
+        Source::ControllerManager => vec![("--service-cluster-ip-range", text(&networking["serviceSubnet"]))],
+        Source::Etcd => vec![
+            ("--advertise-client-urls", url(address, 2379)),
+            ("--initial-advertise-peer-urls", url(address, 2380)),
+            ("--listen-client-urls", format!("{},{}", url(loopback, 2379), url(address, 2379))),
+            ("--listen-metrics-urls", format!("http://{}", SocketAddr::new(loopback, 2381))),
+            ("--listen-peer-urls", url(address, 2380)),
+        ],
+        Source::KubeletConfig => {
+            let dns =
+                cluster_dns(&text(&networking["serviceSubnet"])).map(|dns| ("clusterDNS", dns.to_string()));
+            dns.into_iter().chain([("clusterDomain", text(&networking["dnsDomain"]))]).collect()
+        }
+        Source::KubeProxy => vec![("clusterCIDR", text(&networking["podSubnet"]))],
+        _ => Vec::new(),
+    }
+}
+
+/// The tenth address of the first service network.
+fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
+    let first: cidr::Cidr = service_subnets.split(',').next()?.parse().ok()?;
+    Some(match first.address() {
+        IpAddr::V4(address) => Ipv4Addr::from(u32::from(address).checked_add(10)?).into(),
+        IpAddr::V6(address) => Ipv6Addr::from(u128::from(address).checked_add(10)?).into(),
+    })
+}
+
+/// Whether a setting that the documents do not specify is expected all the same: kubeadm writes it
+/// depending on its version or the machine, or it belongs to others.
+pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
+    const VOLUMES: [&str; 11] = [
+        "ca-certs",
+        "etc-ca-certificates",
+        "etc-pki",
+        "etc-pki-ca-trust",
+        "etc-pki-tls-certs",
+        "etcd-data",
+        "flexvolume-dir",
+        "k8s-certs",
+        "kubeconfig",
+        "usr-local-share-ca-certificates",
+        "usr-share-ca-certificates",
+    ];
+    if let Some(volume) = name.strip_prefix("volume ") {
+        return VOLUMES.contains(&volume) || volume.starts_with("etcd-certs");
+    }
+    if let Some(variable) = name.strip_prefix("env ") {
+        return variable.to_lowercase().ends_with("_proxy");
+    }
+    match source {
+        Source::ApiServer | Source::Scheduler => name.starts_with("image"),
+        // Both are empty if the CA's key is kept elsewhere.
+        Source::ControllerManager => {
+            name.starts_with("image")
+                || matches!(name, "--cluster-signing-cert-file" | "--cluster-signing-key-file")
+        }
+        Source::Etcd => {
+            name.starts_with("image")
+                || matches!(
+                    (name.replace("experimental-", "").as_str(), value),
+                    ("--name" | "--initial-cluster" | "--initial-cluster-state", _)
+                        | ("--initial-corrupt-check", "true")
+                        | ("--feature-gates", "InitialCorruptCheck=true")
+                        | ("--watch-progress-notify-interval", "5s")
+                )
+        }
+        Source::KubeletFlags => {
+            matches!(name, "--hostname-override" | "--pod-infra-container-image" | "--register-with-taints")
+        }
+        Source::KubeletConfig => is_zero(value) || name == "resolvConf",
+        Source::KubeProxy => {
+            is_zero(value)
+                || value == "false"
+                || matches!(name, "bindAddress" | "clientConnection.kubeconfig")
+        }
+        Source::ClusterConfig => name.ends_with(".disabled"),
+        // Only the components' flags, volumes and variables have a space in their names.
+        Source::UploadedConfig => !name.contains(' '),
+        Source::Node => name != "taint node-role.kubernetes.io/control-plane:NoSchedule",
+        Source::Options => false,
+        Source::Version | Source::Membership | Source::Certificates => true,
+    }
+}
+
+/// Whether a setting has this value while it is absent.
+pub(super) fn is_default(source: Source, name: &str, value: &str) -> bool {
+    // Fields that are no pointers in Go: kubeadm omits their zero value.
+    const OMITTED_IF_ZERO: [&str; 11] = [
+        "enableContentionProfiling",
+        "eventBurst",
+        "evictionMaxPodGracePeriod",
+        "kernelMemcgNotification",
+        "kubeAPIBurst",
+        "podsPerCore",
+        "protectKernelDefaults",
+        "readOnlyPort",
+        "registryBurst",
+        "runOnce",
+        "serverTLSBootstrap",
+    ];
+    let is_unset = is_zero(value) || value == "false";
+    match (source, name.rsplit(' ').next().unwrap_or(name), value) {
+        (_, "--node-cidr-mask-size" | "--node-cidr-mask-size-ipv4", "24")
+        | (_, "--node-cidr-mask-size" | "--node-cidr-mask-size-ipv6", "64")
+        | (Source::KubeletConfig, "maxPods", "110")
+        | (Source::KubeletConfig, "failSwapOn", "true") => true,
+        (Source::KubeletConfig, ..) => {
+            (value.is_empty() && name != "resolvConf") || (is_unset && OMITTED_IF_ZERO.contains(&name))
+        }
+        (Source::KubeProxy, ..) => value.is_empty(),
+        (Source::ClusterConfig, ..) => is_unset && !name.starts_with("featureGates."),
+        _ => false,
+    }
+}
