@@ -4,14 +4,13 @@ use change::Report;
 use conf::apt::{Form, Source, Sources};
 use node::Machine;
 
-use crate::key;
-use crate::repository::{HELD, Repository, is_dead, is_garbled, same};
+use crate::repository::{Repository, is_dead, is_garbled, minor_of, same};
 use crate::want::{Barred, Want};
+use crate::{key, pin};
 
 const LIST: &str = "/etc/apt/sources.list";
 const PARTS: &str = "/etc/apt/sources.list.d";
 const KEYRINGS: &str = "/etc/apt/keyrings";
-const PIN: &str = "/etc/apt/preferences.d/kubernetes";
 
 /// Every file apt takes sources from.
 pub(crate) struct Files {
@@ -68,13 +67,15 @@ impl Files {
         }
         let chosen = self.choose(want, report);
         let signed_by = chosen.as_ref().and_then(|(_, source)| source.option("signed-by")).map(str::to_owned);
+        // A key that is given must not replace the keys of other repositories.
+        let signed_by = signed_by.filter(|path| want.key.is_none() || !self.is_shared(path, machine, want));
         let keyring = keyring(signed_by.as_deref(), machine, want, &mut barred, report)?;
         match chosen {
             Some(found) => self.mend(&found, keyring.as_deref(), want, report),
             None => self.add(keyring.as_deref().unwrap_or_default(), want, report),
         }
         if want.repository == Repository::Kubernetes {
-            hold(machine, want, report)?;
+            pin::hold(machine, want, report)?;
         }
         Ok(barred)
     }
@@ -91,6 +92,23 @@ impl Files {
         }
     }
 
+    /// The minor version of the Kubernetes repository that is enabled.
+    pub(crate) fn minor(&self) -> Option<u32> {
+        let enabled = self.found(|source| source.enabled);
+        enabled.iter().flat_map(|(_, source)| &source.uris).find_map(|uri| minor_of(uri))
+    }
+
+    /// Whether apt verifies other repositories with this keyring, and it is not the given key already.
+    fn is_shared(&self, keyring: &str, machine: &Machine, want: &Want) -> bool {
+        let is_other = |source: &Source| {
+            let is_foreign =
+                |uri: &String| want.repository.prefix(uri).is_none() && !is_dead(uri, &source.suites);
+            source.option("signed-by") == Some(keyring) && source.uris.iter().any(is_foreign)
+        };
+        let is_given = machine.bytes(keyring).ok().flatten().as_ref() == want.key.map(|key| &key.bytes);
+        !is_given && (keyring == "/etc/apt/trusted.gpg" || !self.found(is_other).is_empty())
+    }
+
     fn found(&self, is: impl Fn(&Source) -> bool) -> Vec<Found> {
         let all = self.files.iter().enumerate();
         all.flat_map(|(at, file)| file.sources.sources().into_iter().map(move |source| (at, source)))
@@ -104,6 +122,10 @@ impl Files {
             self.found(|source| source.enabled && source.uris.iter().any(|uri| is_dead(uri, &source.suites)))
         {
             let file = &mut self.files[at];
+            if !source.uris.iter().all(|uri| is_dead(uri, &source.suites)) {
+                shared_stanza("repository-dead", &file.path, &source, report);
+                continue;
+            }
             let why = "frozen in 2023 and removed in 2024: every update fails";
             let finding = report.mends("repository-dead", why).file(&file.path).line(source.line);
             finding.current(source.uris.join(" ")).reference("kubernetes/release#3524");
@@ -124,6 +146,10 @@ impl Files {
         let chosen = ours.next();
         for (at, source) in ours.filter(|(_, source)| source.enabled) {
             let file = &mut self.files[at];
+            if !source.uris.iter().all(|uri| want.repository.prefix(uri).is_some()) {
+                shared_stanza("repository-twice", &file.path, &source, report);
+                continue;
+            }
             let finding = report.mends("repository-twice", "the same packages come from two sources");
             finding.file(&file.path).line(source.line).current(source.uris.join(" "));
             file.sources.disable(&source);
@@ -136,6 +162,9 @@ impl Files {
         let File { path, sources, .. } = &mut self.files[*at];
         let before = sources.clone();
         let line = source.line;
+        if source.uris.len() > 1 {
+            return shared_stanza("repository-uri", path, source, report);
+        }
         if !source.enabled {
             report.mends("repository", "it is disabled").file(&*path).line(line).current("Enabled: no");
             sources.enable(source);
@@ -147,9 +176,6 @@ impl Files {
                 report.mends(check, why).file(&*path).line(line).current(uri).want(&place);
                 sources.set_uri(source, &place);
             }
-        } else {
-            let finding = report.fails("repository-uri", "it shares a stanza with other repositories");
-            finding.file(&*path).line(line).current(source.uris.join(" ")).fix("give it a stanza of its own");
         }
         let now = [source.suites.join(" "), source.components.join(" ")];
         let [suites, components] = suites(want);
@@ -199,6 +225,12 @@ impl Files {
             self.files.push(File { path, before: String::new(), sources });
         }
     }
+}
+
+/// Reports a stanza that is not edited, because that would change other repositories too.
+fn shared_stanza(check: &str, path: &str, source: &Source, report: &mut Report) {
+    let finding = report.fails(check, "it shares a stanza with other repositories");
+    finding.file(path).line(source.line).current(source.uris.join(" ")).fix("give it a stanza of its own");
 }
 
 /// Suite and component of a repository.
@@ -278,33 +310,5 @@ fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut Report) -> 
         report.mends("key-file", "apt checks its packages with it").file(path);
     }
     report.wanted.push(machine.edited(path, content));
-    Ok(())
-}
-
-/// What is installed stays until the platform says otherwise.
-fn hold(machine: &Machine, want: &Want, report: &mut Report) -> node::Result<()> {
-    let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
-    let held: Vec<_> =
-        conf::dpkg::packages(&status).filter(|package| package.held).map(|package| package.name).collect();
-    let now = machine.text(PIN)?;
-    if now.is_none() && HELD.iter().all(|name| held.iter().any(|held| held == name)) {
-        report.pass("hold", "dpkg holds them").file("/var/lib/dpkg/status").current(HELD.join(" "));
-        return Ok(());
-    }
-    let wanted = format!(
-        "# They go up when the platform says so: kubeadm first, one minor version at a time.\n\
-         Package: {}\nPin: version {}\nPin-Priority: 999\n",
-        HELD.join(" "),
-        want.version
-    );
-    if now.as_deref() == Some(&wanted) {
-        report.pass("hold", "apt stays at the platform's version").file(PIN).current(&want.version);
-    } else {
-        let why =
-            "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
-        let finding = report.mends("hold", why).file(PIN).want(&want.version);
-        finding.reference("https://kubernetes.io/releases/version-skew-policy/");
-        report.wanted.push(machine.edited(PIN, wanted));
-    }
     Ok(())
 }

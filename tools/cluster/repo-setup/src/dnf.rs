@@ -5,7 +5,7 @@ use conf::dnf::{Repo, Repos};
 use node::Machine;
 
 use crate::key;
-use crate::repository::{HELD, Repository, is_dead, is_garbled, same};
+use crate::repository::{HELD, Repository, is_dead, is_garbled, minor_of, same};
 use crate::want::{Barred, Want};
 
 const PARTS: &str = "/etc/yum.repos.d";
@@ -46,11 +46,14 @@ impl Files {
         report: &mut Report,
     ) -> node::Result<Barred> {
         let mut barred = Barred::default();
-        if want.repository == Repository::Kubernetes {
-            self.bury(report);
-        }
-        let chosen = self.choose(want, report);
-        let gpgkey = chosen.as_ref().and_then(|(.., repo)| repo.get("gpgkey")).map(str::to_owned);
+        let old = if want.repository == Repository::Kubernetes { self.bury(want, report) } else { None };
+        let chosen = self.choose(want, report).or(old);
+        let gpgkey = chosen
+            .as_ref()
+            .filter(|(.., repo)| !is_dead_repo(repo))
+            .and_then(|(.., repo)| repo.get("gpgkey"));
+        // A key that is given must not replace the keys of other repositories.
+        let gpgkey = gpgkey.filter(|url| want.key.is_none() || !self.is_shared(url, want)).map(str::to_owned);
         let gpgkey = self::gpgkey(gpgkey.as_deref(), machine, want, &mut barred, report)?;
         match chosen {
             Some(found) => self.mend(&found, &gpgkey, want, report),
@@ -80,16 +83,38 @@ impl Files {
         found
     }
 
-    fn bury(&mut self, report: &mut Report) {
-        let dead =
-            |repo: &Repo| repo.is_enabled() && repo.get("baseurl").is_some_and(|url| is_dead(url, &[]));
-        for (at, place, repo) in self.found(dead) {
+    /// The minor version of the Kubernetes repository that is enabled.
+    pub(crate) fn minor(&self) -> Option<u32> {
+        self.found(Repo::is_enabled).iter().find_map(|(.., repo)| minor_of(repo.get("baseurl")?))
+    }
+
+    /// Whether dnf verifies other repositories with this key file.
+    fn is_shared(&self, gpgkey: &str, want: &Want) -> bool {
+        let is_other = |repo: &Repo| {
+            repo.get("gpgkey").is_some_and(|urls| urls.split_whitespace().any(|url| url == gpgkey))
+                && repo.get("baseurl").is_none_or(|url| want.repository.prefix(url).is_none())
+        };
+        !self.found(is_other).is_empty()
+    }
+
+    /// Disables the frozen repositories. Returns the one that must be reused instead: it has the id that a
+    /// new section would get, and dnf reads only one section of an id.
+    fn bury(&mut self, want: &Want, report: &mut Report) -> Option<Found> {
+        let is_current =
+            |repo: &Repo| repo.get("baseurl").is_some_and(|url| want.repository.prefix(url).is_some());
+        let needs_section = self.found(is_current).is_empty();
+        let is_reused =
+            |repo: &Repo| needs_section && repo.id == want.repository.name() && is_dead_repo(repo);
+        for (at, place, repo) in
+            self.found(|repo| repo.is_enabled() && is_dead_repo(repo) && !is_reused(repo))
+        {
             let file = &mut self.files[at];
             let why = "frozen in 2023 and removed in 2024: every update fails";
             let finding = report.mends("repository-dead", why).file(&file.path).line(repo.line);
             finding.current(repo.get("baseurl").unwrap_or_default()).reference("kubernetes/release#3524");
             file.repos.set(place, "enabled", "0");
         }
+        self.found(is_reused).into_iter().next()
     }
 
     fn choose(&mut self, want: &Want, report: &mut Report) -> Option<Found> {
@@ -149,11 +174,18 @@ impl Files {
                 gpgkey,
             );
         }
-        let excluded = repo.get("exclude").or(repo.get("excludepkgs")).unwrap_or_default();
+        let key = if repo.get("exclude").is_none() && repo.get("excludepkgs").is_some() {
+            "excludepkgs"
+        } else {
+            "exclude"
+        };
+        let excluded = repo.get(key).unwrap_or_default();
         let has = |name: &&str| excluded.split([' ', ',', '\n']).any(|found| found == *name);
         if want.repository == Repository::Kubernetes && !HELD.iter().all(has) {
             let why = "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
-            set("hold", why.into(), "exclude", EXCLUDED);
+            let present = excluded.split([' ', ',', '\n']).filter(|name| !name.is_empty());
+            let names: Vec<_> = present.chain(EXCLUDED.split(' ').filter(|name| !has(name))).collect();
+            set("hold", why.into(), key, &names.join(" "));
         } else if want.repository == Repository::Kubernetes {
             let held = report.pass("hold", "dnf skips them unless told otherwise").file(&*path);
             held.line(repo.line).current(excluded.replace('\n', " "));
@@ -189,6 +221,10 @@ impl Files {
             None => self.files.push(File { path, before: String::new(), repos: Repos::new(section) }),
         }
     }
+}
+
+fn is_dead_repo(repo: &Repo) -> bool {
+    repo.get("baseurl").is_some_and(|url| is_dead(url, &[]))
 }
 
 /// Judges the key, and sees that it is where it ought to be; says what `gpgkey` ought to be.

@@ -53,7 +53,10 @@
 //! - key-file, key-form: the key file is in the wrong place or format; apt needs
 //!   armoured `.asc` or binary `.gpg` files, rpm armoured ones
 //! - hold: nothing keeps kubelet, kubeadm and kubectl at the platform's version
-//!   (`apt-mark hold`, a pin, or `exclude`)
+//!   (`apt-mark hold`, a pin, or `exclude`), or another pin overrides it
+//! - kubernetes-version: the node has joined a cluster with another minor or patch
+//!   version. Nothing is changed, since the next package upgrade would replace the
+//!   kubelet. To upgrade the node by hand with `kubeadm upgrade`, use `--force`
 //!
 //! Set the expected keys with `--fingerprint` and `--docker-fingerprint`. Without
 //! them, a key that is not upstream's is a warning.
@@ -67,15 +70,17 @@
 //!
 //! # Exit status
 //!
-//! 0 no problems found (warnings are allowed), or done; 1 findings, changes
-//! pending, an invalid, expired, revoked or unexpected key (nothing is changed), or
-//! `undo` refused because a file was changed since; 2 invalid arguments or
-//! document, or no key; 3 another run is active, or a file cannot be read or
-//! written: try again.
+//! 0 no problems found (warnings are allowed), or done; 1 findings, also those that
+//! `apply` cannot fix, changes pending, a bad key or a joined node of another
+//! version (nothing is changed), or `undo` refused because a file was changed since;
+//! 2 invalid arguments or document, or no key; 3 another run is active, or a file
+//! cannot be read or written: try again.
 //!
 //! # Notes
 //!
 //! An existing source that uses a mirror keeps it, unless you set `--mirror`.
+//! Repositories that `--with` does not name are left as they are, and so are the
+//! pins, exclusions and key files of other packages.
 //!
 //! Pin the key by its fingerprint. The key's own signatures are not verified here;
 //! apt and rpm do that.
@@ -85,7 +90,9 @@
 
 mod apt;
 mod dnf;
+mod joined;
 mod key;
+mod pin;
 mod repository;
 mod system;
 mod want;
@@ -160,6 +167,9 @@ struct Job {
     /// Expected fingerprint of the Docker key; may be repeated
     #[arg(long, value_name = "HEX", value_parser = fingerprint)]
     docker_fingerprint: Vec<String>,
+    /// Change the version of a node that has joined, to upgrade it by hand
+    #[arg(long)]
+    force: bool,
     /// The platform document; standard input if `-`
     #[arg(default_value = "-")]
     file: Input,
@@ -197,7 +207,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
-            let Looked { tree, mut report, .. } = job.look(None)?;
+            let Looked { tree, mut report, .. } = job.look(&job.inputs()?, None)?;
             if job.has_programs_alone().doing("looking at the machine")? {
                 report.findings.clear();
                 let why = "the kubelet here is a plain binary, not a package, as kubespray installs it";
@@ -206,20 +216,20 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             change_options::check(&tree, &report, out)
         }
         Verb::Plan(job) => {
-            let looked = job.look(None)?.with_keys()?;
-            if looked.barred.by_key {
+            let looked = job.look(&job.inputs()?, None)?;
+            if looked.is_refused()? {
                 return looked.refuse(out);
             }
-            change_options::warn_of_the_rest(&looked.report);
-            change_options::plan(&looked.tree, &looked.report.wanted, out)
+            change_options::plan_report(&looked.tree, &looked.report, out)
         }
         Verb::Apply { job, keep } => {
-            let looked = job.look(Some(out))?.with_keys()?;
-            if looked.barred.by_key {
+            let inputs = job.inputs()?;
+            let looked = job.look(&inputs, Some(out))?;
+            if looked.is_refused()? {
                 return looked.refuse(out);
             }
-            change_options::warn_of_the_rest(&looked.report);
-            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)
+            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            change_options::verify(&looked.report, &job.look(&inputs, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(TOOL, out),
     }
@@ -235,7 +245,18 @@ struct Looked {
     barred: Barred,
 }
 
+/// The document and the keys, read once: they may come through a pipe.
+struct Inputs {
+    platform: Platform,
+    keys: [Option<Given>; 2],
+}
+
 impl Job {
+    fn inputs(&self) -> cli::Result<Inputs> {
+        let platform = self.file.document(platform::parse)?;
+        Ok(Inputs { platform, keys: [given(self.key.as_deref())?, given(self.docker_key.as_deref())?] })
+    }
+
     /// Whether somebody put the kubelet there without a package.
     fn has_programs_alone(&self) -> node::Result<bool> {
         let machine = Machine::tree(&self.place.root);
@@ -245,9 +266,8 @@ impl Job {
     }
 
     /// Looks at the machine; who is about to change it clears up after a killed run first.
-    fn look(&self, recover: Option<&mut Out>) -> cli::Result<Looked> {
-        let platform = self.file.document(platform::parse)?;
-        let host = self.place.host_of(&platform)?;
+    fn look(&self, inputs: &Inputs, recover: Option<&mut Out>) -> cli::Result<Looked> {
+        let host = self.place.host_of(&inputs.platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
             change_options::recover(&tree, out)?;
@@ -255,7 +275,7 @@ impl Job {
         let mut report = Report::new(TOOL, &host.name);
         let mut barred = Barred::default();
         if host.is(Role::ControlPlane) || host.is(Role::Worker) {
-            self.look_at(&platform, host, &mut report, &mut barred)?;
+            self.look_at(inputs, host, &mut report, &mut barred)?;
         } else {
             report.not_applicable("repository", "no kubelet runs here");
         }
@@ -264,7 +284,7 @@ impl Job {
 
     fn look_at(
         &self,
-        platform: &Platform,
+        Inputs { platform, keys }: &Inputs,
         host: &Host,
         report: &mut Report,
         barred: &mut Barred,
@@ -272,17 +292,21 @@ impl Job {
         const DOING: &str = "looking at the machine";
         let machine = Machine::tree(&self.place.root);
         let system = System::of(self.os.as_deref(), &machine, host)?;
-        let keys = [given(self.key.as_deref())?, given(self.docker_key.as_deref())?];
         let mut apt = apt::Files::load(&machine).doing(DOING)?;
         let mut dnf = dnf::Files::load(&machine).doing(DOING)?;
         apt.judge(report);
         for repository in &self.with {
-            let want = self.want(*repository, &system, platform, host, &keys)?;
+            let want = self.want(*repository, &system, platform, host, keys)?;
+            if *repository == Repository::Kubernetes && !self.force {
+                let (cluster, configured) = (&platform.cluster.kubernetes, apt.minor().or(dnf.minor()));
+                barred.by_version |=
+                    joined::is_other_version(&self.place, &want, cluster, configured, report)?;
+            }
             let found = match system.family {
                 Family::RedHat => dnf.set_up(&machine, &want, report),
                 _ => apt.set_up(&machine, &want, report),
             };
-            let Barred { by_key, missing } = found.doing(DOING)?;
+            let Barred { by_key, missing, .. } = found.doing(DOING)?;
             barred.by_key |= by_key;
             barred.missing.extend(missing);
         }
@@ -335,24 +359,25 @@ fn given(path: Option<&Path>) -> cli::Result<Option<Given>> {
 }
 
 impl Looked {
-    /// Refuses where no key is to be had.
-    fn with_keys(self) -> cli::Result<Self> {
-        if self.barred.missing.is_empty() {
-            return Ok(self);
+    /// Whether a guard forbids all changes. A missing key is an error.
+    fn is_refused(&self) -> cli::Result<bool> {
+        if self.barred.by_version || self.barred.missing.is_empty() {
+            return Ok(self.barred.by_version || self.barred.by_key);
         }
         let hint = "fetch it, compare its fingerprint, and give it with --key or --docker-key";
         Err(Error::invalid_all("looking for keys", &self.barred.missing).hint(hint))
     }
 
-    /// A key that is no good is trusted by nobody: nothing is touched.
+    /// Prints the findings that forbid all changes: a bad key, or another version on a joined node.
     fn refuse(&self, out: &mut Out) -> cli::Result {
         let findings = self.report.findings.iter().map(|judged| &judged.finding);
-        let bad: Vec<_> = findings
-            .filter(|finding| finding.status == Status::Fail && finding.check.starts_with("key"))
-            .collect();
+        let is_guard =
+            |check: &str| check == joined::CHECK || (self.barred.by_key && check.starts_with("key"));
+        let bad: Vec<_> =
+            findings.filter(|finding| finding.status == Status::Fail && is_guard(&finding.check)).collect();
         bad.iter().try_for_each(|finding| out.emit(*finding))?;
         for finding in bad {
-            let file = finding.file.as_deref().unwrap_or("the key");
+            let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));
         }
         Ok(Answer::No)

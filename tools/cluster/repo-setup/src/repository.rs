@@ -17,6 +17,10 @@ pub(crate) enum Repository {
 /// What every place of a minor version's packages holds.
 const STREAM: &str = "/core:/stable:/v";
 
+/// The releases that the suites of apt.kubernetes.io were named after.
+const OLD_RELEASES: [&str; 9] =
+    ["jessie", "lucid", "precise", "squeeze", "stretch", "trusty", "wheezy", "xenial", "yakkety"];
+
 /// Packages that go up when the platform does, and not before.
 pub(crate) const HELD: [&str; 3] = ["kubelet", "kubeadm", "kubectl"];
 
@@ -95,7 +99,16 @@ impl Repository {
 /// Places where packages of Kubernetes were before 2024, and their copies: nothing new comes there.
 pub(crate) fn is_dead(uri: &str, suites: &[String]) -> bool {
     let google = uri.contains("packages.cloud.google.com") && uri.contains("kubernetes");
-    google || uri.contains("apt.kubernetes.io") || suites.iter().any(|suite| suite.starts_with("kubernetes-"))
+    let is_old_suite = |suite: &String| {
+        let release = suite.strip_prefix("kubernetes-").and_then(|rest| rest.split('-').next());
+        release.is_some_and(|release| OLD_RELEASES.contains(&release))
+    };
+    google || uri.contains("apt.kubernetes.io") || suites.iter().any(is_old_suite)
+}
+
+/// The minor version in the URL of a Kubernetes repository.
+pub(crate) fn minor_of(uri: &str) -> Option<u32> {
+    uri.split_once(STREAM)?.1.strip_prefix("1.")?.split('/').next()?.parse().ok()
 }
 
 /// Whether bytes that are no UTF-8 became marks: written back they would be lost.
@@ -135,5 +148,6 @@ mod tests {
         assert!(is_dead("https://mirrors.example/kubernetes/apt/", &suite("kubernetes-xenial")));
         assert!(is_dead("https://packages.cloud.google.com/yum/repos/kubernetes-el7-x86_64", &[]));
         assert!(!is_dead("https://packages.cloud.google.com/apt", &suite("cloud-sdk")));
+        assert!(!is_dead("https://apt.company.test/", &suite("kubernetes-tools")));
     }
 }

@@ -61,6 +61,8 @@ impl Want<'_> {
 pub(crate) struct Barred {
     /// A key is no good; the report says which and why.
     pub(crate) by_key: bool,
+    /// The node has joined with another version; the report says which.
+    pub(crate) by_version: bool,
     /// Keys that are nowhere, and where upstream has them.
     pub(crate) missing: Vec<String>,
 }
