@@ -27,13 +27,21 @@ pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut
         Err(refusal) => return refused(&refusal, "guard", &mut Steps::new(out)),
     };
     let journal = match journal_of(job, reach, &look, journal).and_then(|journal| {
-        guard::allows(&look, reach.host, &reach.api_host, journal.member.as_ref(), job.force)?;
+        guard::allows(
+            &look,
+            reach.platform,
+            reach.host,
+            &reach.api_host,
+            journal.member.as_ref(),
+            job.force,
+        )?;
         Ok(journal)
     }) {
         Ok(journal) => journal,
         Err(refusal) => return refused(&refusal, "guard", &mut Steps::new(out)),
     };
     let mut left = false;
+    let is_unfinished = !journal.steps.is_empty();
     let mut change = |target: String, action: Action| {
         left = true;
         out.emit(&changed(target, action))
@@ -53,7 +61,10 @@ pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut
     if same_node(&look, &journal).is_some() {
         change(format!("node/{name}"), Action::Delete)?;
     }
-    Ok(Answer::from(!left))
+    if is_unfinished && !left {
+        cli::note("an interrupted run is not finished: apply prints the next steps");
+    }
+    Ok(Answer::from(!left && !is_unfinished))
 }
 
 /// Does what is left to do.
@@ -75,7 +86,8 @@ pub(crate) fn apply(
         Ok(journal) => journal,
         Err(refusal) => return refused(&refusal, "guard", &mut steps),
     };
-    let allowed = guard::allows(&look, reach.host, &reach.api_host, journal.member.as_ref(), job.force);
+    let allowed =
+        guard::allows(&look, reach.platform, reach.host, &reach.api_host, journal.member.as_ref(), job.force);
     if let Err(refusal) = allowed {
         return refused(&refusal, "guard", &mut steps);
     }
@@ -129,6 +141,20 @@ pub(crate) fn apply(
     Ok(Answer::Yes)
 }
 
+/// Answers for a replacement that has finished, provided that it was one in this cluster.
+pub(crate) fn finished(job: &Job, reach: &Reach, journal: &Journal, out: &mut Out) -> cli::Result {
+    let deadline = Instant::now() + PATIENCE.min(*job.timeout);
+    if let Err(refusal) = reach.same_cluster(journal, &reach.cluster(deadline)?) {
+        return refused(&refusal, "guard", &mut Steps::new(out));
+    }
+    if reach.api.get::<Node>(&Node::path(&journal.node), deadline).is_ok() {
+        let message =
+            format!("{} was replaced before, and a new node of that name is left running", journal.node);
+        cli::warn_hint(message, "to remove that one too, use --again");
+    }
+    Ok(Answer::Yes)
+}
+
 /// Uncordons, if etcd and the cluster still have it.
 pub(crate) fn undo(
     job: &Job,
@@ -139,6 +165,11 @@ pub(crate) fn undo(
 ) -> cli::Result {
     let deadline = Instant::now() + PATIENCE.min(*job.timeout);
     let mut steps = Steps::new(out);
+    if journal.cluster.is_some()
+        && let Err(refusal) = reach.same_cluster(&journal, &reach.cluster(deadline)?)
+    {
+        return refused(&refusal, "undo", &mut steps);
+    }
     if journal.state == State::Undone {
         return Ok(Answer::Yes);
     }
@@ -182,7 +213,8 @@ pub(crate) fn refused(refusal: &Refusal, step: &str, steps: &mut Steps) -> cli::
 
 /// The journal that is under way, or a new one of what is there.
 fn journal_of(job: &Job, reach: &Reach, look: &Look, kept: Option<Journal>) -> Result<Journal, Refusal> {
-    if let Some(journal) = kept.filter(|journal| journal.state == State::Begun) {
+    if let Some(mut journal) = kept.filter(|journal| journal.state == State::Begun) {
+        reach.same_cluster(&journal, &look.cluster)?;
         if let Some((etcd, member)) = look.etcd.as_ref().zip(journal.member.as_ref())
             && format!("{:x}", etcd.members.cluster) != member.cluster
         {
@@ -192,18 +224,39 @@ fn journal_of(job: &Job, reach: &Reach, look: &Look, kept: Option<Journal>) -> R
             );
             return Err(Refusal { word: "guard", why, hint: None });
         }
+        match (same_node(look, &journal), &look.node) {
+            // The node may have been uncordoned, and received pods, since the run was interrupted.
+            (Some(node), _) => {
+                if !node.spec.unschedulable {
+                    journal.reopen(Step::Cordon);
+                    journal.cordoned = true;
+                }
+                if !node.spec.unschedulable || guard::leaving(&look.pods).next().is_some() {
+                    journal.reopen(Step::Drain);
+                }
+            }
+            // Before the last step, a successor cannot be the result of this replacement.
+            (None, Some(other)) if !journal.has_begun(Step::Node) => {
+                let why = format!("the journal is about another node named {}", other.metadata.name);
+                return Err(guard::other_target(why));
+            }
+            _ => {}
+        }
         return Ok(journal);
     }
     let member = match &look.etcd {
         None => None,
-        Some(etcd) => guard::member(etcd, reach.host, job.peer_url.as_deref())?.map(|member| Member {
-            id: format!("{:x}", member.id),
-            cluster: format!("{:x}", etcd.members.cluster),
-            peer_urls: member.peer_urls.clone(),
-        }),
+        Some(etcd) => {
+            guard::member(etcd, reach.platform, reach.host, job.peer_url.as_deref())?.map(|member| Member {
+                id: format!("{:x}", member.id),
+                cluster: format!("{:x}", etcd.members.cluster),
+                peer_urls: member.peer_urls.clone(),
+            })
+        }
     };
     Ok(Journal {
-        node: reach.host.name.clone(),
+        node: look.node.as_ref().map_or(&reach.host.name, |node| &node.metadata.name).clone(),
+        cluster: Some(look.cluster.clone()),
         uid: look.node.as_ref().map(|node| node.metadata.uid.clone()),
         cordoned: look.node.as_ref().is_some_and(|node| !node.spec.unschedulable),
         member,
@@ -283,7 +336,7 @@ impl Work<'_> {
         let mut blocked = String::new();
         loop {
             let doing = format!("draining {}", journal.node);
-            let pods = match self.reach.pods(self.soon()) {
+            let pods = match self.reach.pods(&journal.node, self.soon()) {
                 // An API server that restarts keeps nobody from going on.
                 Err(error) if error.kind() == Kind::Unavailable && Instant::now() + PAUSE < self.deadline => {
                     self.wait()?;
@@ -392,6 +445,14 @@ impl Work<'_> {
                 cli::warn(format!("another node named {} has joined since: not removed", journal.node));
             }
             Err(error) => return Err(error).doing(format!("deleting node {}", journal.node)),
+        }
+        // A finalizer keeps the node after its deletion was accepted.
+        while node_now(self.reach, journal, self.soon())?.is_some() {
+            if Instant::now() + PAUSE >= self.deadline {
+                let why = "time limit reached, and the node still exists: check its finalizers";
+                return Err(Error::unavailable(format!("deleting node {}", journal.node), why));
+            }
+            self.wait()?;
         }
         Ok(Ok(()))
     }

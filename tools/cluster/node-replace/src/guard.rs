@@ -4,8 +4,9 @@ use std::net::IpAddr;
 
 use etcd::{Member, Quorum};
 use kube::Pod;
-use platform::{Host, Role};
+use platform::{Host, Platform, Role};
 
+use crate::identify::is_host;
 use crate::journal;
 use crate::look::{Etcd, Look};
 
@@ -21,6 +22,12 @@ fn guard(why: String) -> Refusal {
     Refusal { word: "guard", why, hint: None }
 }
 
+/// Refuses a cluster or node that the journal or the document is not about.
+pub(crate) fn other_target(why: String) -> Refusal {
+    let hint = Some("check --kubeconfig and --node; for another cluster or node, use another --journal");
+    Refusal { word: "other-target", why, hint }
+}
+
 /// Pods that must go: those of daemon sets would come back, static pods are the kubelet's own.
 pub(crate) fn leaving(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
     pods.iter().filter(|pod| !pod.is_mirror() && !pod.is_of_daemon_set())
@@ -29,6 +36,7 @@ pub(crate) fn leaving(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
 /// The member of etcd on a host, by its peer URL: its address, or the URL that was named.
 pub(crate) fn member<'a>(
     etcd: &'a Etcd,
+    platform: &Platform,
     host: &Host,
     peer_url: Option<&str>,
 ) -> Result<Option<&'a Member>, Refusal> {
@@ -36,14 +44,12 @@ pub(crate) fn member<'a>(
         let found = etcd.members.at_peer_url(url);
         return found.map(Some).ok_or_else(|| guard(format!("no member of etcd has the peer URL {url}")));
     }
-    let addresses: Vec<String> = host.addresses().map(|address| address.to_string()).collect();
-    let own = |member: &&Member| {
-        member.peer_hosts().any(|peer| peer == host.name || addresses.iter().any(|address| address == peer))
-    };
+    let own = |member: &&Member| member.peer_hosts().any(|peer| is_host(platform, host, peer));
+    let is_named = |member: &&Member| member.name.as_ref().is_some_and(|name| is_host(platform, host, name));
     let found: Vec<_> = etcd.members.list.iter().filter(own).collect();
     let hint = Some("name the right one with --peer-url; etcd-check lists them");
     match found.as_slice() {
-        [] => match etcd.members.list.iter().find(|member| member.name.as_deref() == Some(&host.name)) {
+        [] => match etcd.members.list.iter().find(is_named) {
             // A name is not enough: it may be the successor's, on another machine.
             Some(named) => Err(Refusal {
                 hint,
@@ -105,12 +111,13 @@ pub(crate) fn asked(server: &str, hostname: &str) -> String {
 /// Whether the cluster can spare a node; what has been done already is asked no more.
 pub(crate) fn allows(
     look: &Look,
+    platform: &Platform,
     host: &Host,
     api_host: &str,
     member: Option<&journal::Member>,
     force: bool,
 ) -> Result<(), Refusal> {
-    if host.name == api_host || host.addresses().any(|address| address.to_string() == api_host) {
+    if is_host(platform, host, api_host) {
         return Err(Refusal {
             hint: Some("use one whose server is another control plane, or the virtual address"),
             ..guard(format!("the kubeconfig points to {}, the node to be removed", host.name))
@@ -168,8 +175,12 @@ mod tests {
     const PLATFORM: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
+    fn lab() -> Platform {
+        platform::parse(PLATFORM).unwrap()
+    }
+
     fn host(name: &str) -> Host {
-        platform::parse(PLATFORM).unwrap().host(name).unwrap().clone()
+        lab().host(name).unwrap().clone()
     }
 
     /// Members at the addresses of cp1 to cp3 and beyond, with those alive.
@@ -201,6 +212,7 @@ mod tests {
             node: Some(node),
             pods: serde_json::from_value(pods).unwrap(),
             control_planes: 2,
+            cluster: String::new(),
             etcd: Some(etcd(3, &[1, 2, 3])),
         }
     }
@@ -214,24 +226,34 @@ mod tests {
     #[test]
     fn a_member_is_known_by_its_peer_url_and_never_by_its_name_alone() {
         let three = etcd(3, &[1, 2, 3]);
-        assert_eq!(member(&three, &host("cp2"), None).unwrap().unwrap().id, 2);
-        assert_eq!(member(&three, &host("w1"), None), Ok(None));
+        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        assert_eq!(member(&three, &lab(), &host("w1"), None), Ok(None));
         let mut elsewhere = three.clone();
         elsewhere.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
-        assert_eq!(member(&elsewhere, &host("cp2"), None).unwrap_err().word, "guard");
-        let named = member(&elsewhere, &host("cp2"), Some("https://10.77.0.29:2380"));
+        assert_eq!(member(&elsewhere, &lab(), &host("cp2"), None).unwrap_err().word, "guard");
+        let named = member(&elsewhere, &lab(), &host("cp2"), Some("https://10.77.0.29:2380"));
         assert_eq!(named.unwrap().unwrap().id, 2);
-        assert!(member(&elsewhere, &host("cp2"), Some("https://10.77.0.28:2380")).is_err());
+        assert!(member(&elsewhere, &lab(), &host("cp2"), Some("https://10.77.0.28:2380")).is_err());
         let mut twice = three.clone();
         twice.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
-        assert!(member(&twice, &host("cp2"), None).unwrap_err().why.contains("several"));
+        assert!(member(&twice, &lab(), &host("cp2"), None).unwrap_err().why.contains("several"));
+    }
+
+    #[test]
+    fn a_member_is_known_by_the_full_name_of_its_host() {
+        let mut three = etcd(3, &[1, 2, 3]);
+        three.members.list[1].name = Some("cp2.dc.test".into());
+        three.members.list[1].peer_urls = vec!["https://cp2.dc.test:2380".into()];
+        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        three.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
+        assert_eq!(member(&three, &lab(), &host("cp2"), None).unwrap_err().word, "guard");
     }
 
     #[test]
     fn a_member_that_never_started_has_no_name_and_is_found_all_the_same() {
         let mut unstarted = etcd(3, &[1, 3]);
         unstarted.members.list[1].name = None;
-        assert_eq!(member(&unstarted, &host("cp2"), None).unwrap().unwrap().id, 2);
+        assert_eq!(member(&unstarted, &lab(), &host("cp2"), None).unwrap().unwrap().id, 2);
     }
 
     #[test]
@@ -258,23 +280,23 @@ mod tests {
 
     #[test]
     fn the_last_control_plane_and_the_one_that_is_asked_stay() {
-        let all = |look: &Look, at: &str| allows(look, &host("cp2"), at, Some(&kept(2)), false);
+        let all = |look: &Look, at: &str| allows(look, &lab(), &host("cp2"), at, Some(&kept(2)), false);
         let well = look("True", json!([pod("a", Some("ReplicaSet"))]));
         assert_eq!(all(&well, "10.77.0.100"), Ok(()));
         assert!(all(&well, "10.77.0.22").unwrap_err().why.contains("the node to be removed"));
-        assert!(all(&well, "cp2").is_err());
+        assert!(all(&well, "cp2").is_err() && all(&well, "CP2.dc.test").is_err());
         for here in ["127.0.0.1", "::1", "localhost"] {
             assert!(all(&well, &asked(here, "CP2.lan\n")).is_err(), "{here}");
             assert_eq!(all(&well, &asked(here, "cp1\n")), Ok(()));
         }
         let last = Look { control_planes: 0, ..look("True", json!([])) };
         assert!(all(&last, "10.77.0.100").unwrap_err().why.contains("no control plane other than"));
-        assert!(allows(&last, &host("w1"), "10.77.0.100", None, false).is_ok());
+        assert!(allows(&last, &lab(), &host("w1"), "10.77.0.100", None, false).is_ok());
     }
 
     #[test]
     fn pods_that_would_be_lost_or_never_confirm_need_force() {
-        let all = |look: &Look, force| allows(look, &host("cp2"), "vip", Some(&kept(2)), force);
+        let all = |look: &Look, force| allows(look, &lab(), &host("cp2"), "vip", Some(&kept(2)), force);
         let naked = look("True", json!([pod("a", None)]));
         assert!(all(&naked, false).unwrap_err().why.contains("n/a"));
         assert_eq!(all(&naked, true), Ok(()));
@@ -292,8 +314,11 @@ mod tests {
     fn force_does_not_make_up_for_quorum() {
         let mut hurt = look("True", json!([]));
         hurt.etcd = Some(etcd(3, &[1, 2]));
-        assert_eq!(allows(&hurt, &host("cp2"), "vip", Some(&kept(2)), true).unwrap_err().word, "quorum");
+        assert_eq!(
+            allows(&hurt, &lab(), &host("cp2"), "vip", Some(&kept(2)), true).unwrap_err().word,
+            "quorum"
+        );
         // The member is gone already: nothing is asked of etcd any more.
-        assert_eq!(allows(&hurt, &host("cp2"), "vip", Some(&kept(9)), true), Ok(()));
+        assert_eq!(allows(&hurt, &lab(), &host("cp2"), "vip", Some(&kept(9)), true), Ok(()));
     }
 }

@@ -51,7 +51,11 @@ impl Step {
 /// What is to be done, and what has been.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Journal {
+    /// The node's name as it is registered.
     pub(crate) node: String,
+    /// The uid of the namespace kube-system, or else the server's URL. Earlier releases wrote none.
+    #[serde(default)]
+    pub(crate) cluster: Option<String>,
     /// The node's uid; `None` if there was no node.
     pub(crate) uid: Option<String>,
     /// Whether it is we who cordoned it.
@@ -91,6 +95,11 @@ impl Journal {
 
     pub(crate) fn has_ended(&self, step: Step) -> bool {
         self.steps.iter().any(|done| done.step == step && done.ended)
+    }
+
+    /// Makes a step run again, if it has ended.
+    pub(crate) fn reopen(&mut self, step: Step) {
+        self.steps.iter_mut().filter(|done| done.step == step).for_each(|done| done.ended = false);
     }
 
     fn note(&mut self, step: Step, ended: bool) {
@@ -163,6 +172,7 @@ mod tests {
         assert_eq!(member.number(), 0x8e9e_05c5_2164_694d);
         let mut journal = Journal {
             node: "cp2".into(),
+            cluster: Some("c-1".into()),
             uid: Some("17".into()),
             cordoned: true,
             member: Some(member),

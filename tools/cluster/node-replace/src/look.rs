@@ -8,10 +8,11 @@ use cli::{Context, Error};
 use etcd::{Members, Tls};
 use fault::{Fault, Kind};
 use kube::{Node, Pod};
-use platform::{Host, Platform, Role};
+use platform::{Host, Platform};
 
-use crate::Job;
 use crate::guard::{self, Refusal};
+use crate::journal::Journal;
+use crate::{Job, identify};
 
 /// etcd's port for clients.
 const PORT: u16 = 2379;
@@ -25,7 +26,10 @@ const ELECTION: Duration = Duration::from_secs(6);
 /// Whom to ask, and about whom.
 #[derive(Debug)]
 pub(crate) struct Reach<'a> {
+    pub(crate) platform: &'a Platform,
     pub(crate) host: &'a Host,
+    /// The node's name as the user gave it.
+    given: String,
     pub(crate) api: kube::Client,
     /// The address or name of whom the kubeconfig asks.
     pub(crate) api_host: String,
@@ -37,6 +41,8 @@ pub(crate) struct Reach<'a> {
 /// What there is.
 #[derive(Debug, Default)]
 pub(crate) struct Look {
+    /// The cluster's identity, as a journal records it.
+    pub(crate) cluster: String,
     /// The node; `None` if there is none of its name.
     pub(crate) node: Option<Node>,
     /// The pods on it.
@@ -59,7 +65,7 @@ pub(crate) struct Etcd {
 }
 
 impl<'a> Reach<'a> {
-    pub(crate) fn new(job: &Job, platform: &Platform, host: &'a Host) -> cli::Result<Self> {
+    pub(crate) fn new(job: &Job, platform: &'a Platform, host: &'a Host) -> cli::Result<Self> {
         let path = &job.kubeconfig;
         let config = kube::Config::load(path)
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
@@ -67,9 +73,10 @@ impl<'a> Reach<'a> {
         let pair = job.cert.as_deref().zip(job.key.as_deref());
         let tls = Tls::files(job.ca.as_deref(), pair).doing("reading certificates")?;
         let scheme = if job.ca.is_some() { "https" } else { "http" };
-        let urls = match host.is(Role::Etcd) {
+        let members = identify::etcd_hosts(platform);
+        let urls = match members.iter().any(|member| member.name == host.name) {
             false => Vec::new(),
-            true if job.endpoints.is_empty() => platform.with_role(Role::Etcd).filter_map(url_of).collect(),
+            true if job.endpoints.is_empty() => members.into_iter().filter_map(url_of).collect(),
             true => {
                 let whole = |text: &String| text.contains("://");
                 let url =
@@ -78,7 +85,34 @@ impl<'a> Reach<'a> {
             }
         };
         let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        Ok(Self { host, api, api_host: guard::asked(config.host(), &hostname), urls, tls })
+        let api_host = guard::asked(config.host(), &hostname);
+        Ok(Self { platform, host, given: job.node.clone(), api, api_host, urls, tls })
+    }
+
+    /// The uid of the namespace kube-system, which a cluster keeps for life. The server's URL stands in
+    /// for users who may not read it.
+    pub(crate) fn cluster(&self, deadline: Instant) -> cli::Result<String> {
+        #[derive(serde::Deserialize)]
+        struct Namespace {
+            metadata: kube::Meta,
+        }
+        match self.api.get::<Namespace>("/api/v1/namespaces/kube-system", deadline) {
+            Ok(namespace) => Ok(namespace.metadata.uid),
+            Err(error) if error.is_not_found() || error.is_denied() => Ok(self.api.server().to_owned()),
+            Err(error) => Err(error).doing(format!("asking {}", self.api.server())),
+        }
+    }
+
+    /// Refuses a journal that was written for another cluster.
+    pub(crate) fn same_cluster(&self, journal: &Journal, cluster: &str) -> Result<(), Refusal> {
+        match journal.cluster.as_deref() {
+            Some(recorded) if recorded != cluster && recorded != self.api.server() => {
+                Err(guard::other_target(format!(
+                    "the journal is about the cluster {recorded}, this one is {cluster}"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Looks at everything; etcd first, since without its majority the API answers nobody.
@@ -89,16 +123,24 @@ impl<'a> Reach<'a> {
         }
         let asking = || format!("asking {}", self.api.server());
         let nodes: Vec<Node> = self.api.list("/api/v1/nodes", "", deadline).doing(asking())?;
-        let own = |node: &Node| node.metadata.name == self.host.name;
+        let cluster = self.cluster(deadline)?;
+        let found = identify::same_platform(self.platform, &nodes)
+            .and_then(|()| identify::node(self.platform, self.host, &self.given, &nodes));
+        let node = match found {
+            Ok(node) => node.cloned(),
+            Err(refusal) => return Ok(Err(refusal)),
+        };
+        let name = node.as_ref().map(|node| node.metadata.name.as_str());
+        let own = |node: &Node| Some(node.metadata.name.as_str()) == name;
         let control_planes =
             nodes.iter().filter(|node| !own(node) && node.is_control_plane() && node.is_ready()).count();
-        let node = nodes.into_iter().find(own);
-        let pods = if node.is_some() { self.pods(deadline).doing(asking())? } else { Vec::new() };
-        Ok(Ok(Look { node, pods, control_planes, etcd }))
+        let pods =
+            name.map(|name| self.pods(name, deadline)).transpose().doing(asking())?.unwrap_or_default();
+        Ok(Ok(Look { cluster, node, pods, control_planes, etcd }))
     }
 
-    pub(crate) fn pods(&self, deadline: Instant) -> kube::Result<Vec<Pod>> {
-        let query = format!("fieldSelector=spec.nodeName%3D{}", self.host.name);
+    pub(crate) fn pods(&self, node: &str, deadline: Instant) -> kube::Result<Vec<Pod>> {
+        let query = format!("fieldSelector=spec.nodeName%3D{node}");
         self.api.list("/api/v1/pods", &query, deadline)
     }
 

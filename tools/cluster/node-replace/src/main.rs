@@ -35,7 +35,8 @@
 //!   control plane is ready, the kubeconfig points to the node itself, or its etcd
 //!   member cannot be identified; and, unless you use `--force`, if nothing would
 //!   recreate some of its pods, or the node does not answer, so that its pods
-//!   cannot confirm that they have stopped
+//!   cannot confirm that they have stopped. It is `other-target` if the journal was
+//!   written for another cluster or node, or no node has an address of the platform
 //! - cordon: no new pods are scheduled on the node
 //! - drain: evicts the pods, retries while a `PodDisruptionBudget` prevents it, and
 //!   waits until they are gone. Pods of daemon sets and static pods stay. With
@@ -49,17 +50,22 @@
 //!
 //! # Exit status
 //!
-//! 0 done, now or before; 1 changes pending (`plan`), or refused (`quorum` or
-//! `guard` in the step record); 2 invalid arguments, document or credentials; 3 a
-//! server does not answer, another run is active, or the time limit is reached: try
-//! again.
+//! 0 done, now or before; 1 changes pending (`plan`), or refused (`quorum`, `guard`
+//! or `other-target` in the step record); 2 invalid arguments, document or
+//! credentials; 3 a server does not answer, another run is active, or the time limit
+//! is reached: try again.
 //!
 //! # Notes
+//!
+//! The node may be registered by the host's short name, full name or address. If
+//! several nodes match, or only one of another name has the host's address, the run
+//! is refused.
 //!
 //! If you use `--force` on a node that is still running, its pods may run twice.
 //! Files in emptyDir volumes are lost.
 //!
-//! `undo` uncordons the node. It works until the etcd member is removed.
+//! `undo` uncordons the node. It works until the etcd member is removed, and only in
+//! the cluster that the journal names by the uid of the namespace kube-system.
 //!
 //! If the new machine has another address, remove the old node first. Then change
 //! the platform document and render the balancers' configuration again
@@ -70,6 +76,7 @@
 
 mod apply;
 mod guard;
+mod identify;
 mod journal;
 mod look;
 mod next;
@@ -102,13 +109,13 @@ enum Verb {
 
 #[derive(Group)]
 struct Job {
-    /// The node to remove
+    /// The node to remove: its short name, full name or address
     #[arg(long, value_name = "NAME")]
     node: String,
     /// The kubeconfig; must not point to the node to remove
     #[arg(long, value_name = "FILE")]
     kubeconfig: PathBuf,
-    /// Members of etcd to ask, as URL or HOST:PORT [default: the platform's etcd hosts]
+    /// Members of etcd to ask, as URL or HOST:PORT [default: the platform's etcd hosts, or its control planes]
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
     /// etcd's CA certificate, such as /etc/kubernetes/pki/etcd/ca.crt
@@ -148,47 +155,39 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    match &args.verb {
-        Verb::Plan(job) => {
-            let platform = job.file.document(platform::parse)?;
-            let host = job.host(&platform)?;
-            let journal = job.folder(false)?.load(job.again)?;
-            if journal.as_ref().is_some_and(|journal| journal.state == State::Finished) {
-                return Ok(Answer::Yes);
-            }
-            let reach = Reach::new(job, &platform, host)?;
-            apply::plan(job, &reach, journal, out)
+    let (Verb::Plan(job) | Verb::Apply(job) | Verb::Undo(job)) = &args.verb;
+    let is_undo = matches!(args.verb, Verb::Undo(_));
+    let platform = job.file.document(platform::parse)?;
+    let host = job.host(&platform)?;
+    let folder = job.folder(host, !matches!(args.verb, Verb::Plan(_)))?;
+    let journal = folder.load(job.again && !is_undo)?;
+    if let Some(journal) = journal.as_ref().filter(|journal| is_undo || journal.state != State::Undone)
+        && journal.node.split('.').next() != Some(&host.name)
+        && !identify::is_host(&platform, host, &journal.node)
+    {
+        let refusal =
+            guard::other_target(format!("the journal is about {}, not {}", journal.node, host.name));
+        return apply::refused(&refusal, if is_undo { "undo" } else { "guard" }, &mut cli::Steps::new(out));
+    }
+    let reach = || Reach::new(job, &platform, host);
+    match (&args.verb, journal) {
+        (Verb::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),
+        (Verb::Undo(_), Some(journal)) if journal.state == State::Finished => {
+            apply::refused(&apply::gone(&journal.node), "undo", &mut cli::Steps::new(out))
         }
-        Verb::Apply(job) => {
-            let platform = job.file.document(platform::parse)?;
-            let host = job.host(&platform)?;
-            let folder = job.folder(true)?;
-            let journal = folder.load(job.again)?;
-            if journal.as_ref().is_some_and(|journal| journal.state == State::Finished) {
-                return Ok(Answer::Yes);
-            }
-            let reach = Reach::new(job, &platform, host)?;
-            apply::apply(job, &reach, &folder, journal, out)
-        }
-        Verb::Undo(job) => {
-            let platform = job.file.document(platform::parse)?;
-            let host = job.host(&platform)?;
-            let folder = job.folder(true)?;
-            let Some(journal) = folder.load(false)? else {
-                return Err(Error::invalid("undoing", "nothing to undo"));
-            };
-            if journal.state == State::Finished {
-                return apply::refused(&apply::gone(&journal.node), "undo", &mut cli::Steps::new(out));
-            }
-            let reach = Reach::new(job, &platform, host)?;
-            apply::undo(job, &reach, &folder, journal, out)
-        }
+        (Verb::Undo(_), Some(journal)) => apply::undo(job, &reach()?, &folder, journal, out),
+        (_, Some(journal)) if journal.state == State::Finished => match journal.cluster {
+            Some(_) => apply::finished(job, &reach()?, &journal, out),
+            None => Ok(Answer::Yes),
+        },
+        (Verb::Plan(_), journal) => apply::plan(job, &reach()?, journal, out),
+        (Verb::Apply(_), journal) => apply::apply(job, &reach()?, &folder, journal, out),
     }
 }
 
 impl Job {
     fn host<'a>(&self, platform: &'a Platform) -> cli::Result<&'a Host> {
-        platform.host(&self.node).ok_or_else(|| {
+        platform.hosts.iter().find(|host| identify::is_host(platform, host, &self.node)).ok_or_else(|| {
             let names: Vec<_> = platform.hosts.iter().map(|host| host.name.as_str()).collect();
             Error::invalid("reading arguments", format!("{} is not a host of the platform", self.node))
                 .hint(format!("the platform has {}", names.join(", ")))
@@ -196,8 +195,8 @@ impl Job {
     }
 
     /// Where the journal is; who is about to write it takes its lock.
-    fn folder(&self, lock: bool) -> cli::Result<Folder> {
-        let usual = || PathBuf::from("/var/lib/bareplane/node-replace").join(&self.node);
+    fn folder(&self, host: &Host, lock: bool) -> cli::Result<Folder> {
+        let usual = || PathBuf::from("/var/lib/bareplane/node-replace").join(&host.name);
         let path = self.journal.clone().unwrap_or_else(usual);
         Folder::open(path, lock).doing("opening the journal")
     }
