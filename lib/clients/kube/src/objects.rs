@@ -369,6 +369,8 @@ pub struct DeploymentStatus {
 pub struct DaemonSet {
     /// Its name.
     pub metadata: Meta,
+    /// Its specification, with the template of its pods.
+    pub spec: serde_json::Value,
     /// What it is.
     pub status: DaemonSetStatus,
 }
@@ -479,12 +481,18 @@ pub struct IpPool {
 
 /// What a pool holds.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct IpPoolSpec {
     /// The network, as text.
     pub cidr: String,
     /// Whether no new address is taken from it.
     pub disabled: bool,
+    /// The prefix length of the blocks that nodes take.
+    pub block_size: Option<u8>,
+    /// `Always`, `CrossSubnet` or `Never`.
+    pub ipip_mode: Option<String>,
+    /// `Always`, `CrossSubnet` or `Never`.
+    pub vxlan_mode: Option<String>,
 }
 
 /// Which version a server is.

@@ -46,7 +46,9 @@
 //!   etcd-check
 //! - coredns: it runs, its pods are ready, and its service has an address in the
 //!   platform's network
-//! - calico: it is ready on every node and assigns the platform's addresses
+//! - calico: it is ready on every node and assigns the platform's addresses; its
+//!   version, block size, encapsulation, address autodetection and `WireGuard` are
+//!   reported if they differ from the platform's
 //! - time: the clocks of API servers and nodes agree with this machine's
 //!
 //! # Exit status

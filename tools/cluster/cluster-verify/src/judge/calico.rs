@@ -1,8 +1,8 @@
 //! Whether Calico runs everywhere, and hands out the platform's addresses.
 
-use cidr::Cidr;
-use kube::IpPool;
-use platform::Platform;
+use cidr::{Cidr, Family};
+use kube::{DaemonSet, IpPool, Node};
+use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
 
 use super::{CLUSTER, hosts, joined, rule};
@@ -18,12 +18,26 @@ const POOL: Rule = rule(
 )
 .fix("add a new IPPool, disable the old one, recreate the pods")
 .reference("https://docs.tigera.io/calico/latest/networking/ipam/migrate-pools");
+const BLOCK_SIZE: Rule =
+    rule("calico-block-size", Severity::Medium, "a pool keeps the block size that it was created with")
+        .fix("restore cluster.cni.block_size, or migrate to a new IPPool");
+const ENCAP: Rule =
+    rule("calico-encap", Severity::High, "a pool keeps its encapsulation when the manifest changes")
+        .fix("restore cluster.cni.encap, or patch ipipMode and vxlanMode of the IPPool");
+const VERSION: Rule = rule("calico-version", Severity::Medium, "the platform sets Calico's version")
+    .fix("apply the manifest of that version, or correct cluster.cni.calico");
+const AUTODETECT: Rule =
+    rule("calico-autodetect", Severity::High, "the platform sets how Calico finds a node's address")
+        .fix("apply the manifest that `calico-cidr set` prints");
+const WIREGUARD: Rule =
+    rule("calico-wireguard", Severity::High, "only nodes with a WireGuard key encrypt their traffic")
+        .fix("set wireguardEnabled in the FelixConfiguration default, or correct cluster.cni.wireguard");
 
 pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
-    if platform.cluster.cni.is_none() {
+    let Some(cni) = &platform.cluster.cni else {
         let why = "the platform names no network plugin";
         return vec![NODES.not_applicable(CLUSTER, why), POOL.not_applicable(CLUSTER, why)];
-    }
+    };
     let nodes = match &seen.calico {
         Err(untold) if untold.missing => NODES.found("calico-node", Status::Fail).is("no such daemon set"),
         Err(untold) => NODES.unknown("calico-node", &untold.why),
@@ -44,7 +58,59 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
             Ok(pools) => pool(wanted, pools),
         });
     }
+    found.extend(seen.pools.iter().flatten().flat_map(|pool| pool_differences(cni, pool)));
+    found.extend(seen.calico.iter().flat_map(|set| container_differences(cni, set)));
+    found.extend(seen.nodes.iter().flatten().filter_map(|node| wireguard_difference(cni, node)));
     found
+}
+
+fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
+    let (name, spec) = (&pool.metadata.name, &pool.spec);
+    let Some(family) = spec.cidr.parse::<Cidr>().ok().filter(|_| !spec.disabled).map(|cidr| cidr.family())
+    else {
+        return Vec::new();
+    };
+    let wanted = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
+    let size = spec.block_size.filter(|size| *size != wanted);
+    let size = size.map(|size| BLOCK_SIZE.found(name, Status::Fail).is(size).should_be(wanted));
+    // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
+    let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
+    let [ipip, vxlan] =
+        [&spec.ipip_mode, &spec.vxlan_mode].map(|mode| calico::mode(mode.as_deref().unwrap_or_default()));
+    let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap(ipip, vxlan));
+    let encap = encap.filter(|encap| has_modes && *encap != cni.encap).map(|encap| {
+        ENCAP.found(name, Status::Fail).is(calico::encap_word(encap)).should_be(calico::encap_word(cni.encap))
+    });
+    size.into_iter().chain(encap).collect()
+}
+
+fn container_differences(cni: &Cni, set: &DaemonSet) -> Vec<Finding> {
+    let containers = set.spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
+    let mut found = Vec::new();
+    for container in containers.filter(|container| container["name"] == "calico-node") {
+        let image = container["image"].as_str().and_then(|image| image.split('@').next()?.rsplit('/').next());
+        if let Some((_, tag)) = image.and_then(|image| image.split_once(':'))
+            && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
+        {
+            found.push(VERSION.found("calico-node", Status::Fail).is(tag).should_be(&cni.calico));
+        }
+        let variables = container["env"].as_array().into_iter().flatten();
+        let method = variables.rev().find(|variable| variable["name"] == "IP_AUTODETECTION_METHOD");
+        if let Some(method) = method.and_then(|variable| variable["value"].as_str())
+            && method != cni.autodetect
+        {
+            found.push(AUTODETECT.found("calico-node", Status::Fail).is(method).should_be(&cni.autodetect));
+        }
+    }
+    found
+}
+
+fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
+    let mut annotations = node.metadata.annotations.iter();
+    let has_key = annotations
+        .any(|(name, key)| name.starts_with("projectcalico.org/WireguardPublicKey") && !key.is_empty());
+    (has_key != cni.wireguard)
+        .then(|| WIREGUARD.found(&node.metadata.name, Status::Fail).is(has_key).should_be(cni.wireguard))
 }
 
 /// The pools of one family: all inside the platform's network, best the network itself.

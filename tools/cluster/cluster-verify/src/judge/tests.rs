@@ -234,3 +234,38 @@ fn without_the_list_of_nodes_that_is_said_once() {
     blind.nodes = Err(Untold { why: "no answer in time".to_owned(), missing: false });
     assert_eq!(bad(&blind), ["Unknown nodes cluster"]);
 }
+
+#[test]
+fn the_version_of_a_node_with_a_full_name_is_compared() {
+    let found = with("w1", |node| {
+        node["metadata"]["name"] = json!("w1.dc.test");
+        node["status"]["nodeInfo"]["kubeletVersion"] = json!("v1.36.1");
+    });
+    assert_eq!(found, ["Fail kubelet-version w1.dc.test"]);
+}
+
+#[test]
+fn calico_settings_that_differ_from_the_platform_are_reported() {
+    let found = |block_size: u8, vxlan: &str, tag: &str, method: &str| {
+        let mut seen = healthy();
+        let pool = json!([{"metadata": {"name": "pool"},
+            "spec": {"cidr": "10.244.0.0/16", "blockSize": block_size, "vxlanMode": vxlan}}]);
+        seen.pools = Ok(serde_json::from_value(pool).unwrap());
+        seen.calico.as_mut().unwrap().spec = json!({"template": {"spec": {"containers": [{"name": "calico-node",
+            "image": format!("mirror.test:5000/calico/node:{tag}"),
+            "env": [{"name": "IP_AUTODETECTION_METHOD", "value": method}]}]}}});
+        bad(&seen)
+    };
+    assert_eq!(found(26, "CrossSubnet", "v3.31.7", "kubernetes-internal-ip"), Vec::<String>::new());
+    let all = [
+        "Fail calico-block-size pool",
+        "Fail calico-encap pool",
+        "Fail calico-version calico-node",
+        "Fail calico-autodetect calico-node",
+    ];
+    assert_eq!(found(24, "Never", "v3.29.0", "first-found"), all);
+    let encrypting = with("w1", |node| {
+        node["metadata"]["annotations"] = json!({"projectcalico.org/WireguardPublicKey": "k"});
+    });
+    assert_eq!(encrypting, ["Fail calico-wireguard w1"]);
+}
