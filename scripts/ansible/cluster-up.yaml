@@ -9,19 +9,37 @@
 # commands are on the hosts, default /usr/local/bin); kubeadm_words (more words
 # for kubeadm, a list); kubeadm_extra (one more document for it, on this machine);
 # calico (a manifest, on this machine).
+#
+# Nodes that have joined are compared with the documents first. Another version,
+# role, address, network or cluster ends the run before any host is changed. Other
+# differences, and findings that a command cannot fix, fail the last play.
+- name: The running cluster
+  hosts: all
+  gather_facts: false
+  check_mode: false
+  tags: [always]
+  tasks:
+    - name: A place that a boot clears
+      ansible.builtin.file: {path: /run/bareplane, state: directory, mode: "0755"}
+      changed_when: false
+    - name: The platform document
+      ansible.builtin.copy: {src: "{{ platform }}", dest: /run/bareplane/platform.yaml, mode: "0644"}
+      changed_when: false
+    - name: One more document for kubeadm
+      ansible.builtin.copy: {src: "{{ kubeadm_extra }}", dest: /run/bareplane/kubeadm.yaml, mode: "0644"}
+      changed_when: false
+      when: kubeadm_extra is defined and 'k8s_cluster' in group_names
+    - name: The options for it
+      ansible.builtin.set_fact:
+        extra_words: "{{ ['--extra', '/run/bareplane/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
+    - name: Compare
+      ansible.builtin.import_tasks: compare.yaml
+
 - name: Every host
   hosts: all
   gather_facts: false
   tags: [hosts]
   tasks:
-    - name: A place that a boot clears
-      ansible.builtin.file: {path: /run/bareplane, state: directory, mode: "0755"}
-      check_mode: false
-      changed_when: false
-    - name: The platform document
-      ansible.builtin.copy: {src: "{{ platform }}", dest: /run/bareplane/platform.yaml, mode: "0644"}
-      check_mode: false
-      changed_when: false
     - name: Names
       ansible.builtin.include_tasks: {file: command.yaml}
       vars: {command: hosts-render}
@@ -39,7 +57,7 @@
       vars: {command: runtime-config, words: "{{ [] if ansible_check_mode else ['--restart'] }}"}
 
 - name: The cluster's authority
-  hosts: control_plane[0]
+  hosts: bareplane_seed
   gather_facts: false
   tags: [balancers, init]
   tasks:
@@ -61,7 +79,7 @@
       ansible.builtin.file: {path: /etc/kubernetes/pki, state: directory, mode: "0755"}
     - name: The CA
       ansible.builtin.copy:
-        content: "{{ hostvars[groups['control_plane'][0]].ca.content | b64decode }}"
+        content: "{{ hostvars[seed_host].ca.content | b64decode }}"
         dest: /etc/kubernetes/pki/ca.crt
         mode: "0644"
       when: not ansible_check_mode
@@ -73,50 +91,43 @@
       vars: {part: balancer}
 
 - name: The first control plane
-  hosts: control_plane[0]
+  hosts: bareplane_seed
   gather_facts: false
   tags: [init]
   tasks:
-    - name: One more document for kubeadm
-      ansible.builtin.copy: {src: "{{ kubeadm_extra }}", dest: /run/bareplane/kubeadm.yaml, mode: "0644"}
-      check_mode: false
-      changed_when: false
-      when: kubeadm_extra is defined
     - name: The first control plane
       ansible.builtin.include_tasks: {file: command.yaml}
       vars:
         command: kubeadm-init
-        words: "{{ ['--extra', '/run/bareplane/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
+        words: "{{ extra_words }}"
         after: "{{ kubeadm_words | default([]) }}"
+      when: not has_joined
 
 - name: The others, one after the other
-  hosts: k8s_cluster:!control_plane[0]
+  hosts: k8s_cluster:&bareplane_others
   gather_facts: false
   serial: 1
   tags: [join]
   tasks:
-    - name: Whether it has joined
-      ansible.builtin.command:
-        argv: ["{{ bareplane | default('/usr/local/bin') }}/kubeadm-join", plan, --host, "{{ inventory_hostname }}", /run/bareplane/platform.yaml]
-      register: joined
-      check_mode: false
-      changed_when: joined.rc == 1
-      failed_when: joined.rc > 1
+    - name: What joining would do
+      ansible.builtin.include_tasks: {file: command.yaml}
+      vars: {command: kubeadm-join}
+      when: not has_joined and ansible_check_mode
     - name: Join
-      when: joined.rc == 1 and not ansible_check_mode
+      when: not has_joined and not ansible_check_mode
       block:
         - name: Credentials that hold, or new ones
-          delegate_to: "{{ groups['control_plane'][0] }}"
+          delegate_to: "{{ seed_host }}"
           ansible.builtin.shell:
             cmd: >-
               {{ bin }}/kubeadm-join status --credentials {{ kept }} --min-ttl 15m ||
-              {{ bin }}/kubeadm-join renew --host {{ groups['control_plane'][0] }} --out {{ kept }} /run/bareplane/platform.yaml
+              {{ bin }}/kubeadm-join renew --host {{ seed_host }} --out {{ kept }} /run/bareplane/platform.yaml
           vars: &kept
             bin: "{{ bareplane | default('/usr/local/bin') }}"
             kept: /var/lib/bareplane/kubeadm/credentials.json
           changed_when: false
         - name: The credentials
-          delegate_to: "{{ groups['control_plane'][0] }}"
+          delegate_to: "{{ seed_host }}"
           ansible.builtin.slurp: {src: "{{ kept }}"}
           vars: *kept
           register: credentials
@@ -129,7 +140,7 @@
           ansible.builtin.include_tasks: {file: command.yaml}
           vars:
             command: kubeadm-join
-            words: [--credentials, /run/bareplane/credentials.json]
+            words: "{{ ['--credentials', '/run/bareplane/credentials.json'] + extra_words }}"
             after: "{{ kubeadm_words | default([]) }}"
       always:
         - name: The credentials are gone again
@@ -137,7 +148,7 @@
           changed_when: false
 
 - name: The network
-  hosts: control_plane[0]
+  hosts: bareplane_seed
   gather_facts: false
   tags: [network]
   tasks:
@@ -157,3 +168,13 @@
       ansible.builtin.include_tasks: {file: on-host.yaml}
       vars: {part: manifest, about: /run/bareplane/calico.yaml}
       when: calico is defined
+
+- name: What is left to do by hand
+  hosts: all
+  gather_facts: false
+  tags: [always]
+  tasks:
+    - name: Findings
+      ansible.builtin.debug: {var: findings}
+      when: findings | length > 0
+      failed_when: not ansible_check_mode

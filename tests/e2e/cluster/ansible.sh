@@ -58,3 +58,15 @@ for name in lb1 lb2 cp1 w1; do [ "$(recap "$name" changed)" = 0 ] || fail "the s
 expect 0 play --check
 for name in lb1 lb2 cp1 w1; do [ "$(recap "$name" changed)" = 0 ] || fail "--check would change $name"; done
 proved "the second run, and --check after it: changed=0, no file written"
+
+cp "$WORK/platform.yaml" "$WORK/running.yaml"
+sed -i "s/$KUBERNETES_VERSION/${KUBERNETES_VERSION%.*}.99/; s/^network:/&\n  domain: lab.test/" "$WORK/platform.yaml"
+expect 2 play
+grep -q kubernetes-version "$OUT" || fail "the version is not named"
+[ "$(stamps)" = "$(cat "$WORK/stamps")" ] || fail "a refused run wrote something: $(diff <(stamps) "$WORK/stamps" | head -5)"
+proved "another version is refused before any host is changed"
+
+sed 's/cni: /max_pods: 90, &/' "$WORK/running.yaml" >"$WORK/platform.yaml"
+expect 2 play --tags init
+[ "$(grep -c '"why": "maxPods has another value' "$OUT")" = 2 ] || fail "maxPods is not reported for both nodes"
+proved "a setting that is not in effect fails the last play"

@@ -166,6 +166,15 @@ settles "the second run changed something"
 settles "the plan still has something" --plan
 proved "the second run: no record, no inode and no time changed on any host"
 
+printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'mode: nftables' >"$WORK/proxy.yaml"
+printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: profiling, value: "false"}]}' >"$WORK/flag.yaml"
+expect 1 up --part init --extra "$WORK/proxy.yaml" --extra "$WORK/flag.yaml"
+says 'map([.check, .host] | join(" ")) | sort == ([("kube-proxy", "kube-scheduler", "kubeadm-config") + " cp" + ("1", "2", "3")] | sort)'
+expect 1 hosts exec cp2 /opt/bareplane/kubeadm-init plan /run/bareplane/platform.yaml
+says 'any(.check == "etcd" and (.why | contains("--unsafe-no-fsync"))) and any(.check == "kubeadm-config")'
+[ "$(stamps)" = "$(cat "$WORK/stamps")" ] || fail "a comparison wrote something"
+proved "settings that were added or removed later are reported, from the nodes' files and from the API"
+
 hosts exec cp1 cat /etc/kubernetes/pki/ca.crt >"$WORK/ca.crt"
 CFG=$(hosts ssh-config)
 # rebooted DURATION: clients were served again by the other one.
