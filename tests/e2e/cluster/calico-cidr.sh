@@ -78,10 +78,10 @@ pool() {
   kubectl get ippools -o json >"$WORK/pools.json"
 }
 pool '{"cidr":"192.168.0.0/16","blockSize":26,"ipipMode":"Always","vxlanMode":"Never","natOutgoing":true}'
-expect 0 calico-cidr set --platform "$PLATFORM" --pools "$WORK/pools.json" "$EXAMPLES/calico.yaml"
+expect 1 calico-cidr set --platform "$PLATFORM" --pools "$WORK/pools.json" "$EXAMPLES/calico.yaml"
 complains "no effect after the installation: the pool default-ipv4-ippool already exists"
 cp "$OUT" "$WORK/set.yaml"
-expect 0 calico-cidr check --platform "$PLATFORM" --pools "$WORK/pools.json" "$WORK/set.yaml"
+expect 1 calico-cidr check --platform "$PLATFORM" --pools "$WORK/pools.json" "$WORK/set.yaml"
 says 'map(.current) == ["192.168.0.0/16", "ipip"] and all(.[]; .check == "no-effect")'
 pool '{"cidr":"10.244.0.0/16","blockSize":26,"ipipMode":"Never","vxlanMode":"CrossSubnet","natOutgoing":true}'
 expect 0 calico-cidr check --platform "$PLATFORM" --pools "$WORK/pools.json" "$WORK/set.yaml"
