@@ -17,9 +17,10 @@ def leaves(node):
 
 
 class PullPolicy(ManifestCommand):
-    """A digest is never removed, so all documents have `--pin`. Without a policy, the files keep theirs."""
+    """A digest is never removed, and a policy never unset, so all documents have both."""
 
     laws = (*ManifestCommand.laws, "unsafe_edits")
+    last = None
 
     def clean_files(self):
         registry = os.environ["REGISTRY"]
@@ -43,7 +44,9 @@ spec:
         }
 
     def generate(self, rng):
-        return rng.choice(POLICIES)
+        """Never the same twice in a row, so that an apply after another has something to write."""
+        self.last = self.omit(rng, self.last)
+        return self.last
 
     def omit(self, rng, document):
         return rng.choice([policy for policy in POLICIES if policy != document])

@@ -20,7 +20,7 @@ for name in worker api; do
   image "$name" none
   skopeo_do "$WORK" copy -q --all --dest-tls-verify=false oci:layout "docker://$REGISTRY/shop/$name:1.4"
 done
-digest=$(jq -r '.manifests[0].digest' layout/index.json)
+digest=sha256:$(skopeo_do "$WORK" inspect --raw --tls-verify=false "docker://$REGISTRY/shop/api:1.4" | sha256sum | cut -c1-64)
 
 conformance k8s-label pull-policy
 
@@ -72,6 +72,8 @@ pin 0 "sha: $own" .tag '@sha256:{{ .sha }}'
 renders "@sha256:$own"
 pin 0 '' '"fixed"' ''
 renders "@$digest"
+pin 1 'checksum: ""' '"fixed"' '{{ with .checksum }}@{{ . }}{{ end }}'
+renders ""
 pin 1 '' .tag ''
 renders ""
 proved "Helm renders one digest and valid labels, whichever key the chart has and wherever it uses the tag"

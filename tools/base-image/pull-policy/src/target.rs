@@ -5,7 +5,7 @@ use oci::Digest;
 use yaml_edit::{Node, Value};
 
 use crate::image::{Chooser, DigestKey, Image, Name};
-use crate::templates::Templates;
+use crate::templates::{Line, Templates};
 
 /// The value that takes the digest.
 pub(crate) struct Target<'n> {
@@ -74,6 +74,10 @@ impl<'n> Target<'n> {
         let entries = values.entries(image.map);
         let key = entries.iter().find(|(_, value)| std::ptr::eq(*value, tag)).map_or("tag", |(key, _)| key);
         let uses = templates.uses(&image.field, key);
+        if let Some(one) = uses.iter().find(|one| one.appends_digest()) {
+            let Line { file, number, .. } = one.line;
+            return Err(format!("{file} line {number} adds a digest from another value: set that one"));
+        }
         match uses.iter().find(|one| !one.accepts_digest()) {
             Some(one) => Err(format!(
                 "{} line {} uses the tag outside the image's name: give the chart a key for the digest",

@@ -48,6 +48,11 @@ impl Use<'_> {
         self.line.text[self.at..].split_once("}}").is_some_and(|(_, rest)| rest.starts_with(':'))
     }
 
+    /// Whether the template may append a digest to the value.
+    pub(crate) fn appends_digest(&self) -> bool {
+        ["}}@", "%s@", "%v@"].iter().any(|text| self.line.text.contains(text))
+    }
+
     /// Whether the template writes `sha256:` before the value.
     pub(crate) fn adds_algorithm(&self) -> bool {
         self.line.text.contains("@sha256:")

@@ -97,9 +97,10 @@ impl<'n> Search<'_, 'n> {
                 get("image").filter(|node| !["true", "false"].contains(&node.text().unwrap_or_default()))?;
             let repository = text("image")?;
             let tag = get("imageTag").or_else(|| get("tag")).filter(|tag| tag.text().is_some());
-            let parts =
-                |tag: &'n Node| Name::Parts { repository: repository.to_owned(), tag: Some(tag), digest };
-            (tag.map_or(Name::Whole(node), parts), node.line)
+            let has_digest =
+                !repository.contains('@') && digest.is_some_and(|digest| text(digest.key).is_some());
+            let parts = Name::Parts { repository: repository.to_owned(), tag, digest };
+            (if tag.is_some() || has_digest { parts } else { Name::Whole(node) }, node.line)
         };
         // What is said beside `image:` is said of it.
         let around = parent.filter(|_| is_image).and_then(policy);
@@ -153,6 +154,7 @@ mod tests {
     #[test]
     fn a_digest_counts_under_each_of_its_keys_unless_it_is_switched_off() {
         let hex = "5e".repeat(32);
+        assert_eq!(found(&format!("a: {{image: 'x:v1', sha: {hex}}}")), [format!("a x:v1@sha256:{hex} ?")]);
         for (keys, is_pinned) in [
             (format!("sha: {hex}"), true),
             (format!("digest: '', sha256: 'sha256:{hex}'"), true),
