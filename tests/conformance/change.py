@@ -227,11 +227,16 @@ class ChangeCommand(Plugin):
                 self.expect([0], "apply", first)
             return self.managed_state()
 
-        prepare()
-        with trace_steps() as (prefix, steps):
-            traced = self.invoke("apply", second, prefix)
-        require(traced.status == 0, f"unexpected status{traced}")
-        want = self.managed_state()
+        while True:
+            before = prepare()
+            with trace_steps() as (prefix, steps):
+                traced = self.invoke("apply", second, prefix)
+            require(traced.status == 0, f"unexpected status{traced}")
+            want = self.managed_state()
+            if first is None or want != before:
+                break
+            # Both documents give the same state, so there would be nothing to interrupt.
+            first = None
         if len(steps) > self.kills and not os.environ.get("SOAK"):
             # One step from each of `kills` equal parts of the run.
             steps = [steps[int((part + rng.random()) * len(steps) / self.kills)] for part in range(self.kills)]
