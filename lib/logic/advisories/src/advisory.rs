@@ -1,5 +1,7 @@
 //! What a feed says of one vulnerability, before it is in the database.
 
+use std::collections::BTreeMap;
+
 use records::{PackageType, Severity};
 use version::Scheme;
 
@@ -20,6 +22,10 @@ pub struct Advisory {
     pub cvss: Option<String>,
     /// How bad it is, by the vector or in the feed's own words.
     pub severity: Severity,
+    /// A distribution's rating of each CVE, where the advisory fixes several.
+    pub ratings: BTreeMap<String, Severity>,
+    /// Whether the feed classifies it as malware; [`crate::is_malware`] looks at IDs and title.
+    pub is_malware: bool,
     /// When it was published, RFC 3339; empty if not known.
     pub published: String,
     /// Where more can be read.

@@ -11,10 +11,11 @@ use records::{PackageType, Severity};
 use crate::advisory::{Advisory, Affected, Range, Until};
 use crate::bytes::{Writer, size};
 use crate::feed::Malformed;
+use crate::malware::is_malware;
 use crate::names::{Names, is_cve, names};
 use crate::place::spellings;
 use crate::record::{Entry, Head, Set, Span, Vulnerability, hash, key, streams};
-use crate::severity::severity;
+use crate::severity::{best_vector, first_known, severity};
 use crate::{store, time};
 
 /// Collects what feeds say.
@@ -114,25 +115,26 @@ impl Builder {
         members.sort_by_key(|advisory| names(advisory).filter(|name| is_cve(name)).count());
         let others =
             members.iter().flat_map(|advisory| names(advisory)).filter(|name| *name != id && !is_cve(name));
-        // The newest version of CVSS that anybody used.
-        let version = |vector: &str| vector.split('/').next().unwrap_or_default().to_owned();
-        let vectors = members.iter().filter_map(|advisory| advisory.cvss.as_deref());
-        let cvss = vectors.reduce(|best, next| if version(next) > version(best) { next } else { best });
-        let severities = members.iter().map(|advisory| advisory.severity);
-        let judged = cvss.map(severity).filter(|severity| *severity != Severity::Unknown);
-        let said = || severities.clone().find(|severity| *severity != Severity::Unknown);
+        let cvss = best_vector(members.iter().filter_map(|advisory| advisory.cvss.as_deref()));
+        let rated = members.iter().map(|advisory| advisory.severity);
+        let rated = first_known(cvss.map(severity).into_iter().chain(rated));
+        let is_malware = members.iter().any(|advisory| {
+            advisory.is_malware
+                || is_malware(advisory.aliases.iter().chain([&advisory.id]), &advisory.summary)
+        });
         let dates = members.iter().map(|advisory| time::seconds(&advisory.published));
         let summaries = members.iter().map(|advisory| advisory.summary.as_str());
         Vulnerability {
             id: id.to_owned(),
             aliases: others.collect::<BTreeSet<_>>().into_iter().map(ToOwned::to_owned).collect(),
-            severity: judged.or_else(said).unwrap_or(Severity::Unknown),
+            severity: if is_malware { Severity::Critical } else { rated },
             cvss: cvss.map(ToOwned::to_owned),
             summary: summaries.filter(|summary| !summary.is_empty()).map(ToOwned::to_owned).next(),
             published: dates.filter(|date| *date > 0).min().unwrap_or_default(),
             reference: members.iter().find_map(|advisory| advisory.reference.clone()),
             epss_ppm: self.epss.get(id).copied(),
             exploited: self.exploited.as_ref().is_some_and(|known| known.contains(id)),
+            is_malware,
         }
     }
 
@@ -151,7 +153,7 @@ impl Builder {
                         }
                         for name in spellings(affected.kind, &affected.name) {
                             let key = key(affected.kind, &affected.distro, &name);
-                            let entry = entry(advisory, affected, *place, number as u64);
+                            let entry = entry(advisory, affected, id, *place, number as u64);
                             packages.entry(key).or_default().push((entry, *decides));
                         }
                     }
@@ -205,6 +207,7 @@ fn ecosystem_name(affected: &Affected) -> String {
 fn entry<'a>(
     advisory: &'a Advisory,
     affected: &'a Affected,
+    cve: &str,
     vulnerability: (u64, u64),
     feed: u64,
 ) -> Entry<'a> {
@@ -219,7 +222,7 @@ fn entry<'a>(
         vulnerability,
         feed,
         id,
-        severity: affected.severity,
+        severity: first_known(advisory.ratings.get(cve).copied().into_iter().chain([affected.severity])),
         fixed_since: time::seconds(&affected.fixed_since),
         ranges: affected.ranges.iter().map(Span::of).collect(),
         versions: affected.versions.iter().map(String::as_str).collect(),

@@ -11,8 +11,10 @@ use sbom::Purl;
 use version::{Scheme, Version};
 
 use crate::bytes::{Broken, Reader, size};
+use crate::malware::is_malware;
 use crate::place::{self, spellings};
 use crate::record::{Entry, Head, Set, Vulnerability, hash, key, kinship, repair};
+use crate::severity::{first_known, title_rating};
 use crate::store::Store;
 use crate::{Error, time};
 
@@ -39,8 +41,10 @@ pub struct Hit {
     /// Whether the package's version could be compared. If not, it may have the
     /// vulnerability or not: its status is `unknown`.
     pub compared: bool,
-    /// How bad it is: the distribution's word, else that of the CVSS vector.
+    /// Critical for malware; else the distribution's rating, else that of the CVSS vector.
     pub severity: Severity,
+    /// Whether the package is malicious.
+    pub is_malware: bool,
     /// The CVSS vector; null if there is none.
     pub cvss: Option<String>,
     /// What it is about, in one line; null if no feed says it.
@@ -212,7 +216,9 @@ impl Database {
             if let Some((entry, range)) = hit {
                 let fixed = repair(scheme, &entries, installed);
                 let since = entries.iter().map(|entry| entry.fixed_since).max().unwrap_or_default();
-                let hit = self.hit(set, entry, range, installed.is_some())?;
+                let matching = entries.iter().filter(|entry| entry.judge(scheme, installed).is_some());
+                let ratings: Vec<_> = matching.map(|entry| entry.severity).collect();
+                let hit = self.hit(set, entry, &ratings, range, installed.is_some())?;
                 hits.push(Hit { fixed, fixed_since: time::text(since), ..hit });
             }
         }
@@ -248,16 +254,26 @@ impl Database {
         Vulnerability::read(&mut Reader(&bytes)).map_err(|broken| self.store.broken(broken))
     }
 
-    fn hit(&self, set: &Set, entry: &Entry<'_>, range: String, compared: bool) -> Result<Hit, Error> {
+    fn hit(
+        &self,
+        set: &Set,
+        entry: &Entry<'_>,
+        ratings: &[Severity],
+        range: String,
+        compared: bool,
+    ) -> Result<Hit, Error> {
         let known = self.vulnerability(entry)?;
         let broken = |broken| self.store.broken(broken);
         let feed = self.head.feeds.get(size(entry.feed)).ok_or(Broken).map_err(broken)?;
+        let title = known.summary.as_deref().unwrap_or_default();
+        let is_malware = known.is_malware || is_malware(known.aliases.iter().chain([&known.id]), title);
         Ok(Hit {
             matched: Matched { feed: feed.name.clone(), id: entry.name().to_owned(), range },
             fixed: None,
             fixed_since: None,
             compared,
-            severity: if entry.severity == Severity::Unknown { known.severity } else { entry.severity },
+            severity: if is_malware { Severity::Critical } else { combined_severity(set, ratings, &known) },
+            is_malware,
             cvss: known.cvss,
             summary: known.summary,
             published: time::text(known.published),
@@ -268,6 +284,17 @@ impl Database {
             aliases: known.aliases,
         })
     }
+}
+
+/// The severity for a package, from the ratings of all entries that match it, whichever feed comes first.
+fn combined_severity(set: &Set, ratings: &[Severity], known: &Vulnerability) -> Severity {
+    if !set.kind.is_distro() {
+        let severities = ratings.iter().map(|rating| first_known([*rating, known.severity]));
+        return severities.max().unwrap_or_default();
+    }
+    // Databases of earlier releases have the rating of an erratum in its title alone.
+    let titled = known.summary.as_deref().map_or(Severity::Unknown, title_rating);
+    first_known([ratings.iter().copied().max().unwrap_or_default(), known.severity, titled])
 }
 
 /// Why a vulnerability does no harm in a package.
@@ -290,6 +317,7 @@ impl Hit {
                     if scheme.compare(&others, &own).is_ok_and(Ordering::is_gt) { others } else { own }
                 },
             );
+        self.severity = self.severity.max(other.severity);
         self.fixed_since = self.fixed_since.take().or(other.fixed_since.take());
         true
     }

@@ -32,6 +32,7 @@ mod build;
 mod bytes;
 mod database;
 pub mod feed;
+mod malware;
 mod names;
 mod place;
 mod record;
@@ -42,6 +43,7 @@ mod time;
 pub use advisory::{Advisory, Affected, Range, Until};
 pub use build::{Builder, Built};
 pub use database::{Database, Harmless, Hit};
+pub use malware::is_malware;
 #[doc(hidden)]
 pub use store::assemble; // for the fuzzer, which puts checksums right
 pub use time::instant;

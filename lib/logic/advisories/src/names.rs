@@ -98,6 +98,8 @@ mod tests {
             summary: String::new(),
             cvss: None,
             severity: Severity::Unknown,
+            ratings: BTreeMap::new(),
+            is_malware: false,
             published: String::new(),
             reference: None,
             affected: Vec::new(),

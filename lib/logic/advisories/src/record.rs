@@ -351,6 +351,8 @@ pub(crate) struct Vulnerability {
     pub(crate) reference: Option<String>,
     pub(crate) epss_ppm: Option<u32>,
     pub(crate) exploited: bool,
+    /// Stored as a last byte that is absent if false; earlier releases neither write nor read it.
+    pub(crate) is_malware: bool,
 }
 
 impl Vulnerability {
@@ -366,6 +368,7 @@ impl Vulnerability {
             // One more than it is; 0 is not known.
             epss_ppm: u32::try_from(from.number()?).map_err(|_| Broken)?.checked_sub(1),
             exploited: from.byte()? != 0,
+            is_malware: !from.is_empty() && from.byte()? != 0,
         })
     }
 
@@ -379,5 +382,8 @@ impl Vulnerability {
         to.optional(self.reference.as_deref());
         to.number(self.epss_ppm.map_or(0, |ppm| u64::from(ppm) + 1));
         to.push(u8::from(self.exploited));
+        if self.is_malware {
+            to.push(1);
+        }
     }
 }

@@ -1,21 +1,49 @@
-//! How bad a CVSS vector is.
+//! Severities from CVSS vectors, and from the words in which feeds rate an advisory.
 
 use records::Severity;
 
-/// The qualitative severity of a CVSS vector of version 3.0, 3.1 or 4.0, by
-/// the bands both specifications share; unknown for anything else.
+/// The qualitative severity of a CVSS vector of version 2, 3.0, 3.1 or 4.0; unknown for anything else.
 pub(crate) fn severity(vector: &str) -> Severity {
-    let score = match vector.parse::<cvss::Cvss>() {
-        Ok(cvss) => cvss.score(),
-        Err(_) => return Severity::Unknown,
-    };
-    match score {
+    let Ok(cvss) = vector.parse::<cvss::Cvss>() else { return Severity::Unknown };
+    match cvss.score() {
         0.0 => Severity::Info,
         ..4.0 => Severity::Low,
         ..7.0 => Severity::Medium,
-        ..9.0 => Severity::High,
-        _ => Severity::Critical,
+        9.0.. if vector.starts_with("CVSS:") => Severity::Critical,
+        // Version 2, whose vectors have no prefix, has no band above high.
+        _ => Severity::High,
     }
+}
+
+/// The vector of the newest CVSS version, preferring those that can be scored.
+pub(crate) fn best_vector<'a>(vectors: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let rank = |vector: &'a str| (severity(vector) != Severity::Unknown, vector.split('/').next());
+    vectors.reduce(|best, next| if rank(next) > rank(best) { next } else { best })
+}
+
+/// The severity that a vendor's word stands for; unknown for `untriaged`, `not yet assigned` and the like.
+pub(crate) fn rating(word: &str) -> Severity {
+    // Debian's tracker puts stars after an urgency that is derived from NVD's.
+    match word.trim().trim_end_matches('*').to_ascii_lowercase().as_str() {
+        "unimportant" | "negligible" | "informational" => Severity::Info,
+        "low" => Severity::Low,
+        "medium" | "moderate" => Severity::Medium,
+        "high" | "important" => Severity::High,
+        "critical" => Severity::Critical,
+        _ => Severity::Unknown,
+    }
+}
+
+/// The rating in the title of an erratum: `Important: curl security update`, or `… for curl (important)`.
+pub(crate) fn title_rating(title: &str) -> Severity {
+    let prefixes = title.split_inclusive(':').filter_map(|part| part.strip_suffix(':'));
+    let suffix = title.trim_end().strip_suffix(')').and_then(|rest| Some(rest.rsplit_once('(')?.1));
+    first_known(prefixes.chain(suffix).map(rating))
+}
+
+/// The first severity that is not unknown.
+pub(crate) fn first_known(severities: impl IntoIterator<Item = Severity>) -> Severity {
+    severities.into_iter().find(|severity| *severity != Severity::Unknown).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -31,7 +59,9 @@ mod tests {
             ("CVSS:3.1/AV:L/AC:H/PR:L/UI:N/S:U/C:H/I:H/A:H", Severity::High),     // 7.0
             ("CVSS:3.1/AV:P/AC:H/PR:H/UI:R/S:U/C:N/I:N/A:N", Severity::Info),     // 0.0
             ("CVSS:4.0/AV:N/AC:L/AT:N/PR:N/UI:N/VC:H/VI:H/VA:H/SC:N/SI:N/SA:N", Severity::Critical), // 9.3
-            ("AV:N/AC:L/Au:N/C:P/I:P/A:P", Severity::Unknown),
+            ("AV:N/AC:L/Au:N/C:P/I:P/A:P", Severity::High),                       // 7.5
+            ("AV:N/AC:L/Au:N/C:C/I:C/A:C", Severity::High),                       // 10.0
+            ("AV:N/AC:M/Au:N/C:N/I:P/A:N", Severity::Medium),                     // 4.3
             ("", Severity::Unknown),
         ] {
             assert_eq!(severity(vector), want, "{vector}");

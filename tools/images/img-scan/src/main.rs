@@ -34,6 +34,21 @@
 //! If a distribution fixed a language package without a new version, as Debian does in
 //! `python3-urllib3`, the finding is `not_applicable`, and `waived` names the source.
 //!
+//! # Severity
+//! The first of these that exists:
+//!
+//! - critical, if the package is malware. The field `malware` is then true. Feeds mark it by an ID or
+//!   alias `MAL-…`, by CWE-506 or one of its children, by a category, or by a title such as
+//!   "Malicious code in …"
+//! - the distribution's own rating or urgency. Important is high, moderate is medium, and negligible
+//!   and unimportant are info
+//! - the band of the CVSS vector (version 2, 3 or 4) that any feed has for the vulnerability
+//! - the feed's rating, such as GitHub's
+//!
+//! Otherwise it is unknown. Alpine's secdb, and most entries of Debian, SUSE and Mageia, have no rating:
+//! add a feed with CVSS vectors, such as OSV's for Alpine or Debian. A database of an earlier release
+//! lacks most ratings and the CWEs: build it again.
+//!
 //! # Missing data
 //! The last record says which packages could be checked:
 //!

@@ -62,6 +62,7 @@ impl Scan<'_> {
         let package = packages[0];
         let name = &package.name;
         let want = hit.fixed;
+        let update = want.as_ref().map(|fixed| format!("update {name} to {fixed}"));
         Vulnerability {
             finding: Finding {
                 tool: "img-scan".to_owned(),
@@ -72,7 +73,7 @@ impl Scan<'_> {
                 file: Some(package.location.clone()).filter(|file| !file.is_empty()),
                 line: None,
                 current: Some(package.version.clone()),
-                fix: want.as_ref().map(|fixed| format!("update {name} to {fixed}")),
+                fix: update.or_else(|| hit.is_malware.then(|| format!("remove {name}"))),
                 want,
                 why: hit.summary.unwrap_or_else(|| "no feed describes it".to_owned()),
                 reference: hit.reference,
@@ -92,6 +93,7 @@ impl Scan<'_> {
             }),
             waived: None,
             matched: hit.matched,
+            malware: hit.is_malware,
         }
     }
 

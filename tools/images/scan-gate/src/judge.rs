@@ -67,6 +67,19 @@ pub(crate) fn verdict(
     verdict
 }
 
+/// Counts the findings that escape the policy's limits only because their severity is unknown.
+pub(crate) fn count_unrated(policy: &Policy, findings: &[Vulnerability], now: SystemTime) -> usize {
+    let is_unrated = |found: &&Vulnerability| {
+        let rules = if found.in_base == Some(true) { &policy.base } else { &policy.app };
+        found.finding.status != Status::Pass
+            && found.finding.severity == Severity::Unknown
+            && !rules.max.is_empty()
+            && rules.max.iter().all(|(limited, _)| *limited != Severity::Unknown)
+            && matches!(fate(policy, rules, found, now), Fate::Counts(_))
+    };
+    findings.iter().filter(is_unrated).count()
+}
+
 /// Why a scan does not tell enough for a yes.
 fn incomplete(coverage: Option<&Coverage>, findings: usize) -> Option<String> {
     match coverage {
@@ -91,10 +104,13 @@ enum Fate {
 
 fn fate(policy: &Policy, rules: &Rules, found: &Vulnerability, now: SystemTime) -> Fate {
     let finding = &found.finding;
+    // Scans of earlier releases lack the field.
+    let is_malware =
+        found.malware || advisories::is_malware(found.aliases.iter().chain([&finding.check]), &finding.why);
     let mut judged = Judged {
         check: finding.check.clone(),
         purl: found.package.purl.clone(),
-        severity: finding.severity,
+        severity: if is_malware { Severity::Critical } else { finding.severity },
         want: finding.want.clone(),
         why: String::new(),
         until: None,
@@ -110,6 +126,10 @@ fn fate(policy: &Policy, rules: &Rules, found: &Vulnerability, now: SystemTime) 
             return Fate::Waived(judged);
         }
         judged.why = format!("its waiver expired on {}", waiver.until);
+    }
+    if is_malware {
+        judged.why = "malware".into();
+        return Fate::Denied(judged);
     }
     if found.exploited == Some(true) && !rules.exploited {
         judged.why = "known to be exploited".into();
@@ -224,6 +244,22 @@ mod tests {
         one.published = Some(NOW.into());
         assert_eq!(judged("grace: {low: 90d}\n", &[one.clone()]).pass, Some(false));
         assert_eq!(judged("exploited: as_others\n", &[one]).pass, Some(true));
+    }
+
+    #[test]
+    fn only_a_waiver_excuses_malware() {
+        let mut marked = found("GHSA-1", Severity::Critical);
+        (marked.malware, marked.finding.want, marked.published) = (true, None, Some(NOW.into()));
+        let of_old_scan = found("MAL-2026-1", Severity::Unknown);
+        for rules in ["only_fixed: true\n", "grace: {critical: 3d, unknown: 3d}\n", "max: {high: 0}\n"] {
+            for one in [&marked, &of_old_scan] {
+                let verdict = judged(rules, std::slice::from_ref(one));
+                assert_eq!(verdict.pass, Some(false), "{rules}");
+                assert_eq!(verdict.violations[0].severity, Severity::Critical);
+            }
+        }
+        let waiver = "waivers: [{id: GHSA-1, reason: our own package, expires: \"2026-07-01\"}]\n";
+        assert_eq!(judged(waiver, &[marked]).pass, Some(true));
     }
 
     #[test]

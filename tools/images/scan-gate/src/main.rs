@@ -41,6 +41,11 @@
 //! Only `version` is required. Without the rest an image fails if it has a finding of critical, high or
 //! unknown severity, or one that is known to be exploited.
 //!
+//! Malware never passes without a waiver: `max`, `grace` and `only_fixed` do not apply to it.
+//!
+//! A finding of unknown severity may be a critical one. If `max` has limits but none for `unknown`, such
+//! findings pass with a warning that counts them.
+//!
 //! A waiver needs a reason and an expiry date. It matches any name of a vulnerability, and a package or
 //! its source package. Findings that the scan marks as harmless (VEX) are waived too.
 //!
@@ -115,6 +120,7 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
             Ok(Record::Finding(found)) => findings.push(*found),
             Ok(Record::Coverage(coverage)) => {
                 verdicts.push(judge::verdict(&policy, &findings, Some(&coverage), now));
+                warn_of_unrated(&coverage.target, judge::count_unrated(&policy, &findings, now));
                 findings.clear();
             }
             // What came before may still be enough for a no.
@@ -132,6 +138,17 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
     cases.extend(verdicts.iter().flat_map(cases::of));
     verdicts.iter().try_for_each(|verdict| out.emit(verdict))?;
     answer(&verdicts)
+}
+
+fn warn_of_unrated(target: &str, count: usize) {
+    if count > 0 {
+        cli::warn_hint(
+            format!(
+                "{target}: findings of unknown severity, to which no limit of the policy applies: {count}"
+            ),
+            "add `unknown: 0` to `max`, or give vulndb-build a feed that rates them",
+        );
+    }
 }
 
 /// One no is a no; without one, what is open stays open.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer};
 
 use super::{Content, Item, LeftOut, Malformed, one_line};
 use crate::place::release;
+use crate::severity::rating;
 use crate::{Advisory, Affected, Range, Until};
 
 #[derive(Deserialize)]
@@ -62,8 +63,9 @@ impl<'de, F: FnMut(Item)> Visitor<'de> for Packages<F> {
 
 impl Issue {
     fn read(self, package: &str, id: String) -> Item {
-        let known =
-            |(name, state): (&String, &Release)| Some((release(name)?, state.ranges()?, state.severity()));
+        let known = |(name, state): (&String, &Release)| {
+            Some((release(name)?, state.ranges()?, rating(&state.urgency)))
+        };
         let affected = self.releases.iter().filter_map(known).map(|(distro, ranges, severity)| Affected {
             kind: PackageType::Deb,
             distro: distro.to_owned(),
@@ -82,6 +84,8 @@ impl Issue {
                 summary: one_line(&self.description),
                 cvss: None,
                 severity: Severity::Unknown,
+                ratings: BTreeMap::new(),
+                is_malware: false,
                 published: String::new(),
                 reference: None,
                 affected,
@@ -102,11 +106,6 @@ impl Release {
             _ => return None,
         };
         Some(vec![Range { from: String::new(), until }])
-    }
-
-    /// Only `unimportant` is a judgement of the package; the others are the CVE's.
-    fn severity(&self) -> Severity {
-        if self.urgency == "unimportant" { Severity::Info } else { Severity::Unknown }
     }
 }
 
@@ -158,6 +157,8 @@ fn announcement(head: &str, below: &[&str]) -> Result<Item, Malformed> {
             summary: String::new(),
             cvss: None,
             severity: Severity::Unknown,
+            ratings: BTreeMap::new(),
+            is_malware: false,
             published: day.clone(),
             affected,
         }))
@@ -171,6 +172,7 @@ fn fix(line: &str, day: &str) -> Option<Affected> {
     let mut words = rest.trim().strip_prefix('-')?.split_whitespace();
     let (name, version) = (words.next()?, words.next()?);
     let distro = release(code_name)?.to_owned();
+    let notes = rest.split_once('(').map_or("", |(_, notes)| notes);
     (!version.starts_with('<')).then(|| Affected {
         kind: PackageType::Deb,
         distro,
@@ -178,7 +180,7 @@ fn fix(line: &str, day: &str) -> Option<Affected> {
         ranges: vec![Range { from: String::new(), until: Until::Fixed(version.to_owned()) }],
         versions: Vec::new(),
         fixed_since: day.to_owned(),
-        severity: Severity::Unknown,
+        severity: notes.split([';', ')']).map(rating).max().unwrap_or_default(),
     })
 }
 

@@ -6,6 +6,7 @@
 
 mod debian;
 mod osv;
+mod osv_ratings;
 mod rustsec;
 mod scores;
 mod secdb;

@@ -2,13 +2,16 @@
 //!
 //! See <https://ossf.github.io/osv-schema/>.
 
+use std::collections::BTreeMap;
+
 use records::Severity;
 use serde::{Deserialize, Deserializer};
 use version::Scheme;
 
+use super::osv_ratings::{Score, Specific, described_rating, linked_rating, listed_rating, vector};
 use super::{Content, Item, LeftOut, Malformed, one_line, yaml};
 use crate::place::ecosystem;
-use crate::severity::severity;
+use crate::severity::{first_known, severity, title_rating};
 use crate::{Advisory, Affected, Range, Until};
 
 /// An entry's events are compared with each other; no real one has as many.
@@ -41,13 +44,6 @@ struct Osv {
     references: Vec<Reference>,
     #[serde(default, deserialize_with = "or_none")]
     database_specific: Specific,
-}
-
-#[derive(Deserialize)]
-struct Score {
-    #[serde(rename = "type")]
-    kind: String,
-    score: String,
 }
 
 #[derive(Deserialize)]
@@ -95,17 +91,6 @@ struct Reference {
     url: String,
 }
 
-/// What single databases add, as far as it matters; anything else may be there too.
-#[derive(Default, Deserialize)]
-struct Specific {
-    #[serde(default)]
-    severity: serde_json::Value,
-    #[serde(default)]
-    urgency: serde_json::Value,
-    #[serde(default)]
-    last_known_affected_version_range: serde_json::Value,
-}
-
 /// A null is as good as nothing.
 fn or_none<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(from)?.unwrap_or_default())
@@ -135,15 +120,14 @@ fn item(osv: Osv) -> Result<Item, Malformed> {
         return Ok(Item { modified: osv.modified, content: Content::LeftOut(LeftOut::Withdrawn) });
     }
     let mut affected = Vec::new();
-    // Ubuntu says once how bad it finds it, others for each package.
-    let own = osv.severity.iter().find(|score| !score.kind.starts_with("CVSS_V"));
-    let own = own.map_or(Severity::Unknown, |score| word(&score.score));
+    let vendor_rating = osv.vendor_rating();
+    let ratings = osv.cve_ratings();
+    let is_malware = osv.specifics().any(Specific::marks_malware);
+    let of_products = osv.affected.iter().flat_map(|product| &product.severity);
+    let cvss = vector(&osv.severity).or_else(|| vector(of_products)).map(ToOwned::to_owned);
     for product in osv.affected {
         let is_for_subscribers = product.is_for_subscribers();
-        let Some(mut read) = product.read()? else { continue };
-        if read.severity == Severity::Unknown && !read.distro.is_empty() {
-            read.severity = own;
-        }
+        let Some(read) = product.read(vendor_rating)? else { continue };
         affected.push((read, is_for_subscribers));
     }
     let affected = for_all(affected);
@@ -155,15 +139,15 @@ fn item(osv: Osv) -> Result<Item, Malformed> {
         let is_repair = repairs.iter().any(|start| osv.id.starts_with(start));
         let repaired = osv.related.into_iter().filter(|name| is_repair && name.starts_with("CVE-"));
         let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(repaired).collect();
-        let cvss = osv.severity.iter().filter(|score| score.kind.starts_with("CVSS_V"));
-        let cvss = cvss.max_by(|a, b| a.kind.cmp(&b.kind)).map(|score| score.score.clone());
-        let said = osv.database_specific.severity.as_str().map_or(Severity::Unknown, word);
+        let said = first_known([osv.database_specific.rating(), listed_rating(&osv.severity)]);
         let judged = cvss.as_deref().map_or(Severity::Unknown, severity);
         let best = osv.references.iter().find(|reference| reference.kind == "ADVISORY");
         let reference = best.or(osv.references.first()).map(|reference| reference.url.clone());
         Content::Advisory(Box::new(Advisory {
             summary: one_line(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
-            severity: if judged == Severity::Unknown { said } else { judged },
+            severity: first_known([judged, said]),
+            ratings,
+            is_malware,
             cvss,
             published: osv.published,
             reference,
@@ -191,15 +175,30 @@ fn for_all(affected: Vec<(Affected, bool)>) -> Vec<Affected> {
     affected.into_iter().zip(kept).filter(|(_, kept)| *kept).map(|((one, _), _)| one).collect()
 }
 
-/// A severity in a feed's own word.
-fn word(text: &str) -> Severity {
-    match text.to_ascii_lowercase().as_str() {
-        "unimportant" | "negligible" => Severity::Info,
-        "low" => Severity::Low,
-        "medium" | "moderate" => Severity::Medium,
-        "high" | "important" => Severity::High,
-        "critical" => Severity::Critical,
-        _ => Severity::Unknown,
+impl Osv {
+    /// The rating of the whole advisory, if a distribution has issued it.
+    fn vendor_rating(&self) -> Severity {
+        let stated =
+            [listed_rating(&self.severity), self.database_specific.rating(), title_rating(&self.summary)];
+        let linked = self.references.iter().map(|reference| linked_rating(&reference.url));
+        first_known(stated.into_iter().chain(linked).chain([described_rating(&self.details)]))
+    }
+
+    /// The highest rating of each CVE in any release.
+    fn cve_ratings(&self) -> BTreeMap<String, Severity> {
+        let mut ratings = BTreeMap::<&str, Severity>::new();
+        for (cve, rating) in self.specifics().flat_map(Specific::cve_ratings) {
+            let highest = ratings.entry(cve).or_default();
+            *highest = rating.max(*highest);
+        }
+        ratings.into_iter().map(|(cve, rating)| (cve.to_owned(), rating)).collect()
+    }
+
+    fn specifics(&self) -> impl Iterator<Item = &Specific> {
+        let products = self.affected.iter();
+        let of_products =
+            products.flat_map(|product| [&product.ecosystem_specific, &product.database_specific]);
+        std::iter::once(&self.database_specific).chain(of_products)
     }
 }
 
@@ -209,13 +208,20 @@ impl Product {
     }
 
     /// None if no image names such packages, or nothing is said of their versions.
-    fn read(self) -> Result<Option<Affected>, Malformed> {
+    fn read(self, vendor_rating: Severity) -> Result<Option<Affected>, Malformed> {
         let Some(package) = self.package else {
             return Ok(None);
         };
         let Some((kind, distro)) = ecosystem(&package.ecosystem) else {
             return Ok(None);
         };
+        let rated = first_known([
+            listed_rating(&self.severity),
+            self.ecosystem_specific.rating(),
+            self.database_specific.rating(),
+            if distro.is_empty() { Severity::Unknown } else { vendor_rating },
+            vector(&self.severity).map_or(Severity::Unknown, severity),
+        ]);
         let last_known = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
         for events in self.ranges.iter().filter(|events| events.kind != "GIT") {
@@ -224,8 +230,6 @@ impl Product {
         if ranges.is_empty() && self.versions.is_empty() {
             return Ok(None);
         }
-        let urgency = self.ecosystem_specific.urgency.as_str().filter(|urgency| *urgency == "unimportant");
-        let own = self.severity.iter().find(|score| !score.kind.starts_with("CVSS_V"));
         Ok(Some(Affected {
             kind,
             distro,
@@ -233,7 +237,7 @@ impl Product {
             ranges,
             versions: self.versions,
             fixed_since: String::new(),
-            severity: urgency.or(own.map(|score| score.score.as_str())).map_or(Severity::Unknown, word),
+            severity: rated,
         }))
     }
 }

@@ -4,12 +4,14 @@
 //! those between are the ones that have it.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
 use records::{PackageType, Severity};
 use toml_edit::{Document, Item as Toml};
 use version::{Invalid, Scheme};
 
 use super::{Content, Item, LeftOut, Malformed, one_line};
+use crate::malware::is_malware_label;
 use crate::severity::severity;
 use crate::{Advisory, Affected, Range, Until};
 
@@ -52,6 +54,8 @@ pub fn rustsec(text: &str) -> Result<Item, Malformed> {
         aliases: texts(field("aliases")),
         summary: one_line(title),
         severity: judged,
+        ratings: BTreeMap::new(),
+        is_malware: texts(field("categories")).iter().any(|category| is_malware_label(category)),
         cvss,
         published: modified.clone(),
         reference: None,

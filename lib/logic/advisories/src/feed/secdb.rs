@@ -109,6 +109,8 @@ fn item(line: &str, package: &str, distro: &str, ranges: &[Range]) -> Item {
         summary: String::new(),
         cvss: None,
         severity: Severity::Unknown,
+        ratings: BTreeMap::new(),
+        is_malware: false,
         published: String::new(),
         reference: None,
         affected: vec![affected],
