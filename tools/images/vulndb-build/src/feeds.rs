@@ -59,6 +59,7 @@ pub(crate) struct Counts {
     taken: u64,
     left_out: BTreeMap<LeftOut, u64>,
     pub(crate) rejected: u64,
+    pub(crate) withdrawn_by_feed: BTreeMap<String, u64>,
 }
 
 impl Counts {
@@ -120,6 +121,8 @@ impl Collector {
             members.iter().zip(&files).map(|(member, file)| (member.name.as_str(), file.sha256.as_str()));
         let sha256 = checksum(sums);
         let items = files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.read.as_ref().ok());
+        let withdrawn = items.clone().filter(|item| item.content == Content::LeftOut(LeftOut::Withdrawn));
+        self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn.count() as u64);
         let now = advisories::instant(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
         let modified = items.filter_map(|item| advisories::instant(&item.modified));
         let date = self.as_of.clone().or_else(|| newest(modified, &now));
@@ -170,6 +173,9 @@ impl Collector {
     pub(crate) fn kev(&mut self, path: &Path) -> Result<()> {
         let (text, sha256) = list(path)?;
         let known = feed::kev(&text).invalid(format!("reading {}", path.display()))?;
+        if known.cves.is_empty() {
+            return Err(empty_list(path));
+        }
         self.builder.begin(self.side("kev", &known.date, sha256), false);
         self.builder.exploited(known.cves);
         Ok(())
@@ -177,8 +183,15 @@ impl Collector {
 
     pub(crate) fn epss(&mut self, path: &Path) -> Result<()> {
         let (text, sha256) = list(path)?;
-        let date = feed::epss(&text, |score| self.builder.epss(score.cve, score.ppm));
+        let mut is_empty = true;
+        let date = feed::epss(&text, |score| {
+            is_empty = false;
+            self.builder.epss(score.cve, score.ppm);
+        });
         let date = date.invalid(format!("reading {}", path.display()))?;
+        if is_empty {
+            return Err(empty_list(path));
+        }
         self.builder.begin(self.side("epss", &date, sha256), false);
         Ok(())
     }
@@ -192,6 +205,10 @@ impl Collector {
         self.rejects.as_mut().map_or(Ok(()), Rejects::flush)?;
         Ok((self.builder.build(), self.counts))
     }
+}
+
+fn empty_list(path: &Path) -> Error {
+    Error::invalid(format!("reading {}", path.display()), "it lists no CVE").hint("download it again")
 }
 
 /// The newest of these times. One that is yet to come would keep a feed young for

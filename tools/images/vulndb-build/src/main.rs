@@ -40,13 +40,20 @@
 //!
 //! The same feeds give the same file, byte for byte.
 //!
+//! # Refreshing
+//! A run that fails or is killed leaves the previous database. So does an incomplete download: a feed
+//! that has lost over a tenth of the entries it has in that database, and at least ten, is refused
+//! unless you use `--allow-shrink`. Withdrawn entries are no loss. An empty `--kev` or `--epss` list is
+//! invalid.
+//!
 //! # Exit status
-//! 0 the database is written; 1 not written: more entries were rejected than `--max-reject` allows; 2
-//! invalid arguments, or a feed or an entry is broken or missing; 3 the disk is full, or a file could
-//! not be read: try again.
+//! 0 the database is written; 1 not written: more entries were rejected than `--max-reject` allows, or a
+//! feed has shrunk; 2 invalid arguments, or a feed or an entry is broken or missing; 3 the disk is full, or
+//! a file could not be read: try again.
 
 mod entries;
 mod feeds;
+mod shrink;
 mod tree;
 
 use std::path::PathBuf;
@@ -94,6 +101,9 @@ struct Args {
     /// Exit with status 1 and write no database if more entries are broken
     #[arg(long, value_name = "COUNT", requires = "reject")]
     max_reject: Option<u64>,
+    /// Replace the database even if a feed has lost over a tenth of its entries
+    #[arg(long)]
+    allow_shrink: bool,
 }
 
 fn date(text: &str) -> Result<String, String> {
@@ -124,6 +134,12 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     cli::tell(counts.to_string());
     if let Some(most) = args.max_reject.filter(|most| counts.rejected > *most) {
         cli::warn(format!("more than {most} entries were rejected: {} is unchanged", args.output.display()));
+        return Ok(Answer::No);
+    }
+    let shrunken = shrink::shrunken_feeds(&args.output, &built.feeds, &counts.withdrawn_by_feed);
+    if !shrunken.is_empty() && !args.allow_shrink {
+        let why = format!("{}: {} is unchanged", shrunken.join("; "), args.output.display());
+        cli::warn_hint(why, "download it again; if the entries are really gone, use --allow-shrink");
         return Ok(Answer::No);
     }
     let doing = format!("writing {}", args.output.display());
