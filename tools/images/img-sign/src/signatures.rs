@@ -128,6 +128,9 @@ impl<'a> Signatures<'a> {
             let mut layers = Vec::new();
             if let Some((found, manifest)) = &before {
                 if self.is_signed(manifest, &key.public())? {
+                    if manifest.subject.is_some() {
+                        self.list_as_referrer(found)?;
+                    }
                     return Ok(Standing::Signed(found.digest.clone()));
                 }
                 layers.clone_from(&manifest.layers);
@@ -138,6 +141,15 @@ impl<'a> Signatures<'a> {
         }
         Err(oci::Error::Unreadable(format!("{} keeps changing: other writers are active", tag(self.digest)))
             .into())
+    }
+
+    /// Completes a run that was killed after it had pushed the manifest, and before it updated the index.
+    fn list_as_referrer(&self, manifest: &Descriptor) -> Result<()> {
+        if self.repository.referrers(self.digest)?.iter().any(|listed| listed.digest == manifest.digest) {
+            return Ok(());
+        }
+        let Some((found, bytes)) = self.repository.manifest(manifest.digest.as_str())? else { return Ok(()) };
+        self.repository.push_manifest(&found, &bytes, found.digest.as_str(), None)
     }
 
     fn write_bundle(&self, image: &Descriptor, key: &Private) -> Result<()> {
