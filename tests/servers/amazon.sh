@@ -15,7 +15,7 @@ amazon_up() {
   local port
   AMAZON=$1/amazon
   mkdir -p "$AMAZON"
-  # Three images take moto no time, its own seconds.
+  # Four images take moto no time, its own seconds.
   export MOTO_AMIS_PATH=$ROOT/tests/oracles/amazon/images.json
   s3_begin "$1"
   port=$(free_port)

@@ -17,6 +17,9 @@ operation alone:
     unready     a document that was just made is not there yet
     stale       what was changed last is not seen yet by who reads it
     swallowed   the answer is good, and nothing is done
+
+Each region has resources of its own. The access key `account-123456789012` belongs to that account in moto.
+Requests with the key `observer` do not advance an instance refresh.
 """
 
 import email.utils
@@ -68,6 +71,7 @@ def going_wrong(operation):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, form, *words):
         pass
@@ -103,12 +107,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         """Status, type and text of an answer: ours, or moto's."""
         if wrong == "swallowed":
             return service.answer(call.operation, {})
+        scope = re.search(r"Credential=([^/]+)/\d+/([^/]+)/", self.headers.get("authorization") or "")
+        key, region = scope.groups() if scope else ("", "us-east-1")
         ours = OURS.get((service.name, call.operation))
+        if call.input.get("ResourceType") == "Association":
+            ours = state_manager.TAG_CALLS.get(call.operation)
         if ours:
-            known = {"stale": wrong == "stale", "folder": DIR}
+            known = {"stale": wrong == "stale", "folder": DIR, "key": key, "region": region, "moto": MOTO}
             return service.answer(call.operation, ours(call.input, known))
         upstream = http.client.HTTPConnection(MOTO, timeout=60)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "connection"}
+        if key.startswith("account-"):
+            headers["x-moto-account-id"] = key.removeprefix("account-")
         upstream.request(self.command, self.path, body, headers)
         answer = upstream.getresponse()
         return answer.status, answer.getheader("content-type") or "text/plain", answer.read()

@@ -1,5 +1,7 @@
 """EC2 Image Builder: what is made, read, listed, changed and removed, by the names its model has."""
 
+import datetime
+
 from model import Refused, Service, page
 
 KEPT: dict[str, dict] = {}
@@ -19,6 +21,10 @@ def fitting(record, name):
     return {key: record[key] for key in MODEL.shapes[name]["members"] if key in record}
 
 
+def now():
+    return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
 def create(kind):
     answer_arn = next(key for key in members(f"Create{kind}", "output") if key.endswith("Arn"))
 
@@ -26,7 +32,7 @@ def create(kind):
         if asked["clientToken"] in TOKENS:
             return TOKENS[asked["clientToken"]]
         slug = "".join(f"-{c.lower()}" if c.isupper() else c for c in kind).lstrip("-")
-        arn = f"arn:aws:imagebuilder:us-east-1:123456789012:{slug}/{asked['name'].lower().replace(' ', '-').replace('_', '-')}"
+        arn = f"arn:aws:imagebuilder:{known['region']}:123456789012:{slug}/{asked['name'].lower().replace(' ', '-').replace('_', '-')}"
         if kind in VERSIONED:
             arn += f"/{asked['semanticVersion']}" + ("/1" if kind == "Component" else "")
         if arn in KEPT:
@@ -34,6 +40,7 @@ def create(kind):
         if asked.get("dryRun"):
             raise Refused(400, "DryRunOperationException", "The dry run operation of the resource was successful")
         KEPT[arn] = {**asked, "arn": arn, "kind": kind, "version": asked.get("semanticVersion"), "tags": asked.get("tags", {})}
+        KEPT[arn]["dateCreated"] = now()
         TOKENS[asked["clientToken"]] = {"clientToken": asked["clientToken"], answer_arn: arn}
         return TOKENS[asked["clientToken"]]
 
@@ -53,10 +60,10 @@ def get(kind):
 
 
 def update(asked, known):
-    arn = arn_of(asked)
+    arn = arn_of(dict(sorted(asked.items(), key=lambda item: item[0] != "imagePipelineArn")))
     # What is not repeated is gone.
-    old = {key: KEPT[arn][key] for key in ("arn", "kind", "name", "tags", "version")}
-    KEPT[arn] = {**asked, **old}
+    old = {key: KEPT[arn][key] for key in ("arn", "kind", "name", "tags", "version", "dateCreated")}
+    KEPT[arn] = {**asked, **old, "dateUpdated": now()}
     return {key: value for key, value in asked.items() if key == "clientToken" or key.endswith("Arn")}
 
 
@@ -65,7 +72,7 @@ def listed(kind):
     one = MODEL.shapes[member["shape"]]["member"]["shape"]
 
     def found(asked, known):
-        records = [record for record in KEPT.values() if record["kind"] == kind]
+        records = [record for record in KEPT.values() if record["kind"] == kind and record["arn"].split(":")[3] == known["region"]]
         for given in asked.get("filters", []):
             records = [record for record in records if record.get(given["name"]) in given["values"]]
         return page([fitting(record, one) for record in records], asked, key, "nextToken", 25)
@@ -84,7 +91,14 @@ def tag(asked, known):
     return {}
 
 
+def untag(asked, known):
+    for key in asked["tagKeys"]:
+        KEPT[arn_of(asked)]["tags"].pop(key, None)
+    return {}
+
+
 CALLS = {
+    ("imagebuilder", "UntagResource"): untag,
     ("imagebuilder", "TagResource"): tag,
     ("imagebuilder", "ListTagsForResource"): lambda asked, known: {"tags": KEPT[arn_of(asked)]["tags"]},
 }

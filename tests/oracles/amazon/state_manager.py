@@ -12,6 +12,8 @@ from model import Refused, page
 
 ASSOCIATIONS: dict[str, dict] = {}
 EXECUTIONS: dict[str, list] = {}
+REGIONS: dict[str, str] = {}
+TAGS: dict[str, dict] = {}
 # What was changed last, as it was before.
 BEFORE: dict[str, dict | None] = {}
 
@@ -63,7 +65,8 @@ def create(asked, known):
         raise Refused(400, "InvalidTarget", "Targets or InstanceId is required")
     judge(asked)
     made = {**asked, "AssociationId": str(uuid.uuid4()), "AssociationVersion": "1", "Date": time.time()}
-    made.pop("Tags", None)
+    TAGS[made["AssociationId"]] = {tag["Key"]: tag["Value"] for tag in made.pop("Tags", [])}
+    REGIONS[made["AssociationId"]] = known["region"]
     made.setdefault("Targets", [{"Key": "InstanceIds", "Values": [asked.get("InstanceId")]}])
     BEFORE.clear()
     BEFORE[made["AssociationId"]] = None
@@ -100,7 +103,7 @@ def update(asked, known):
 def seen(known):
     """All of them, or all as they were before the last change."""
     old = BEFORE if known["stale"] else {}
-    found = [old.get(key, association) for key, association in ASSOCIATIONS.items()]
+    found = [old.get(key, association) for key, association in ASSOCIATIONS.items() if REGIONS[key] == known["region"]]
     return [association for association in found if association]
 
 
@@ -174,6 +177,17 @@ def information(asked, known):
     return page(short, asked, "InstanceInformationList")
 
 
+def add_tags(asked, known):
+    TAGS[see(asked["ResourceId"])["AssociationId"]].update({tag["Key"]: tag["Value"] for tag in asked["Tags"]})
+    return {}
+
+
+def list_tags(asked, known):
+    tags = TAGS[see(asked["ResourceId"])["AssociationId"]]
+    return {"TagList": [{"Key": key, "Value": value} for key, value in tags.items()]}
+
+
+TAG_CALLS = {"AddTagsToResource": add_tags, "ListTagsForResource": list_tags}
 CALLS = {
     ("ssm", "CreateAssociation"): create,
     ("ssm", "UpdateAssociation"): update,

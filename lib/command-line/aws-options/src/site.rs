@@ -27,12 +27,16 @@ pub struct Account {
 /// The first pause between tries, and the longest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
 
+/// A firewall that drops requests to STS delays each apply by this time.
+const STS_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// One service. What may go better is tried again, with growing pauses or as the service asks, up to
 /// `--tries` times and the end of the look; credentials that ran out are looked for again, once.
 #[derive(Debug)]
 pub struct Site {
     account: Account,
     api: Api,
+    options: Options,
     service: Service,
     stop: Arc<Stop>,
     deadline: Instant,
@@ -44,11 +48,19 @@ impl Account {
     /// # Errors
     /// Fails if nobody says who we are or which region is meant, or a file cannot be read.
     pub fn site(&self, api: Api, look: &Look) -> Result<Site> {
-        let (service, stop) = (self.service(api)?, Arc::clone(&look.stop));
-        Ok(Site { account: self.clone(), api, service, stop, deadline: look.deadline })
+        let (options, stop) = (self.options(api)?, Arc::clone(&look.stop));
+        let service =
+            Service::new(api, options.clone()).map_err(|why| Error::invalid("reading arguments", why))?;
+        Ok(Site { account: self.clone(), api, options, service, stop, deadline: look.deadline })
     }
 
-    fn service(&self, api: Api) -> Result<Service> {
+    fn endpoint(&self, api: Api) -> Option<String> {
+        let endpoint =
+            self.aws.endpoint.clone().or_else(|| set(&format!("AWS_ENDPOINT_URL_{}", api.variable)));
+        endpoint.or_else(|| set("AWS_ENDPOINT_URL"))
+    }
+
+    fn options(&self, api: Api) -> Result<Options> {
         const LOOKING: &str = "looking for credentials";
         let trust = self.aws.trust()?;
         let finder = Finder { set: &set, trust: trust.clone() };
@@ -60,9 +72,6 @@ impl Account {
                 )
             })?,
         };
-        let ours = self.aws.endpoint.clone();
-        let endpoint = ours.or_else(|| set(&format!("AWS_ENDPOINT_URL_{}", api.variable)));
-        let endpoint = endpoint.or_else(|| set("AWS_ENDPOINT_URL"));
         let region = match &self.aws.region {
             Some(region) => Some(region.clone()),
             None => finder.region().doing("looking for the region")?,
@@ -70,17 +79,50 @@ impl Account {
         let region = region.ok_or_else(|| {
             Error::invalid("looking for the region", "no region given").hint("--region NAME, or AWS_REGION")
         })?;
-        let options = Options {
-            endpoint,
-            trust,
-            attempt: self.aws.attempt.into(),
-            ..Options::new(credentials, &region)
-        };
-        Service::new(api, options).map_err(|why| Error::invalid("reading arguments", why))
+        let (endpoint, attempt) = (self.endpoint(api), self.aws.attempt.into());
+        Ok(Options { endpoint, trust, attempt, ..Options::new(credentials, &region) })
     }
 }
 
 impl Site {
+    /// The region, endpoint and credentials in use.
+    pub fn options(&self) -> &Options {
+        &self.options
+    }
+
+    /// The endpoint, in lower case; `None` if it is one of AWS, such as a VPC or FIPS endpoint.
+    pub fn custom_endpoint(&self) -> Option<String> {
+        let url = self.options.endpoint.as_ref()?.trim_end_matches('/').to_ascii_lowercase();
+        let default_port = if url.starts_with("https:") { ":443" } else { ":80" };
+        let url = url.strip_suffix(default_port).unwrap_or(&url);
+        let is_aws = [".amazonaws.com", ".amazonaws.com.cn", ".api.aws"].iter().any(|end| url.ends_with(end));
+        (!is_aws).then(|| url.to_owned())
+    }
+
+    /// The ID of the credentials' account; `None` if STS does not answer, as in a VPC without an endpoint.
+    pub fn account_id(&self) -> Option<String> {
+        let endpoint = self.account.endpoint(aws::STS);
+        // Credentials for another server are not sent to AWS.
+        if endpoint.is_none() && self.custom_endpoint().is_some() {
+            return None;
+        }
+        let attempt = self.options.attempt.min(STS_TIMEOUT);
+        let sts = Service::new(aws::STS, Options { endpoint, attempt, ..self.options.clone() }).ok()?;
+        for tried in 1..=self.account.aws.tries {
+            match sts.call("GetCallerIdentity", &Value::Null) {
+                Ok(identity) => return identity["Account"].as_str().map(str::to_owned),
+                Err(refusal)
+                    if refusal.why == aws::Why::Throttled
+                        && self.wait(process::pause(PAUSES.0, PAUSES.1, tried)) => {}
+                Err(refusal) => {
+                    cli::note(format!("asking STS for the account: {refusal}"));
+                    break;
+                }
+            }
+        }
+        None
+    }
+
     /// Calls an operation that may be called twice ([`Service::call`] says how).
     ///
     /// # Errors
@@ -141,9 +183,10 @@ impl Site {
             };
             if refusal.is_expired()
                 && !renewed
-                && let Ok(service) = self.account.service(self.api)
+                && let Ok(options) = self.account.options(self.api)
+                && let Ok(service) = Service::new(self.api, options.clone())
             {
-                (self.service, renewed) = (service, true);
+                (self.options, self.service, renewed) = (options, service, true);
                 continue;
             }
             tried += 1;

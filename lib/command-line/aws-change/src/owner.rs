@@ -1,0 +1,116 @@
+//! Recognises resources that another tool manages.
+
+use std::collections::BTreeMap;
+
+use aws::{Refusal, Why};
+use aws_options::Site;
+use change_options::Refused;
+use cli::{Context, Result};
+use serde_json::{Value, json};
+
+/// The tags of a resource, by key.
+pub type Tags = BTreeMap<String, String>;
+
+/// Tags that a service or controller sets on what it creates.
+const OWNER_TAGS: [(&str, &str); 5] = [
+    ("aws:cloudformation:stack-name", "the CloudFormation stack"),
+    ("aws:cloudformation:stack-id", "the CloudFormation stack"),
+    ("eks:nodegroup-name", "the EKS node group"),
+    ("karpenter.k8s.aws/cluster", "Karpenter in the cluster"),
+    ("crossplane-name", "the Crossplane resource"),
+];
+/// Tools that set no tag themselves, so that their users write `ManagedBy: Terraform` or `Terraform: true`.
+const TOOLS: [&str; 8] = [
+    "terraform",
+    "opentofu",
+    "terragrunt",
+    "pulumi",
+    "cloudformation",
+    "cdk",
+    "crossplane",
+    "externalsecrets",
+];
+
+/// The `--adopt` option.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Adopt {
+    /// Change resources even if their tags name another owner, such as a stack or Terraform
+    #[arg(long)]
+    pub adopt: bool,
+}
+
+/// Reads tags in any of the API's forms: a map, or a list of `Key` and `Value` in either case.
+pub fn parse_tags(tags: &Value) -> Tags {
+    let pair = |key: Option<&str>, value: Option<&str>| Some((key?.to_owned(), value?.to_owned()));
+    let of_map =
+        tags.as_object().into_iter().flatten().filter_map(|(key, value)| pair(Some(key), value.as_str()));
+    let of_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
+        pair(tag["Key"].as_str().or(tag["key"].as_str()), tag["Value"].as_str().or(tag["value"].as_str()))
+    });
+    of_map.chain(of_list).collect()
+}
+
+/// Names the tool that manages a resource, if its tags do.
+pub fn foreign_owner(tags: &Tags) -> Option<String> {
+    let letters = |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "");
+    let stated = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
+    stated.or_else(|| {
+        tags.iter().find_map(|(key, value)| {
+            let (word, name) = (letters(key), letters(value));
+            let is_manager =
+                ["managedby", "provisionedby", "provisioner", "iac"].iter().any(|end| word.ends_with(end));
+            let tool = TOOLS.iter().find(|tool| {
+                (is_manager && name.contains(*tool))
+                    || (word.starts_with(*tool) && matches!(&*name, "true" | "yes"))
+            });
+            tool.map(|tool| format!("{tool} (tag {key}={value})"))
+        })
+    })
+}
+
+/// The refusal to change another owner's resource.
+pub fn refuse_owned(name: &str, owner: &str) -> Refused {
+    let fix = Some("change it there, or take it over with --adopt".to_owned());
+    Refused { name: name.to_owned(), by: format!("it belongs to {owner}"), fix }
+}
+
+/// The reply to a request for tags; `None` if the login may not read them, or the server has none.
+///
+/// # Errors
+/// Fails if another try could help.
+pub fn optional_tags(reply: std::result::Result<Value, Refusal>, name: &str) -> Result<Option<Value>> {
+    let doing = format!("reading the tags of {name}");
+    match reply {
+        Err(refusal) if matches!(refusal.why, Why::Auth | Why::Refused) => {
+            cli::note(format!("{doing}: {refusal}"));
+            Ok(None)
+        }
+        reply => reply.map(Some).doing(doing),
+    }
+}
+
+/// The tags of a `Parameter`, `Document` or `Association` of Systems Manager, if they can be read.
+///
+/// # Errors
+/// As [`optional_tags`].
+pub fn ssm_tags(site: &mut Site, kind: &str, id: &str) -> Result<Option<Tags>> {
+    let reply = site.call("ListTagsForResource", &json!({"ResourceType": kind, "ResourceId": id}));
+    Ok(optional_tags(reply, id)?.map(|reply| parse_tags(&reply["TagList"])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_tags_that_name_a_managing_tool_make_an_owner() {
+        let is_owned = |key: &str, value: &str| {
+            foreign_owner(&parse_tags(&json!([{"Key": key, "Value": value}]))).is_some()
+        };
+        assert!(is_owned("aws:cloudformation:stack-name", "web"));
+        assert!(is_owned("ManagedBy", "Terraform") && is_owned("acme:managed_by", "aws-cdk"));
+        assert!(is_owned("Terraform", "true") && is_owned("managed-by", "external-secrets"));
+        assert!(!is_owned("ManagedBy", "platform team") && !is_owned("Terraform", "false"));
+        assert!(!is_owned("project", "terraform"));
+    }
+}

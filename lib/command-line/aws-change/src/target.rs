@@ -1,0 +1,80 @@
+//! Identifies the account and region that an apply changed.
+
+use std::time::{Duration, SystemTime};
+
+use aws_options::Site;
+use change_options::Target;
+use serde_json::Value;
+
+/// How far the clock of AWS may be ahead of this machine's.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
+/// The longest time between two writes of an apply, or between the last one and the journal's.
+const MAX_PAUSE: Duration = Duration::from_mins(1);
+
+/// The region, the endpoint and the account. Without STS a long-term access key stands in for the
+/// account, so apply records both, and undo compares the key only if it cannot learn the account.
+pub fn target(site: &Site, is_undo: bool) -> Target {
+    let options = site.options();
+    let endpoint = site.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
+    let mut target = Target::new("region", &options.region).with("endpoint", endpoint);
+    let account = site.account_id();
+    if options.credentials.session.is_none() && !(is_undo && account.is_some()) {
+        let hash = files::sha256_hex(options.credentials.key_id.as_bytes());
+        target = target.with("access key hash", format!("{hash:.12}"));
+    }
+    match account {
+        Some(account) => target.with("account", account),
+        None => target,
+    }
+}
+
+/// A time as the JSON protocols write it: seconds since 1970.
+pub fn epoch_time(seconds: &Value) -> Option<SystemTime> {
+    SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(seconds.as_f64()?).ok()?)
+}
+
+/// Checks that resources were last modified by an apply: its writes closely precede its journal's last one.
+#[derive(Debug, Default)]
+pub struct WriteTimes {
+    earliest: Option<SystemTime>,
+}
+
+impl WriteTimes {
+    /// Whether the apply that ended at `applied_at` made this modification. Call it for the last write
+    /// first. If the server reports no time, the content has to suffice.
+    pub fn accept(&mut self, name: &str, modified_at: Option<SystemTime>, applied_at: SystemTime) -> bool {
+        let Some(modified_at) = modified_at else { return true };
+        let earliest = self.earliest.unwrap_or(applied_at);
+        let is_late = modified_at.duration_since(applied_at).is_ok_and(|by| by > MAX_CLOCK_SKEW);
+        let is_early = earliest.duration_since(modified_at).is_ok_and(|by| by > MAX_PAUSE);
+        if is_late || is_early {
+            let (modified_at, applied_at) = (cli::rfc3339(modified_at), cli::rfc3339(applied_at));
+            cli::warn_hint(
+                format!("{name} was last modified at {modified_at}, the journal at {applied_at}"),
+                format!(
+                    "if account and region are right, correct the journal's time: touch -d {modified_at} FILE"
+                ),
+            );
+            return false;
+        }
+        self.earliest = Some(earliest.min(modified_at));
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_writes_of_a_long_apply_form_a_chain_that_ends_at_the_journal() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let accepted = |times: &[u64]| {
+            let mut writes = WriteTimes::default();
+            times.iter().all(|time| writes.accept("a", Some(at(*time)), at(1000)))
+        };
+        assert!(accepted(&[1001, 960, 910, 860]));
+        assert!(!accepted(&[860]), "the source of a copy");
+        assert!(!accepted(&[1030]), "a later copy");
+    }
+}
