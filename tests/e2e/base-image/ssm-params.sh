@@ -105,7 +105,7 @@ for wrong in throttled failed lost; do
   going_wrong "PutParameter:$wrong DescribeParameters:$wrong GetParametersByPath:$wrong"
   sed -i "s/^  motd.*/  motd: after $wrong/" few.yaml
   expect 0 apply few.yaml
-  says 'length == 1'
+  says 'map(select(.record == "change")) | length == 1'
   amazon GetParameterHistory '{"Name": "/base/motd"}'
   jq -e --arg value "after $wrong" '[.Parameters[].Value] | map(select(. == $value)) | length == 1' answer >/dev/null || fail "$(cat answer)"
 done

@@ -6,9 +6,6 @@ use serde_json::Value;
 use crate::parameter::{ADVANCED, SECURE, STANDARD_BYTES};
 use crate::store::Store;
 
-/// The key that Amazon takes where nobody names one.
-const USUAL_KEY: &str = "alias/aws/ssm";
-
 pub(crate) fn document(store: &Store) -> String {
     let mut text = String::from("version: 1\nparameters:");
     for (name, there) in store.tree() {
@@ -32,7 +29,7 @@ fn written(there: &Value) -> String {
     let more_of =
         [("about", "Description"), ("pattern", "AllowedPattern"), ("key", "KeyId"), ("data", "DataType")];
     for (ours, theirs) in more_of {
-        if !said(theirs).is_empty() && said(theirs) != USUAL_KEY {
+        if !said(theirs).is_empty() {
             more += &format!(", {ours}: {}", yaml_text(said(theirs)));
         }
     }

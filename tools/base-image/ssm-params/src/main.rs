@@ -36,7 +36,14 @@
 //! - `data`: data type, such as `aws:ec2:image`, for which AWS checks that the image exists
 //! - `tier`: standard or advanced [default: standard up to 4 KiB]
 //!
-//! Settings that the document does not name are left alone: description, key, pattern and policies.
+//! If you remove a setting from the document, `apply` resets it. Settings that no document has made are left
+//! alone, and so are policies and other tags. The tag `bareplane-fields` tells them apart; a parameter of an
+//! earlier release gets it with its next change.
+//!
+//! # Ownership
+//! The tag `bareplane-owner` holds the prefix of the document that wrote a parameter. A parameter of another
+//! prefix, of a `CloudFormation` stack, or with a tag such as `ManagedBy=Terraform` is never pruned, and is
+//! changed only with `--adopt`.
 //!
 //! # Secrets
 //! Secrets are compared in memory. They never appear in records, messages or files. `undo` restores the
@@ -45,13 +52,20 @@
 //!
 //! # What does not change
 //! AWS cannot change the type of a parameter, or make an advanced one standard. Such changes are skipped,
-//! with status 1. Parameters that the document does not name are reported, and kept unless you use `--prune`.
+//! with status 1, also if the document only stops asking for the advanced tier. Parameters that the document
+//! does not name are reported, and kept unless you use `--prune`.
+//!
+//! # Undo
+//! The journal records account, region and endpoint, and `undo` refuses any other. The account is requested
+//! from STS; if that is unreachable, a long-term access key stands in for it. With a journal of an earlier
+//! release, `undo` requires that each parameter was last modified just before the journal was.
 //!
 //! # Credentials
 //! Credentials are found as by the AWS CLI: `AWS_ACCESS_KEY_ID`, `AWS_PROFILE`, the role of a pod or an
 //! instance. They need the rights `ssm:GetParametersByPath`, `ssm:DescribeParameters` and `ssm:PutParameter`.
 //! For secrets, add `ssm:GetParameters` and `kms:Decrypt`; for `--prune` and `undo`, add
-//! `ssm:DeleteParameter`.
+//! `ssm:DeleteParameter`. Without `ssm:ListTagsForResource`, `ssm:AddTagsToResource` and
+//! `ssm:RemoveTagsFromResource`, owners are not recognised and removed settings stay.
 //!
 //! # Exit status
 //! 0 done, or no differences; 1 differences found, changes pending, or a change is impossible; 2 invalid
@@ -62,19 +76,22 @@ mod document;
 mod export;
 mod name;
 mod parameter;
+mod settings;
 mod store;
+mod tags;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use aws_change::Adopt;
 use aws_options::Account;
 use change_options::{Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Look, Out};
 
 use crate::name::Prefix;
-use crate::store::Store;
+use crate::store::{Mode, Options, Store};
 
 #[derive(Parser)]
 struct Args {
@@ -116,6 +133,8 @@ struct Tree {
     #[arg(long, requires = "prune")]
     prune_secrets: bool,
     #[command(flatten)]
+    ownership: Adopt,
+    #[command(flatten)]
     place: Place,
 }
 
@@ -129,7 +148,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Job::Export { place, timeout } => {
-            let store = place.store(&Look::within(**timeout)?)?;
+            let store = place.store(&Look::within(**timeout)?, Options::default())?;
             if store.tree().next().is_none() {
                 cli::warn(format!("there is no parameter below {}", place.prefix));
             }
@@ -145,13 +164,18 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
         Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => Some(&job.options().place.prefix),
         Verb::Undo { .. } => None,
     };
-    let looks = matches!(verb, Verb::Check(_) | Verb::Plan(_));
+    let mode = match verb {
+        Verb::Check(_) | Verb::Plan(_) => Mode::Inspect,
+        Verb::Apply { .. } => Mode::Apply,
+        Verb::Undo { .. } => Mode::Undo,
+    };
     // The document is read before the service is reached, and says which secrets are compared there.
-    let read = RefCell::new(BTreeMap::new());
+    let read = RefCell::new((BTreeMap::new(), BTreeMap::new()));
     let open = |tree: &Tree, look: &Look| {
-        let mut store = tree.place.store(look)?;
-        (store.prune, store.prune_secrets, store.tells) = (tree.prune, tree.prune_secrets, looks);
-        store.compare(read.take())?;
+        let (prune, prune_secrets, adopt) = (tree.prune, tree.prune_secrets, tree.ownership.adopt);
+        let mut store = tree.place.store(look, Options { mode, prune, prune_secrets, adopt })?;
+        let (wanted, secrets) = read.take();
+        store.compare(wanted, secrets)?;
         Ok(store)
     };
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
@@ -159,13 +183,14 @@ fn keep(verb: &Verb<Tree>, out: &mut Out) -> cli::Result {
         let wanted = input.document_within(DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
         let objects = wanted.iter().map(|it| Wanted { name: it.name.clone(), object: Some(it.object()) });
         let objects = objects.collect();
-        read.replace(document::secrets(&wanted)?);
+        let by_name = wanted.iter().map(|it| (it.name.clone(), it.object())).collect();
+        read.replace((by_name, document::secrets(&wanted)?));
         Ok(objects)
     })
 }
 
 impl Place {
-    fn store(&self, look: &Look) -> cli::Result<Store> {
-        Store::open(self.account.site(aws::SSM, look)?, self.prefix.clone())
+    fn store(&self, look: &Look, options: Options) -> cli::Result<Store> {
+        Store::open(self.account.site(aws::SSM, look)?, self.prefix.clone(), options)
     }
 }

@@ -1,18 +1,28 @@
 //! The tree as Systems Manager has it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use aws::{Refusal, Why};
+use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::Site;
-use change_options::{Objects, Refused, Wanted};
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
+use records::{Finding, Rule, Severity, Status};
 use serde_json::{Map, Value, json};
 
 use crate::document::Secret;
 use crate::name::Prefix;
-use crate::parameter::{ADVANCED, SECURE, STANDARD_BYTES, fault};
+use crate::parameter::{ADVANCED, SECURE};
+use crate::settings::{has_fields, is_stuck_in_tier, marked, merged, request, same, source, unsaid};
+use crate::tags::{self, OWNER_TAG, RESETTABLE, other_owner};
+
+const TIER: Rule =
+    Rule::new("ssm-params", "tier", Severity::Low, "AWS cannot make an advanced parameter standard")
+        .fix("add `tier: advanced`, or delete it and apply again; its versions go with it");
+const ORPHAN: Rule = Rule::new("ssm-params", "in-document", Severity::Low, "the document no longer names it")
+    .fix("remove it with --prune");
 
 /// So many names are asked for at a time.
 const NAMES: usize = 10;
@@ -22,24 +32,45 @@ const TRIES: u32 = 4;
 const LOOKS: u32 = 8;
 /// What Amazon itself looks for before it takes a value.
 const IMAGE: &str = "aws:ec2:image";
-/// The way to what cannot be changed.
-const ANEW: &str = "delete it and apply again; its versions go with it";
 /// What is kept of a parameter's description.
 const KEPT: [&str; 6] = ["Type", "Description", "AllowedPattern", "KeyId", "Tier", "DataType"];
+
+/// The subcommand that a store serves.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    #[default]
+    Inspect,
+    Apply,
+    Undo,
+}
+
+/// The options of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Options {
+    pub(crate) mode: Mode,
+    pub(crate) prune: bool,
+    pub(crate) prune_secrets: bool,
+    pub(crate) adopt: bool,
+}
 
 /// A tree of parameters, in the service's words. A `SecureString` has its version in the place of its value.
 pub(crate) struct Store {
     site: Site,
     prefix: Prefix,
+    options: Options,
     there: BTreeMap<String, Value>,
+    modified_at: BTreeMap<String, SystemTime>,
+    /// Set when `there` predates a write.
+    is_stale: bool,
+    /// The document's parameters.
+    wanted: BTreeMap<String, Value>,
     /// The secrets that the document wants, each with its place.
     secrets: BTreeMap<String, Secret>,
-    pub(crate) prune: bool,
-    pub(crate) prune_secrets: bool,
-    /// Whether parameters that the document does not name are told.
-    pub(crate) tells: bool,
-    /// Those that go.
-    leaving: Vec<String>,
+    /// The version that each write of this run made, as far as known; `None` for a deletion.
+    written: BTreeMap<String, Option<u64>>,
+    /// For each secret that undo has restored, the version whose value it has again.
+    restored: BTreeMap<String, u64>,
+    write_times: WriteTimes,
 }
 
 impl fmt::Debug for Store {
@@ -50,11 +81,54 @@ impl fmt::Debug for Store {
 
 impl Store {
     /// Reads the tree, without its secrets.
-    pub(crate) fn open(mut site: Site, prefix: Prefix) -> Result<Self> {
-        let doing = format!("reading the parameters of {prefix}");
-        let filter = json!([{"Key": "Path", "Option": "Recursive", "Values": [prefix.to_string()]}]);
-        let question = json!({"ParameterFilters": filter, "MaxResults": 50});
-        let described = site.pages("DescribeParameters", &question, "Parameters").doing(&doing)?;
+    pub(crate) fn open(site: Site, prefix: Prefix, options: Options) -> Result<Self> {
+        let mut store = Self {
+            site,
+            prefix,
+            options,
+            there: BTreeMap::new(),
+            modified_at: BTreeMap::new(),
+            is_stale: false,
+            wanted: BTreeMap::new(),
+            secrets: BTreeMap::new(),
+            written: BTreeMap::new(),
+            restored: BTreeMap::new(),
+            write_times: WriteTimes::default(),
+        };
+        store.load()?;
+        Ok(store)
+    }
+
+    /// Describes the parameters below the prefix that also match `filter`.
+    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<Value>, Refusal> {
+        let path = json!({"Key": "Path", "Option": "Recursive", "Values": [self.prefix.to_string()]});
+        let filters: Vec<_> = std::iter::once(path).chain(filter).collect();
+        self.site.pages(
+            "DescribeParameters",
+            &json!({"ParameterFilters": filters, "MaxResults": 50}),
+            "Parameters",
+        )
+    }
+
+    /// Whether a listing, which is eventually consistent, has the writes of this run.
+    fn is_current(&self, described: &[Value]) -> bool {
+        let versions: BTreeMap<_, _> =
+            described.iter().map(|one| (one["Name"].as_str(), one["Version"].as_u64())).collect();
+        self.written.iter().all(|(name, written)| match versions.get(&Some(name.as_str())) {
+            Some(listed) => written.is_some() && listed >= written,
+            None => written.is_none(),
+        })
+    }
+
+    fn load(&mut self) -> Result<()> {
+        let doing = format!("reading the parameters of {}", self.prefix);
+        let mut described = self.describe(None).doing(&doing)?;
+        for number in 1..=LOOKS {
+            if self.is_current(&described) || !self.pause(number) {
+                break;
+            }
+            described = self.describe(None).doing(&doing)?;
+        }
         let mut there = BTreeMap::new();
         for one in &described {
             let mut object = Map::new();
@@ -67,18 +141,20 @@ impl Store {
             if one["Type"] == SECURE {
                 object.insert("Version".to_owned(), one["Version"].clone());
             }
-            there.insert(one["Name"].as_str().unwrap_or_default().to_owned(), Value::Object(object));
+            let name = one["Name"].as_str().unwrap_or_default().to_owned();
+            self.modified_at.extend(epoch_time(&one["LastModifiedDate"]).map(|time| (name.clone(), time)));
+            there.insert(name, Value::Object(object));
         }
-        let question = json!({"Path": prefix.to_string(), "Recursive": true, "MaxResults": 10});
-        for one in site.pages("GetParametersByPath", &question, "Parameters").doing(&doing)? {
+        let question = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
+        for one in self.site.pages("GetParametersByPath", &question, "Parameters").doing(&doing)? {
             let name = one["Name"].as_str().unwrap_or_default();
             // One that came in between will be there next time.
             if let Some(object) = there.get_mut(name).filter(|_| one["Type"] != SECURE) {
                 object["Value"] = one["Value"].clone();
             }
         }
-        let (secrets, leaving) = (BTreeMap::new(), Vec::new());
-        Ok(Self { site, prefix, there, secrets, prune: false, prune_secrets: false, tells: false, leaving })
+        (self.there, self.is_stale) = (there, false);
+        Ok(())
     }
 
     /// Parameters by the names that the document has for them.
@@ -86,8 +162,12 @@ impl Store {
         self.there.iter().filter_map(|(name, there)| Some((self.prefix.without(name)?, there)))
     }
 
-    /// Looks which secrets are there as wanted. Nobody else's are decrypted.
-    pub(crate) fn compare(&mut self, secrets: BTreeMap<String, Secret>) -> Result<()> {
+    /// Takes the document, and looks which secrets are there as wanted. Nobody else's are decrypted.
+    pub(crate) fn compare(
+        &mut self,
+        wanted: BTreeMap<String, Value>,
+        secrets: BTreeMap<String, Secret>,
+    ) -> Result<()> {
         let names: Vec<_> = secrets.keys().filter(|name| self.version(name).is_some()).cloned().collect();
         for some in names.chunks(NAMES) {
             let question = json!({"Names": some, "WithDecryption": true});
@@ -100,7 +180,7 @@ impl Store {
                 }
             }
         }
-        self.secrets = secrets;
+        (self.wanted, self.secrets) = (wanted, secrets);
         Ok(())
     }
 
@@ -117,6 +197,22 @@ impl Store {
         Ok(answer["Parameter"]["Value"].as_str().unwrap_or_default().to_owned())
     }
 
+    /// Writes a parameter and its tags.
+    fn put_tagged(&mut self, name: &str, object: &Value) -> Result<Option<Refused>> {
+        let Some(live) =
+            self.there.get(name).filter(|live| live["Tags"].is_object() && object["Tags"].is_object())
+        else {
+            return self.put(name, object);
+        };
+        let doing = format!("tagging {name}");
+        let (old, transitional) = (parse_tags(&live["Tags"]), tags::transitional(live, object));
+        tags::update(&mut self.site, name, &old, &transitional).doing(&doing)?;
+        let refused = self.put(name, object)?;
+        let new = if refused.is_some() { old } else { parse_tags(&object["Tags"]) };
+        tags::update(&mut self.site, name, &transitional, &new).doing(&doing)?;
+        Ok(refused)
+    }
+
     /// Writes one. An answer that is lost leaves the question whether it was written: that is looked up,
     /// since each write makes a version.
     fn put(&mut self, name: &str, object: &Value) -> Result<Option<Refused>> {
@@ -127,14 +223,28 @@ impl Store {
             None if is_secret => self.former(name, source(object, self.there.get(name)))?,
             _ => object["Value"].as_str().unwrap_or_default().to_owned(),
         };
-        let body = request(name, object, &value, self.there.get(name));
+        let mut body = request(name, object, &value, self.there.get(name));
+        let tags = tags::for_creation(object);
+        if !self.there.contains_key(name) && !tags.is_empty() {
+            body["Tags"] = tags.into();
+        }
         let mut tried = 0;
         loop {
             let refusal = match self.site.call_once("PutParameter", &body) {
                 Ok(_) if object["DataType"] == IMAGE => return self.seen(name, &value),
-                Ok(_) => return Ok(None),
+                Ok(reply) => {
+                    self.written
+                        .extend(reply["Version"].as_u64().map(|version| (name.to_owned(), Some(version))));
+                    return Ok(None);
+                }
                 Err(refusal) => refusal,
             };
+            if refusal.name.starts_with("AccessDenied")
+                && body.as_object_mut().and_then(|fields| fields.remove("Tags")).is_some()
+            {
+                tags::warn_untagged(name, &refusal);
+                continue;
+            }
             tried += 1;
             match refusal.why {
                 Why::Network if tried < TRIES => {
@@ -156,6 +266,39 @@ impl Store {
 }
 
 impl Store {
+    fn pause(&self, number: u32) -> bool {
+        self.site.wait(process::pause(Duration::from_millis(100), Duration::from_secs(2), number))
+    }
+
+    /// Adds its tags to a parameter if they can matter: they cost a request each.
+    fn load_tags(&mut self, name: &str) -> Result<()> {
+        let Some(live) = self.there.get_mut(name).filter(|live| live["Tags"].is_null()) else {
+            return Ok(());
+        };
+        let wanted = self.wanted.get(name);
+        let is_omitted = |field: &str| wanted.is_some_and(|it| it[field].is_null()) && !live[field].is_null();
+        let omitted: Vec<_> = RESETTABLE.into_iter().filter(|field| is_omitted(field)).collect();
+        let has_omitted = !omitted.is_empty() || (is_omitted("Tier") && live["Tier"] == ADVANCED);
+        if !has_omitted && wanted.is_some_and(|wanted| same(live, wanted)) {
+            return Ok(());
+        }
+        match ssm_tags(&mut self.site, "Parameter", name)? {
+            Some(tags) => live["Tags"] = json!(tags),
+            None if omitted.is_empty() => {}
+            None => cli::warn_hint(
+                format!("{name} keeps {}, which the document does not name", omitted.join(", ")),
+                "allow ssm:ListTagsForResource, to reset what an earlier document has set",
+            ),
+        }
+        Ok(())
+    }
+
+    /// The parameters that the document does not name.
+    fn unnamed(&self, wanted: &[Wanted]) -> Vec<String> {
+        let named: BTreeSet<_> = wanted.iter().map(|one| &one.name).collect();
+        self.there.keys().filter(|name| !named.contains(name)).cloned().collect()
+    }
+
     /// Whether an image's name was taken: the service says yes before it has looked for the image.
     fn seen(&mut self, name: &str, value: &str) -> Result<Option<Refused>> {
         for number in 1..=LOOKS {
@@ -166,7 +309,7 @@ impl Store {
                 }
                 _ => {}
             }
-            if !self.site.wait(process::pause(Duration::from_millis(100), Duration::from_secs(2), number)) {
+            if !self.pause(number) {
                 break;
             }
         }
@@ -175,39 +318,6 @@ impl Store {
         let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
         Ok(Some(Refused { name: name.to_owned(), by, fix }))
     }
-}
-
-/// The version that has the value of a secret without a place: a former one for undo, else the newest.
-fn source(object: &Value, there: Option<&Value>) -> u64 {
-    let wanted = object["Version"].as_u64().unwrap_or_default();
-    there.and_then(|there| there["Version"].as_u64()).map_or(wanted, |newest| newest.min(wanted))
-}
-
-/// What a field holds where nobody set it.
-fn unsaid(field: &str) -> &'static str {
-    if field == "DataType" { "text" } else { "" }
-}
-
-/// Whether it is as wanted; a document may name what a field holds anyway.
-fn same(there: &Value, wanted: &Value) -> bool {
-    let mut fields = wanted.as_object().into_iter().flatten();
-    fields.all(|(field, value)| there.get(field).map_or(*value == unsaid(field), |there| there == value))
-}
-
-/// A call that leaves a parameter as the object says, in all it says and all it does not.
-fn request(name: &str, object: &Value, value: &str, there: Option<&Value>) -> Value {
-    let said = |field: &str| object[field].as_str();
-    let is_advanced = |of: &Value| of["Tier"] == ADVANCED;
-    let advanced = value.len() > STANDARD_BYTES || is_advanced(object) || there.is_some_and(is_advanced);
-    let tier = if advanced { ADVANCED } else { "Standard" };
-    let mut body = json!({"Name": name, "Type": object["Type"], "Value": value, "Tier": tier, "Overwrite": there.is_some()});
-    for field in ["Description", "AllowedPattern", "KeyId", "DataType"] {
-        let gone = there.is_some_and(|there| there[field].is_string()).then_some(unsaid(field));
-        if let Some(text) = said(field).or(gone.filter(|_| field != "KeyId")) {
-            body[field] = text.into();
-        }
-    }
-    body
 }
 
 /// What the service says of a secret may quote it: only the name of the refusal is told.
@@ -221,24 +331,46 @@ fn refused(name: &str, refusal: &Refusal, is_secret: bool) -> Refused {
 }
 
 impl Objects for Store {
+    fn target(&mut self) -> Result<Target> {
+        let is_undo = self.options.mode == Mode::Undo;
+        let target = aws_change::target(&self.site, is_undo);
+        // Any prefix above the parameters can undo, but only the same one resumes an apply.
+        Ok(if is_undo { target } else { target.with("prefix", self.prefix.to_string()) })
+    }
+
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
-        if self.prefix.without(name).is_none() {
+        if self.options.mode == Mode::Undo && self.prefix.without(name).is_none() {
             let why = format!("it is not below {}", self.prefix);
             return Err(
                 Error::invalid(format!("reading {name}"), why).hint("the last apply had another --prefix")
             );
         }
-        Ok(self.there.get(name).cloned())
+        if self.is_stale {
+            self.load()?;
+        }
+        self.load_tags(name)?;
+        let mut live = self.there.get(name).cloned();
+        if let (Some(live), Some(version)) = (&mut live, self.restored.get(name)) {
+            live["Version"] = (*version).into();
+        }
+        Ok(live)
+    }
+
+    fn invalidate_cache(&mut self) {
+        self.is_stale = true;
+        // The journal needs the tags of all that is read back.
+        self.wanted.clear();
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        match self.put(name, object)? {
+        match self.put_tagged(name, object)? {
             None => Ok(()),
             Some(refused) => Err(Error::invalid(format!("writing {name}"), refused.by)),
         }
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
+        self.written.insert(name.to_owned(), None);
         match self.site.call("DeleteParameter", &json!({"Name": name})) {
             Err(refusal) if refusal.name != "ParameterNotFound" => {
                 Err(refusal).doing(format!("removing {name}"))
@@ -249,20 +381,30 @@ impl Objects for Store {
 
     fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
         let mut left = Vec::new();
-        for one in changes {
-            match &one.object {
-                Some(object) => left.extend(self.put(&one.name, object)?),
-                None => self.remove(&one.name)?,
+        for Wanted { name, object } in changes {
+            let Some(object) = object else {
+                self.remove(name)?;
+                continue;
+            };
+            match (self.put_tagged(name, object)?, object["Version"].as_u64()) {
+                (Some(refused), _) => left.push(refused),
+                (None, Some(version)) if self.options.mode == Mode::Undo => {
+                    self.restored.insert(name.clone(), version);
+                }
+                (None, _) => {}
             }
         }
         Ok(left)
     }
 
     fn same(&self, there: &Value, wanted: &Value) -> bool {
+        // undo has no document, and knows secrets by their versions alone.
+        let is_undo = self.options.mode == Mode::Undo;
         same(there, wanted)
+            || (is_undo && wanted["Secret"].is_string() && has_fields(there, wanted, &["Secret"]))
     }
 
-    /// What the document does not name stays; of a secret the next version is wanted.
+    /// Settings that no document made stay; of a secret the next version is wanted.
     fn merged(
         &self,
         name: &str,
@@ -270,18 +412,25 @@ impl Objects for Store {
         wanted: &Value,
     ) -> std::result::Result<Value, Refused> {
         let secret = self.secrets.get(name);
-        let merged = merged(there, wanted, secret.map(|secret| &*secret.value));
-        merged.map_err(|(by, fix)| Refused { name: name.to_owned(), by, fix: fix.map(str::to_owned) })
+        match merged(there, wanted, secret.map(|secret| &*secret.value)) {
+            Ok(merged) => Ok(marked(merged, there, wanted, &self.prefix.to_string())),
+            Err((by, fix)) => Err(Refused { name: name.to_owned(), by, fix: fix.map(str::to_owned) }),
+        }
     }
 
     fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
-        let is_wanted = |name: &String| wanted.iter().any(|it| it.name == *name);
-        let others: Vec<_> = self.there.keys().filter(|name| !is_wanted(name)).cloned().collect();
-        if self.prune {
-            self.leaving.clone_from(&others);
-            return Ok(others);
+        let others = self.unnamed(wanted);
+        if self.options.prune {
+            let mut pruned = Vec::new();
+            for name in others {
+                match self.read(&name)?.and_then(|live| other_owner(&live, &self.prefix.to_string())) {
+                    Some(owner) => cli::warn(format!("{name} is kept: it belongs to {owner}")),
+                    None => pruned.push(name),
+                }
+            }
+            return Ok(pruned);
         }
-        if self.tells && !others.is_empty() {
+        if self.options.mode == Mode::Inspect && !others.is_empty() {
             let some: Vec<_> = others.iter().take(5).map(String::as_str).collect();
             let rest = if others.len() > some.len() { ", …" } else { "" };
             cli::warn_hint(
@@ -293,124 +442,46 @@ impl Objects for Store {
     }
 
     fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
-        let stays =
-            there["Type"] == SECURE && !self.prune_secrets && self.leaving.iter().any(|it| it == name);
-        stays.then(|| Refused {
+        if self.wanted.contains_key(name) {
+            let owner = other_owner(there, &self.prefix.to_string()).filter(|_| !self.options.adopt)?;
+            return Some(refuse_owned(name, &owner));
+        }
+        (there["Type"] == SECURE && !self.options.prune_secrets).then(|| Refused {
             name: name.to_owned(),
             by: "a secret that the document does not name, and undo could not bring back".to_owned(),
             fix: Some("--prune-secrets removes it".to_owned()),
         })
     }
-}
 
-/// What stands there afterwards, or why it cannot, and the way out.
-fn merged(
-    there: Option<&Value>,
-    wanted: &Value,
-    secret: Option<&str>,
-) -> std::result::Result<Value, (String, Option<&'static str>)> {
-    let mut merged = there.cloned().unwrap_or_else(|| json!({}));
-    if let Some(there) = there {
-        if there["Type"] != wanted["Type"] {
-            let is = there["Type"].as_str().unwrap_or_default();
-            return Err((format!("it is a {is}, and AWS cannot change the type"), Some(ANEW)));
+    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        for Wanted { name, object } in wanted {
+            let is_advanced = self.there.get(name).is_some_and(|live| live["Tier"] == ADVANCED);
+            if is_advanced
+                && let (Some(live), Some(object)) = (self.read(name)?, object)
+                && is_stuck_in_tier(&live, object, self.secrets.get(name).map(|secret| &*secret.value))
+            {
+                findings.push(TIER.holds(name, false).is("advanced").should_be("standard"));
+            }
         }
-        if there["Tier"] == ADVANCED && wanted["Tier"] == "Standard" {
-            return Err(("AWS cannot make an advanced parameter standard".to_owned(), Some(ANEW)));
+        let unnamed = self.unnamed(wanted);
+        if !self.options.prune && !unnamed.is_empty() {
+            let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
+            let ours = self.describe(Some(filter)).map(Value::from);
+            let ours = aws_change::optional_tags(ours, &self.prefix.to_string())?.unwrap_or_default();
+            let ours: BTreeSet<_> =
+                ours.as_array().into_iter().flatten().filter_map(|one| one["Name"].as_str()).collect();
+            let orphans = unnamed.iter().filter(|name| ours.contains(name.as_str()));
+            findings.extend(orphans.map(|name| ORPHAN.found(name, Status::Warn)));
         }
-    } else if wanted["Type"] == SECURE && secret.is_none() {
-        let by = "it does not exist, and the document does not say where its value is";
-        return Err((by.to_owned(), Some("secret: env:NAME, or file:PATH")));
+        Ok(findings)
     }
-    for (field, value) in wanted.as_object().into_iter().flatten() {
-        merged[field] = value.clone();
+
+    fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
+        Ok(self.write_times.accept(name, self.modified_at.get(name).copied(), applied_at))
     }
-    let value = secret.or_else(|| merged["Value"].as_str());
-    if let Some(why) = value.and_then(|value| fault(value, merged["AllowedPattern"].as_str())) {
-        return Err((why, None));
-    }
-    // The plan shows the tier: it costs money, and there is no way back.
-    if value.is_some_and(|value| value.len() > STANDARD_BYTES) {
-        if wanted["Tier"] == "Standard" {
-            return Err((format!("the standard tier allows {STANDARD_BYTES} bytes"), Some("tier: advanced")));
-        }
-        merged["Tier"] = ADVANCED.into();
-    }
-    if let Some(fields) = merged.as_object_mut().filter(|fields| fields["Type"] == SECURE) {
-        fields.remove("Secret");
-        let version = there.and_then(|there| there["Version"].as_u64()).unwrap_or_default() + 1;
-        fields.insert("Version".to_owned(), version.into());
-    }
-    Ok(merged)
 }
 
 fn count(parameters: usize) -> String {
     if parameters == 1 { "1 parameter is".to_owned() } else { format!("{parameters} parameters are") }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_the_document_does_not_name_stays() {
-        let there = json!({"Type": "String", "Value": "a", "Description": "d", "Tier": "Advanced"});
-        let after = merged(Some(&there), &json!({"Type": "String", "Value": "b"}), None).unwrap();
-        assert_eq!(after, json!({"Type": "String", "Value": "b", "Description": "d", "Tier": "Advanced"}));
-        let body = request("/a", &after, "b", Some(&there));
-        assert_eq!(body["Tier"], "Advanced");
-        assert_eq!(body["Description"], "d");
-        assert_eq!(body["Overwrite"], true);
-        // Taken back, what was not there before is gone again.
-        let body = request("/a", &json!({"Type": "String", "Value": "b"}), "b", Some(&there));
-        assert_eq!(body["Description"], "");
-    }
-
-    #[test]
-    fn neither_type_nor_tier_goes_back() {
-        let there = json!({"Type": "String", "Value": "a", "Tier": "Advanced"});
-        for wanted in [
-            json!({"Type": "StringList", "Value": "a"}),
-            json!({"Type": "String", "Value": "b", "Tier": "Standard"}),
-        ] {
-            assert!(merged(Some(&there), &wanted, None).unwrap_err().0.contains("cannot"), "{wanted}");
-        }
-    }
-
-    #[test]
-    fn of_a_secret_only_versions_are_written_down() {
-        let wanted = json!({"Type": "SecureString", "Secret": "env:X"});
-        let there = json!({"Type": "SecureString", "Version": 4});
-        let after = merged(Some(&there), &wanted, Some("hunter2")).unwrap();
-        assert_eq!(after, json!({"Type": "SecureString", "Version": 5}));
-        assert_eq!(merged(None, &wanted, Some("hunter2")).unwrap()["Version"], 1);
-        assert!(merged(None, &json!({"Type": "SecureString"}), None).is_err());
-    }
-
-    #[test]
-    fn naming_a_default_changes_nothing() {
-        let there = json!({"Type": "String", "Value": "a"});
-        assert!(same(&there, &json!({"Value": "a", "DataType": "text", "Description": ""})));
-        assert!(!same(&there, &json!({"Value": "a", "Description": "text"})));
-        assert!(!same(&json!({"DataType": IMAGE}), &json!({"DataType": "text"})));
-    }
-
-    // hashicorp/terraform-provider-aws#20150
-    #[test]
-    fn a_kept_secret_gets_another_key_with_the_value_it_has() {
-        let there = json!({"Type": SECURE, "Version": 4, "KeyId": "alias/old"});
-        let after = merged(Some(&there), &json!({"Type": SECURE, "KeyId": "alias/new"}), None).unwrap();
-        assert_eq!(source(&after, Some(&there)), 4);
-        assert_eq!(source(&there, Some(&after)), 4, "undo");
-    }
-
-    // hashicorp/terraform-provider-aws#18521
-    #[test]
-    fn a_value_that_outgrows_its_tier_shows_the_new_one() {
-        let large = "x".repeat(STANDARD_BYTES + 1);
-        let there = json!({"Type": "String", "Value": "a", "Tier": "Standard"});
-        let after = merged(Some(&there), &json!({"Type": "String", "Value": large}), None).unwrap();
-        assert_eq!(after["Tier"], ADVANCED);
-        assert!(merged(None, &json!({"Type": SECURE, "Tier": "Standard"}), Some(large.as_str())).is_err());
-    }
 }

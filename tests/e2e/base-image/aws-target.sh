@@ -1,0 +1,60 @@
+#!/bin/bash
+# undo knows its account, region and endpoint, also without STS or with an old journal; other owners are respected.
+# Weight: 0.5
+# Needs: need_moto
+. "$(dirname "$0")/../lib.sh"
+# shellcheck source=tests/e2e/amazon.sh
+. "$ROOT/tests/e2e/amazon.sh"
+
+echo '{version: 1, parameters: {stage: {value: live, about: Ours}, port: 443}}' >web.yaml
+params() { ssm-params "$1" --prefix /web "${@:2}"; }
+apply() { params apply --journal journal "$@"; }
+undo() { params undo --journal journal "$@"; }
+# refused TEXT OPTION…: undo complains so, and changes nothing.
+refused() {
+  expect 1 undo "${@:2}"
+  says '.[0].error == "other-target"'
+  complains "$1"
+  expect 0 params check web.yaml "${@:2}"
+}
+
+expect 0 params apply --journal first web.yaml
+AWS_ACCESS_KEY_ID=account-210987654321 expect 0 params apply --region eu-west-1 --journal second web.yaml
+expect 0 apply --region eu-west-1 web.yaml
+refused "region eu-west-1, not account 123456789012"
+AWS_ACCESS_KEY_ID=account-210987654321 refused "not account 210987654321" --region eu-west-1
+refused "endpoint $S3" --region eu-west-1 --endpoint "$S3"
+going_wrong 'GetCallerIdentity:denied*'
+AWS_ACCESS_KEY_ID=account-210987654321 refused "not access key hash" --region eu-west-1
+going_wrong
+AWS_ACCESS_KEY_ID=colleague expect 0 undo --region eu-west-1 --endpoint "$AWS_ENDPOINT_URL/"
+says 'map(.action) == ["delete", "delete"]'
+proved "undo refuses another region, account or endpoint, and not another user of the account"
+
+going_wrong 'GetCallerIdentity:failed*' 'ListTagsForResource:denied*' PutParameter:denied
+expect 0 apply --region eu-west-1 web.yaml
+complains "ssm:AddTagsToResource"
+expect 0 undo --region eu-west-1
+going_wrong
+proved "a login without STS and without the rights for tags can apply and undo"
+
+expect 0 apply --region eu-west-1 web.yaml
+jq 'del(.target, .moves[].read_back, .moves[].after.Tags)' journal >old
+cp -p old journal
+for shift in '1 hour ago' '1 hour'; do
+  touch -d "$shift" journal
+  refused "was last modified at"
+done
+cp -p old journal
+expect 0 undo --region eu-west-1
+proved "with an old journal, undo leaves alone what was written before or after its apply"
+
+amazon PutParameter '{"Name": "/web/stack", "Type": "String", "Value": "theirs", "Tags": [{"Key": "aws:cloudformation:stack-name", "Value": "network"}]}'
+echo '{version: 1, parameters: {stage: live, stack: ours}}' >web.yaml
+expect 1 apply web.yaml
+says 'any(.target == "/web/stack" and .current == "it belongs to the CloudFormation stack network")'
+says 'any(.target == "/web/port" and .check == "in-document" and .status == "warn")'
+expect 0 apply --adopt web.yaml
+sed -i s/ours/later/ web.yaml
+expect 0 apply web.yaml
+proved "another owner's parameter needs --adopt once, and one that the document dropped is named"

@@ -1,0 +1,93 @@
+//! The tags that record which document owns a parameter, and which of its settings the document made.
+
+use aws::{Refusal, Why};
+use aws_change::{Tags, foreign_owner, parse_tags};
+use aws_options::Site;
+use serde_json::{Value, json};
+
+/// Holds the `--prefix` of the owning document.
+pub(crate) const OWNER_TAG: &str = "bareplane-owner";
+/// Holds a claim for each optional setting that the document names: its field, and a hash of its value.
+const CLAIMS_TAG: &str = "bareplane-fields";
+/// The optional settings that AWS can reset.
+pub(crate) const RESETTABLE: [&str; 4] = ["Description", "AllowedPattern", "KeyId", "DataType"];
+
+fn claim(object: &Value, field: &str) -> Option<String> {
+    let hash = files::sha256_hex(object[field].as_str()?.as_bytes());
+    Some(format!("{field}={hash:.8}"))
+}
+
+fn claims(object: &Value) -> impl Iterator<Item = &str> {
+    object["Tags"][CLAIMS_TAG].as_str().unwrap_or_default().split_whitespace()
+}
+
+/// Whether an apply gave the field its current value.
+pub(crate) fn is_claimed(live: &Value, field: &str) -> bool {
+    claim(live, field).is_some_and(|claim| claims(live).any(|known| known == claim))
+}
+
+/// The tool or other document that owns a parameter.
+pub(crate) fn other_owner(live: &Value, prefix: &str) -> Option<String> {
+    let tags = parse_tags(&live["Tags"]);
+    match tags.get(OWNER_TAG) {
+        Some(owner) if owner == prefix => None,
+        Some(owner) => Some(format!("the document of --prefix {owner}")),
+        None => foreign_owner(&tags),
+    }
+}
+
+/// Sets the owner of `object`, and claims these of its fields.
+pub(crate) fn mark<'a>(object: &mut Value, prefix: &str, fields: impl Iterator<Item = &'a str>) {
+    let claims: Vec<_> = fields.filter_map(|field| claim(object, field)).collect();
+    let mut tags = parse_tags(&object["Tags"]);
+    tags.insert(OWNER_TAG.to_owned(), prefix.to_owned());
+    if claims.is_empty() {
+        tags.remove(CLAIMS_TAG);
+    } else {
+        tags.insert(CLAIMS_TAG.to_owned(), claims.join(" "));
+    }
+    object["Tags"] = json!(tags);
+}
+
+/// The tags for the time of the write. Tags and settings cannot change in one request, so they claim the
+/// old and the new settings: a killed run leaves no setting unclaimed.
+pub(crate) fn transitional(live: &Value, object: &Value) -> Tags {
+    let old = RESETTABLE.into_iter().chain(["Tier"]).filter(|field| is_claimed(live, field));
+    let old = old.filter_map(|field| claim(live, field)).filter(|old| claims(object).all(|new| new != old));
+    let all: Vec<_> = claims(object).map(str::to_owned).chain(old).collect();
+    let mut tags = parse_tags(&object["Tags"]);
+    if !all.is_empty() {
+        tags.insert(CLAIMS_TAG.to_owned(), all.join(" "));
+    }
+    tags
+}
+
+/// The tags of a new parameter, for `PutParameter`. Only AWS may set those that start with `aws:`.
+pub(crate) fn for_creation(object: &Value) -> Vec<Value> {
+    let tags = parse_tags(&object["Tags"]).into_iter().filter(|(key, _)| !key.starts_with("aws:"));
+    tags.map(|(key, value)| json!({"Key": key, "Value": value})).collect()
+}
+
+/// Changes our two tags, and no others. A login that may not tag gets a warning.
+pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Result<(), Refusal> {
+    let changed = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
+    let (set, removed): (Vec<_>, Vec<_>) = changed.partition(|key| new.contains_key(*key));
+    let set = set.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();
+    let removed = removed.into_iter().map(Value::from).collect();
+    let requests: [(_, _, Vec<Value>); 2] =
+        [("AddTagsToResource", "Tags", set), ("RemoveTagsFromResource", "TagKeys", removed)];
+    for (operation, field, list) in requests.into_iter().filter(|(.., list)| !list.is_empty()) {
+        match site.call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: list})) {
+            Err(refusal) if matches!(refusal.why, Why::Auth | Why::Refused) => warn_untagged(name, &refusal),
+            reply => reply.map(drop)?,
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn warn_untagged(name: &str, refusal: &Refusal) {
+    cli::warn_hint(
+        format!("tagging {name}: {}: settings that the document drops later may stay", refusal.name),
+        "allow ssm:AddTagsToResource, ssm:RemoveTagsFromResource and ssm:ListTagsForResource",
+    );
+}
