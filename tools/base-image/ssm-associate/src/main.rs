@@ -30,7 +30,13 @@
 //! - `output`: where to store the script's output, such as `s3://logs/hardening`
 //! - `timeout`: time limit on each machine [default: 1h]
 //!
-//! Other settings of the association, such as parameters, calendars and alarms, are left alone.
+//! A setting of this list that the document omits returns to its default. Other settings of the association,
+//! such as parameters, calendars, alarms and tags, are left alone.
+//!
+//! # Ownership
+//! Nothing is changed if the name belongs to an SSM document that ssm-associate did not create, or to an
+//! association that runs another document. If either is part of a `CloudFormation` stack, or has a tag such as
+//! `ManagedBy=Terraform`, changes need `--adopt`. Reading tags needs `ssm:ListTagsForResource`.
 //!
 //! # Schedule
 //! State Manager runs an association as soon as you create or change it, or its script. With `now: false`, it
@@ -41,23 +47,30 @@
 //! `render` prints the SSM document. A script that contains `{{…}}` is encoded in Base64, because Systems
 //! Manager would replace that.
 //!
+//! # Undo
+//! The journal records account, region and endpoint, and `undo` refuses any other. The account is requested
+//! from STS; if that is unreachable, a long-term access key stands in for it. With a journal of an earlier
+//! release, `undo` requires that the association was last modified just before the journal was.
+//!
 //! # Credentials
 //! Credentials are found as by the AWS CLI: `AWS_ACCESS_KEY_ID`, `AWS_PROFILE`, the role of a pod or an
 //! instance.
 //!
 //! # Exit status
 //! 0 done, no differences, or every machine succeeded; 1 differences found, or changes pending, a machine
-//! failed, or two associations have the same name; 2 invalid document or argument, or access denied; 3 the
+//! failed, or the name is ambiguous or taken; 2 invalid document or argument, or access denied; 3 the
 //! service is unavailable, or machines are still busy after `--timeout`: try again.
 
 mod document;
 mod script;
+mod settings;
 mod status;
 mod store;
 
 use std::cell::RefCell;
 use std::process::ExitCode;
 
+use aws_change::Adopt;
 use aws_options::Account;
 use change_options::{Document, Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
@@ -109,6 +122,8 @@ struct Place {
     #[command(flatten)]
     script: Script,
     #[command(flatten)]
+    ownership: Adopt,
+    #[command(flatten)]
     account: Account,
 }
 
@@ -139,17 +154,20 @@ fn keep(verb: &Verb<Place>, out: &mut Out) -> cli::Result {
     };
     let tells = matches!(verb, Verb::Plan(_) | Verb::Apply { .. });
     // The document is read before the service is reached, and says which version of it is wanted there.
-    let read = RefCell::new(None);
+    let read = RefCell::new(None::<(String, serde_json::Value)>);
     let open = |place: &Place, look: &Look| {
         let mut store = Store::new(place.account.site(aws::SSM, look)?);
-        (store.tells, store.content) = (tells, read.take());
+        if let Some((name, content)) = read.take() {
+            (store.tells, store.content) = (tells, Some(content));
+            store.find_conflict(&name, place.ownership.adopt)?;
+        }
         Ok(store)
     };
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
         let Some(script) = script else { return Ok(Vec::new()) };
         let spec = script.read(input)?;
         let content = spec.content()?;
-        read.replace(Some(content.clone()));
+        read.replace(Some((spec.name.clone(), content.clone())));
         Ok(vec![
             Wanted { name: format!("document/{}", spec.name), object: Some(content) },
             Wanted { name: format!("association/{}", spec.name), object: Some(spec.association()) },

@@ -1,39 +1,19 @@
 //! SSM documents and associations as Systems Manager has them.
 
 use std::cell::RefCell;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use aws::Why;
+use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
 use aws_options::Site;
-use change_options::{Objects, Refused, Wanted, contains};
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
+
+use crate::settings::{kept, merged, same};
 
 /// So often something new is looked for, until it can be seen everywhere.
 const LOOKS: u32 = 6;
-/// All of an association that an update sends: what it leaves out is taken away.
-const KEPT: [&str; 19] = [
-    "AlarmConfiguration",
-    "ApplyOnlyAtCronInterval",
-    "AssociationDispatchAssumeRole",
-    "AssociationName",
-    "AutomationTargetParameterName",
-    "CalendarNames",
-    "ComplianceSeverity",
-    "DocumentVersion",
-    "Duration",
-    "MaxConcurrency",
-    "MaxErrors",
-    "Name",
-    "OutputLocation",
-    "Parameters",
-    "ScheduleExpression",
-    "ScheduleOffset",
-    "SyncCompliance",
-    "TargetLocations",
-    "Targets",
-];
-
 /// An account's documents and associations, by `document/NAME` and `association/NAME`.
 #[derive(Debug)]
 pub(crate) struct Store {
@@ -48,6 +28,13 @@ pub(crate) struct Store {
     runs_version: String,
     /// The association that changes, and so runs.
     runs: RefCell<Option<Value>>,
+    /// Why neither the document nor the association may be changed.
+    conflict: Option<Refused>,
+    /// The content that undo has restored. Versions stay, so it need not be the newest one.
+    restored: Option<Value>,
+    /// When the document or association that was read last was modified.
+    modified_at: Option<SystemTime>,
+    write_times: WriteTimes,
 }
 
 /// What is kept under a name.
@@ -73,7 +60,57 @@ pub(crate) fn twice(ids: &[String]) -> String {
 impl Store {
     pub(crate) fn new(site: Site) -> Self {
         let (runs_version, runs) = (String::new(), RefCell::new(None));
-        Self { site, tells: false, content: None, latest: 0, runs_version, runs }
+        let (conflict, restored, modified_at, write_times) = (None, None, None, WriteTimes::default());
+        Self {
+            site,
+            tells: false,
+            content: None,
+            latest: 0,
+            runs_version,
+            runs,
+            conflict,
+            restored,
+            modified_at,
+            write_times,
+        }
+    }
+
+    /// Looks for another owner of the name. The association runs the document, so a conflict over either
+    /// blocks both.
+    pub(crate) fn find_conflict(&mut self, name: &str, adopt: bool) -> Result<()> {
+        let Some(content) = self.content.clone() else { return Ok(()) };
+        let mut resources = Vec::new();
+        let mut pairs = Vec::new();
+        if let Some(document) = self.document(name)? {
+            pairs.push((document, content));
+            resources.push(("Document", name.to_owned()));
+        }
+        for id in self.find(name)? {
+            pairs.push((json!({"Name": self.describe(&id)?["Name"]}), json!({"Name": name})));
+            resources.push(("Association", id));
+        }
+        let unusable = pairs.iter().find_map(|(live, wanted)| merged(Some(live), wanted, "").err());
+        self.conflict =
+            unusable.map(|(by, fix)| Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) });
+        for (kind, id) in resources {
+            if self.conflict.is_none() && !adopt {
+                let owner = ssm_tags(&mut self.site, kind, &id)?.as_ref().and_then(foreign_owner);
+                self.conflict = owner.map(|owner| refuse_owned(name, &owner));
+            }
+        }
+        Ok(())
+    }
+
+    /// An association's settings. Its tags are included so that undo does not delete one that others use.
+    fn association(&mut self, id: &str) -> Result<Value> {
+        let described = self.describe(id)?;
+        self.modified_at =
+            epoch_time(&described["LastUpdateAssociationDate"]).or(epoch_time(&described["Date"]));
+        let mut object = kept(&described);
+        if let Some(tags) = ssm_tags(&mut self.site, "Association", id)?.filter(|tags| !tags.is_empty()) {
+            object["Tags"] = json!(tags);
+        }
+        Ok(object)
     }
 
     /// The associations of a name: it need not be one alone.
@@ -100,6 +137,7 @@ impl Store {
             }
             answer => answer.doing(format!("reading the document {name}"))?,
         };
+        self.modified_at = epoch_time(&answer["CreatedDate"]);
         let number = answer["DocumentVersion"].as_str().and_then(|number| number.parse().ok());
         let content = answer["Content"].as_str().unwrap_or_default();
         let content = serde_json::from_str(content).unwrap_or_else(|_| content.into());
@@ -109,7 +147,7 @@ impl Store {
     /// The document with the wanted script, if one of its versions has that: no content makes a second
     /// version. Else the newest one.
     fn document(&mut self, name: &str) -> Result<Option<Value>> {
-        if let Some(wanted) = self.content.clone()
+        if let Some(wanted) = self.content.as_ref().or(self.restored.as_ref()).cloned()
             && let Some((content, number)) = self.version(name, "VersionName", &named(&wanted))?
         {
             (self.latest, self.runs_version) = (number, number.to_string());
@@ -140,6 +178,7 @@ impl Store {
                 None => return Err(refusal).doing(format!("writing the document {name}")),
             },
         };
+        self.restored = self.content.is_none().then(|| content.clone());
         self.runs_version = number.unwrap_or_else(|| self.runs_version.clone());
         Ok(())
     }
@@ -151,6 +190,9 @@ impl Store {
             object["DocumentVersion"] = self.runs_version.as_str().into();
         }
         let mut body = object.clone();
+        if let Some(fields) = body.as_object_mut() {
+            fields.remove("Tags");
+        }
         let operation = match self.find(name)?.as_slice() {
             [] => "CreateAssociation",
             [id] => {
@@ -185,7 +227,7 @@ impl Store {
     fn is_written(&mut self, name: &str, object: &Value) -> Result<bool> {
         for looks in 1..=LOOKS {
             if let [id] = self.find(name)?.as_slice()
-                && contains(&kept(&self.describe(id)?), object)
+                && same(&self.describe(id)?, object)
             {
                 return Ok(true);
             }
@@ -249,34 +291,22 @@ fn sorted(value: &Value) -> Value {
     }
 }
 
-/// An output without a folder goes to the top of its bucket, not to the folder it had.
-fn same_folder(there: &Value, wanted: &Value) -> bool {
-    let [is, should] = [there, wanted].map(|of| &of["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]);
-    wanted["OutputLocation"].is_null()
-        || is.as_str().unwrap_or_default() == should.as_str().unwrap_or_default()
-}
-
-/// What of an association can be changed, with the values it has where nobody says any.
-fn kept(there: &Value) -> Value {
-    let mut object = Map::new();
-    for (name, usual) in [("ApplyOnlyAtCronInterval", json!(false)), ("MaxConcurrency", json!("100%"))] {
-        object.insert(name.to_owned(), usual);
-    }
-    for name in KEPT {
-        if let Some(value) = there.get(name).filter(|value| !value.is_null() && **value != json!([])) {
-            object.insert(name.to_owned(), value.clone());
-        }
-    }
-    object.into()
-}
-
 impl Objects for Store {
+    fn target(&mut self) -> Result<Target> {
+        Ok(aws_change::target(&self.site, self.content.is_none()))
+    }
+
+    fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
+        self.read(name)?;
+        Ok(self.write_times.accept(name, self.modified_at, applied_at))
+    }
+
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
         match Kind::of(name) {
             Kind::Document(name) => self.document(name),
             Kind::Association(name) => match self.find(name)?.as_slice() {
                 [] => Ok(None),
-                [id] => Ok(Some(kept(&self.describe(id)?))),
+                [id] => self.association(id).map(Some),
                 several => Ok(Some(json!({"AssociationIds": several}))),
             },
         }
@@ -311,11 +341,7 @@ impl Objects for Store {
         if wanted["schemaVersion"].is_string() {
             return there == wanted;
         }
-        // Without a schedule it runs once.
-        contains(there, wanted)
-            && same_folder(there, wanted)
-            && there["ScheduleExpression"] == wanted["ScheduleExpression"]
-            && (self.content.is_none() || there["DocumentVersion"] == *self.runs_version)
+        same(there, wanted) && (self.content.is_none() || there["DocumentVersion"] == *self.runs_version)
     }
 
     fn merged(
@@ -324,6 +350,9 @@ impl Objects for Store {
         there: Option<&Value>,
         wanted: &Value,
     ) -> std::result::Result<Value, Refused> {
+        if let Some(conflict) = &self.conflict {
+            return Err(Refused { name: name.to_owned(), ..conflict.clone() });
+        }
         let merged = merged(there, wanted, &self.runs_version).map_err(|(by, fix)| Refused {
             name: name.to_owned(),
             by,
@@ -340,100 +369,5 @@ impl Objects for Store {
             self.tell(&association);
         }
         Ok(Vec::new())
-    }
-}
-
-/// What stands there afterwards: an update takes away what it does not repeat. Or why it cannot stand
-/// there, and the way out.
-fn merged(
-    there: Option<&Value>,
-    wanted: &Value,
-    version: &str,
-) -> std::result::Result<Value, (String, &'static str)> {
-    const OTHER: &str = "choose another name";
-    let nothing = json!({});
-    let there = there.unwrap_or(&nothing);
-    if wanted["schemaVersion"].is_string() {
-        let is_ours = *there == nothing || there["description"] == wanted["description"];
-        return if is_ours {
-            Ok(wanted.clone())
-        } else {
-            Err(("a document that ssm-associate did not create".to_owned(), OTHER))
-        };
-    }
-    if let Some(ids) = there["AssociationIds"].as_array() {
-        let ids: Vec<_> = ids.iter().filter_map(|id| id.as_str().map(str::to_owned)).collect();
-        return Err((twice(&ids), "aws ssm delete-association --association-id ID"));
-    }
-    if let Some(other) = there["Name"].as_str().filter(|name| wanted["Name"] != **name) {
-        return Err((format!("an association that runs {other}"), OTHER));
-    }
-    let mut merged = there.clone();
-    for (field, value) in wanted.as_object().into_iter().flatten() {
-        merged[field] = value.clone();
-    }
-    if let Some(fields) = merged.as_object_mut().filter(|_| wanted["ScheduleExpression"].is_null()) {
-        fields.retain(|field, _| !field.starts_with("Schedule"));
-    }
-    // Only a cron schedule can be waited for.
-    let is_cron = wanted["ScheduleExpression"].as_str().is_some_and(|it| it.starts_with("cron("));
-    if !is_cron && merged["ApplyOnlyAtCronInterval"] == true {
-        merged["ApplyOnlyAtCronInterval"] = false.into();
-    }
-    merged["DocumentVersion"] = version.into();
-    Ok(merged)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_update_repeats_what_the_document_does_not_name() {
-        let there = kept(
-            &json!({"AssociationId": "i", "Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]},
-            "MaxErrors": "3", "AssociationVersion": "4", "CalendarNames": []}),
-        );
-        let after = merged(Some(&there), &json!({"Name": "base", "MaxErrors": "1"}), "2").unwrap();
-        assert_eq!(
-            after,
-            json!({"Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]}, "MaxErrors": "1",
-                "DocumentVersion": "2", "ApplyOnlyAtCronInterval": false, "MaxConcurrency": "100%"})
-        );
-    }
-
-    #[test]
-    fn who_has_no_schedule_any_more_runs_once() {
-        let there = json!({"Name": "base", "ScheduleExpression": "rate(1 day)", "ScheduleOffset": 1, "MaxErrors": "3"});
-        let after = merged(Some(&there), &json!({"Name": "base"}), "2").unwrap();
-        assert_eq!(after, json!({"Name": "base", "MaxErrors": "3", "DocumentVersion": "2"}));
-    }
-
-    #[test]
-    fn what_is_somebody_elses_or_there_twice_stays() {
-        let wanted = json!({"Name": "base"});
-        for there in [json!({"Name": "AWS-RunPatchBaseline"}), json!({"AssociationIds": ["1", "2"]})] {
-            assert!(merged(Some(&there), &wanted, "1").is_err(), "{there}");
-        }
-        let document = json!({"schemaVersion": "2.2", "description": "base, kept as code"});
-        assert!(merged(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
-        assert!(merged(None, &document, "1").is_ok());
-    }
-
-    #[test]
-    fn who_leaves_a_cron_schedule_no_longer_waits_for_it() {
-        let there = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)", "ApplyOnlyAtCronInterval": true});
-        for (schedule, waits) in [("rate(1 day)", false), ("cron(0 3 ? * * *)", true)] {
-            let after = merged(Some(&there), &json!({"Name": "base", "ScheduleExpression": schedule}), "1");
-            assert_eq!(after.unwrap()["ApplyOnlyAtCronInterval"], waits);
-        }
-    }
-
-    #[test]
-    fn an_output_without_its_folder_is_another_place() {
-        let top = json!({"OutputLocation": {"S3Location": {"OutputS3BucketName": "logs"}}});
-        let below = json!({"OutputLocation": {"S3Location": {"OutputS3KeyPrefix": "a"}}});
-        assert!(!same_folder(&below, &top));
-        assert!(same_folder(&top, &top) && same_folder(&below, &json!({})));
     }
 }
