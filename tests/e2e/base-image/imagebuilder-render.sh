@@ -16,7 +16,7 @@ expect 0 imagebuilder-render image.yaml
 jq -c .request "$OUT" >rendered
 expect 1 imagebuilder-render plan image.yaml
 says 'map(.action) | length == 5 and all(. == "create")'
-asked 'all(.operation | startswith("List"))'
+asked 'all(.operation | test("^(List|GetCallerIdentity)"))'
 proved "plan tells what is missing, and only looks"
 
 forget

@@ -45,18 +45,32 @@
 //! - `distribute`: `regions` to copy to, and `accounts` that may use the image [default: only this region and
 //!   account]
 //! - `schedule`: cron(…) or rate(…) [default: started by hand]
-//! - `tags`: set when something is created; a pipeline or configuration that exists keeps its own
+//! - `tags`: for all of them. The tag `bareplane-tags` records them, so that one you remove is removed in AWS
+//!
+//! Instance types, network, logs, regions, accounts and schedule that the document omits are removed. Other
+//! settings and tags are left alone.
+//!
+//! # Ownership
+//! Without `--adopt`, nothing is changed if one of the names belongs to a `CloudFormation` stack, has a tag such
+//! as `ManagedBy=Terraform`, or is a pipeline or configuration that imagebuilder-render did not create. A login
+//! for another account or region than the document's is refused.
 //!
 //! # Versions
 //! Changed components and recipes get a new version, and old versions are kept. Names such as
 //! `component/harden@3f5a9c1b2d4e` contain a hash of the content.
 //!
+//! # Undo
+//! The journal records account, region and endpoint, and `undo` refuses any other. The account is requested
+//! from STS; if that is unreachable, a long-term access key stands in for it. With a journal of an earlier
+//! release, `undo` requires that each resource was last modified just before the journal was.
+//!
 //! # Exit status
-//! 0 done, or no differences; 1 differences found, or changes pending; 2 invalid document, argument or
-//! credentials, or refused by AWS; 3 AWS is unavailable: try again.
+//! 0 done, or no differences; 1 differences found, changes pending, or a name is taken; 2 invalid document,
+//! argument or credentials, or refused by AWS; 3 AWS is unavailable: try again.
 
 mod component;
 mod document;
+mod settings;
 mod store;
 mod wanted;
 
@@ -64,6 +78,7 @@ use std::cell::RefCell;
 use std::path::Path;
 use std::process::ExitCode;
 
+use aws_change::Adopt;
 use aws_options::Account;
 use change_options::{Verb, Wanted};
 use clap::Parser;
@@ -75,10 +90,18 @@ use crate::store::{Place, Store};
 #[command(args_conflicts_with_subcommands = true)]
 struct Args {
     #[command(subcommand)]
-    verb: Option<Verb<Account>>,
+    verb: Option<Verb<Options>>,
     /// Document to read; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     file: Input,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+struct Options {
+    #[command(flatten)]
+    ownership: Adopt,
+    #[command(flatten)]
+    account: Account,
 }
 
 fn main() -> ExitCode {
@@ -92,12 +115,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Ok(Answer::Yes);
     };
     // The document says where its things have to be, and is read first.
-    let place = RefCell::new(None);
-    let open =
-        |account: &Account, look: &Look| Ok(Store::new(account.site(aws::IMAGEBUILDER, look)?, place.take()));
+    let document = RefCell::new(None::<(Vec<Wanted>, Place)>);
+    let open = |options: &Options, look: &Look| {
+        let (wanted, place) = document.take().unzip();
+        let mut store = Store::new(options.account.site(aws::IMAGEBUILDER, look)?, place);
+        store.check_place()?;
+        if !options.ownership.adopt {
+            store.find_owner(&wanted.unwrap_or_default())?;
+        }
+        Ok(store)
+    };
     verb.run(env!("CARGO_PKG_NAME"), out, open, |input| {
-        let (wanted, found) = read(input)?;
-        place.replace(Some(found));
+        let (wanted, place) = read(input)?;
+        document.replace(Some((wanted.clone(), place)));
         Ok(wanted)
     })
 }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use aws::Refusal;
+use aws_change::{Tags, WriteTimes, foreign_owner, parse_tags, refuse_owned};
 use aws_options::Site;
-use change_options::{Objects, Wanted, contains};
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error};
 use serde_json::{Map, Value, json};
+
+use crate::settings::{dropped_tags, merged, same_settings, same_tags, settings};
 
 /// What of each kind can be read, and is given again with every change: what is not repeated is gone.
 struct Kind {
@@ -53,11 +56,13 @@ const KINDS: [Kind; 5] = [
             "instanceTypes",
             "keyPair",
             "logging",
+            "parentInstance",
             "placement",
             "resourceTags",
             "securityGroupIds",
             "snsTopicArn",
             "subnetId",
+            "terminateInstanceOnCompletion",
             "terminateInstanceOnFailure",
         ],
     },
@@ -93,9 +98,6 @@ const KINDS: [Kind; 5] = [
     },
 ];
 
-/// What is gone when the document no longer names it; all else that somebody set stays.
-const OURS: [&str; 5] = ["instanceTypes", "logging", "schedule", "securityGroupIds", "subnetId"];
-
 /// The tag that knows a content again.
 const HASH: &str = "bareplane-sha256";
 
@@ -115,6 +117,11 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    fn mismatch(&self, actual: &str) -> Error {
+        let why = format!("the document is for {} in {}, but this is {actual}", self.account, self.region);
+        Error::invalid("comparing", why).hint("use --region, or the credentials of the other account")
+    }
+
     fn arn(&self, kind: &Kind, name: &str) -> String {
         // China and the government's regions have names of their own.
         let partition = match &*self.region {
@@ -194,6 +201,9 @@ pub(crate) struct Store {
     arns: BTreeMap<String, String>,
     /// Tells the calls of this run from those of others.
     run: String,
+    /// The other owner of a name in the document, if there is one.
+    owner: Option<String>,
+    write_times: WriteTimes,
 }
 
 impl Store {
@@ -205,7 +215,70 @@ impl Store {
             versions: BTreeMap::new(),
             arns: BTreeMap::new(),
             run: format!("{now} {}", std::process::id()),
+            owner: None,
+            write_times: WriteTimes::default(),
         }
+    }
+
+    /// Fails if the login is for another account or region than the document.
+    pub(crate) fn check_place(&self) -> cli::Result<()> {
+        let Some(place) = &self.place else { return Ok(()) };
+        let account = self.site.account_id().unwrap_or_else(|| place.account.clone());
+        let region = &self.site.options().region;
+        if account == place.account && *region == place.region {
+            return Ok(());
+        }
+        Err(place.mismatch(&format!("{account} in {region}")))
+    }
+
+    /// Looks for another owner of any name. The parts refer to each other, so one conflict blocks all.
+    pub(crate) fn find_owner(&mut self, wanted: &[Wanted]) -> cli::Result<()> {
+        // The recipe is created before the pipeline and its configurations, and deleted after them.
+        let mut has_recipe = false;
+        for one in wanted {
+            let Some((kind, name, hash)) = parts(&one.name) else { continue };
+            let arn = match hash {
+                Some(hash) if kind.word == "component" && self.version_of(kind, name, hash)?.is_some() => {
+                    None
+                }
+                Some(_) => self.versions(kind, name)?.first().map(|newest| newest.arn.clone()),
+                None => self.named(kind, name)?,
+            };
+            let Some(arn) = arn else { continue };
+            has_recipe |=
+                kind.word == "recipe" && self.find_version(kind, name, |hash| !hash.is_empty())?.is_some();
+            let mut tags = parse_tags(&self.get(kind, &arn)?.unwrap_or_default()["tags"]);
+            let is_ours = tags.contains_key(HASH);
+            // The tags of this and earlier documents may name any tool.
+            let wanted_tags =
+                one.object.as_ref().map(|wanted| parse_tags(&wanted["tags"])).unwrap_or_default();
+            let claimed = dropped_tags(&tags, &Tags::new());
+            tags.retain(|key, value| wanted_tags.get(key) != Some(value) && !claimed.contains(key));
+            let unknown = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
+            if !is_ours && let Some(owner) = foreign_owner(&tags).or_else(unknown) {
+                self.owner = Some(format!("{owner}, which has {}/{name}", kind.word));
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the wanted tags, and removes those that the document has dropped.
+    fn update_tags(&mut self, live: &Value, wanted: &Value) -> cli::Result<()> {
+        let arn = live["arn"].as_str().unwrap_or_default();
+        let path = format!("/tags/{}", arn.replace(':', "%3A").replace('/', "%2F"));
+        let doing = format!("tagging {arn}");
+        let (live, mut wanted) = (parse_tags(&live["tags"]), parse_tags(&wanted["tags"]));
+        // First, while the old claims still name them.
+        let dropped = dropped_tags(&live, &wanted);
+        if !dropped.is_empty() {
+            self.site.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).doing(&doing)?;
+        }
+        wanted.retain(|key, value| live.get(key) != Some(value));
+        if !wanted.is_empty() {
+            self.site.call(&format!("POST {path}"), &json!({"tags": wanted})).doing(&doing)?;
+        }
+        Ok(())
     }
 
     fn get(&mut self, kind: &Kind, arn: &str) -> cli::Result<Option<Value>> {
@@ -220,12 +293,7 @@ impl Store {
     fn checked(&self, arn: &str) -> cli::Result<()> {
         let is_there = |place: &Place| arn.contains(&format!(":{}:{}:", place.region, place.account));
         match &self.place {
-            Some(place) if !is_there(place) => {
-                let why =
-                    format!("the document is for {} in {}, but this is {arn}", place.account, place.region);
-                Err(Error::invalid("comparing", why)
-                    .hint("use --region, or the credentials of the other account"))
-            }
+            Some(place) if !is_there(place) => Err(place.mismatch(arn)),
             _ => Ok(()),
         }
     }
@@ -270,8 +338,18 @@ impl Store {
         Ok(self.versions.entry(key).or_default())
     }
 
-    /// The version that holds a content. A list may not tell what a version holds: it is asked itself.
+    /// The version that holds a content.
     fn version_of(&mut self, kind: &Kind, name: &str, hash: &str) -> cli::Result<Option<Version>> {
+        self.find_version(kind, name, |found| found == hash)
+    }
+
+    /// The newest version whose hash fits. A list may not tell what a version holds: it is asked itself.
+    fn find_version(
+        &mut self,
+        kind: &Kind,
+        name: &str,
+        fits: impl Fn(&str) -> bool,
+    ) -> cli::Result<Option<Version>> {
         let count = self.versions(kind, name)?.len();
         for at in 0..count {
             let mut version = self.versions(kind, name)?[at].clone();
@@ -280,7 +358,7 @@ impl Store {
                 version.hash = Some(found["tags"][HASH].as_str().unwrap_or_default().to_owned());
                 self.versions(kind, name)?[at] = version.clone();
             }
-            if version.hash.as_deref() == Some(hash) {
+            if version.hash.as_deref().is_some_and(&fits) {
                 return Ok(Some(version));
             }
         }
@@ -371,42 +449,6 @@ impl Store {
     }
 }
 
-/// What is wanted, with what somebody set besides at any depth: a schedule's time zone, a region's key.
-fn over(there: &Value, wanted: &Value) -> Value {
-    match (there, wanted) {
-        (Value::Object(there), Value::Object(wanted)) => {
-            let mut all = there.clone();
-            if let Some(Value::Object(shared)) = all.get_mut("launchPermission") {
-                shared.remove("userIds");
-            }
-            all.retain(|field, value| field != "arn" && !OURS.contains(&&**field) && *value != json!({}));
-            for (field, value) in wanted {
-                all.insert(field.clone(), over(there.get(field).unwrap_or(&Value::Null), value));
-            }
-            all.into()
-        }
-        (Value::Array(there), Value::Array(wanted)) => {
-            let one = |one: &Value| {
-                let old =
-                    there.iter().find(|old| one["region"].is_string() && old["region"] == one["region"]);
-                over(old.unwrap_or(&Value::Null), one)
-            };
-            wanted.iter().map(one).collect()
-        }
-        _ => wanted.clone(),
-    }
-}
-
-/// Who may use the images of a distribution, region by region.
-fn accounts(object: &Value) -> Vec<&Value> {
-    let mut all = Vec::new();
-    for region in object["distributions"].as_array().into_iter().flatten() {
-        let shared = &region["amiDistributionConfiguration"]["launchPermission"];
-        all.extend(shared["userIds"].as_array().into_iter().flatten());
-    }
-    all
-}
-
 /// The names of others in an object.
 fn references(value: &Value) -> Vec<String> {
     match value {
@@ -446,50 +488,62 @@ fn version(one: &Value, name: &str) -> Option<Version> {
 }
 
 impl Objects for Store {
+    fn target(&mut self) -> cli::Result<Target> {
+        Ok(aws_change::target(&self.site, self.place.is_none()))
+    }
+
+    fn is_original(&mut self, reference: &str, live: &Value, applied_at: SystemTime) -> cli::Result<bool> {
+        let Some((kind, ..)) = parts(reference) else { return Ok(false) };
+        let found = self.get(kind, live["arn"].as_str().unwrap_or_default())?.unwrap_or_default();
+        let dates = ["dateUpdated", "dateCreated"].into_iter().filter_map(|field| found[field].as_str());
+        let modified_at =
+            dates.filter_map(|date| date.parse::<cli::Timestamp>().ok()).map(SystemTime::from).max();
+        Ok(self.write_times.accept(reference, modified_at, applied_at))
+    }
+
+    fn merged(&self, reference: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, Refused> {
+        match &self.owner {
+            Some(owner) => Err(refuse_owned(reference, owner)),
+            None => Ok(live.map_or_else(|| wanted.clone(), |live| merged(live, wanted))),
+        }
+    }
+
     fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {
         let Some((kind, name, hash)) = parts(reference) else { return Ok(None) };
         if let Some(hash) = hash {
             let version = self.version_of(kind, name, hash)?;
-            return Ok(version.map(|version| json!({"arn": version.arn})));
+            // Lists leave out the number of a component's build, and other replies have it.
+            let arn = |version: Version| version.arn.split('/').take(3).collect::<Vec<_>>().join("/");
+            return Ok(version.map(|version| json!({"arn": arn(version)})));
         }
         let Some(arn) = self.named(kind, name)? else { return Ok(None) };
         let Some(Value::Object(mut found)) = self.get(kind, &arn)? else { return Ok(None) };
+        let tags = found.get("tags").map(parse_tags).unwrap_or_default();
         found.retain(|field, value| kind.fields.contains(&&**field) && !value.is_null());
+        if !tags.is_empty() {
+            found.insert("tags".to_owned(), json!(tags));
+        }
         self.referred(&mut found)?;
         found.insert("arn".to_owned(), arn.into());
         Ok(Some(found.into()))
     }
 
-    /// What cannot be changed is as wanted if it is there. Tags and names are given when it is made.
+    /// What cannot be changed is as wanted if it is there.
     fn same(&self, there: &Value, wanted: &Value) -> bool {
-        let mut wanted = wanted.clone();
-        if wanted["tags"][HASH].is_string() {
-            return true;
-        }
-        if let Value::Object(wanted) = &mut wanted {
-            wanted.retain(|field, _| !matches!(&**field, "name" | "tags"));
-        }
-        let is_said = |object: &Value, field: &str| !object[field].is_null() && object[field] != json!([]);
-        contains(there, &wanted)
-            && accounts(there) == accounts(&wanted)
-            && !OURS.iter().any(|field| is_said(there, field) && !is_said(&wanted, field))
+        wanted["tags"][HASH].is_string() || (same_settings(there, wanted) && same_tags(there, wanted))
     }
 
     fn write(&mut self, reference: &str, object: &Value) -> cli::Result<()> {
         let Some((kind, name, hash)) = parts(reference) else { return Ok(()) };
         let there = if hash.is_some() { None } else { self.read(reference)? };
         let Some(there) = there else { return self.create(kind, name, hash, object, reference) };
-        let mut given = object.clone();
-        if let Value::Object(given) = &mut given {
-            given.retain(|field, _| kind.fields.contains(&&**field));
+        if settings(&there) != settings(object) {
+            // An update replaces all settings; `object` has the foreign ones too.
+            let mut request = self.request(&settings(object), None)?;
+            request[kind.arn] = there["arn"].clone();
+            self.send(&format!("PUT /Update{}", kind.name), request, reference)?;
         }
-        // What somebody set besides stays, unless it is put back as it was.
-        let after = if object["arn"].is_string() { given } else { over(&there, &given) };
-        let mut request = json!({kind.arn: self.named(kind, name)?});
-        if let (Value::Object(request), Value::Object(fields)) = (&mut request, self.request(&after, None)?) {
-            request.extend(fields);
-        }
-        self.send(&format!("PUT /Update{}", kind.name), request, reference).map(drop)
+        self.update_tags(&there, object)
     }
 
     fn remove(&mut self, reference: &str) -> cli::Result<()> {
@@ -530,27 +584,6 @@ mod tests {
             |arn: &str| version(&json!({"arn": arn, "tags": {HASH: "abc"}}), "harden").map(|one| one.number);
         assert_eq!(one("arn:aws:imagebuilder:r:1:component/harden/1.0.12/1"), Some([1, 0, 12]));
         assert_eq!(one("arn:aws:imagebuilder:r:1:component/harden-more/1.0.12/1"), None);
-    }
-
-    // aws/aws-cdk#29688
-    #[test]
-    fn an_update_keeps_the_time_zone_of_a_schedule() {
-        let there = json!({"arn": "a", "schedule": {"scheduleExpression": "old", "timezone": "Asia/Tokyo"}});
-        let after = over(&there, &json!({"schedule": {"scheduleExpression": "new"}}));
-        assert_eq!(after, json!({"schedule": {"scheduleExpression": "new", "timezone": "Asia/Tokyo"}}));
-        assert_eq!(over(&there, &json!({})), json!({}));
-    }
-
-    #[test]
-    fn a_region_keeps_its_key_but_not_accounts_that_the_document_dropped() {
-        let region = |name: &str, ami: Value| json!({"region": name, "amiDistributionConfiguration": ami});
-        let shared = json!({"name": "n", "kmsKeyId": "k", "launchPermission": {"userIds": ["210987654321"]}});
-        let there = json!({"distributions": [region("a", shared)]});
-        let new = region("b", json!({"name": "n"}));
-        let wanted = json!({"distributions": [new, region("a", json!({"name": "n"}))]});
-        assert_ne!(accounts(&there), accounts(&wanted));
-        let kept = region("a", json!({"name": "n", "kmsKeyId": "k"}));
-        assert_eq!(over(&there, &wanted), json!({"distributions": [new, kept]}));
     }
 
     // aws/aws-cdk#11441

@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 
 use crate::component::{self, CHARACTERS};
 use crate::document::{Component, Image, Own, Source};
+use crate::settings::claim_tags;
 
 /// Far above what a component may hold.
 const SCRIPT_BYTES: u64 = 1 << 20;
@@ -39,6 +40,7 @@ pub(crate) fn wanted(image: &Image, folder: &Path) -> cli::Result<Vec<Wanted>> {
     let recipe = add(&mut all, "recipe", &image.name, with_tags(recipe, image));
     let mut named = |kind: &str, body: Value| {
         let mut body = with_tags(body, image);
+        claim_tags(&mut body);
         body["name"] = image.name.clone().into();
         let name = format!("{kind}/{}", image.name);
         all.push(Wanted { name: name.clone(), object: Some(body) });
