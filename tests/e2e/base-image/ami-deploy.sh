@@ -19,11 +19,13 @@ def prepare():
         of = {"LaunchTemplateId": template["LaunchTemplateId"], "Version": version}
         groups.create_auto_scaling_group(AutoScalingGroupName=name, MinSize=2, MaxSize=2, LaunchTemplate=of, AvailabilityZones=["us-east-1a"])
     print(old, new, arm)
-def replace():
-    """What a refresh does to machines, which the stand-in leaves alone."""
-    for group in groups.describe_auto_scaling_groups()["AutoScalingGroups"]:
-        for machine in group["Instances"]:
-            groups.terminate_instance_in_auto_scaling_group(InstanceId=machine["InstanceId"], ShouldDecrementDesiredCapacity=False)
+def edit():
+    """Makes a version with the same image and another key the default."""
+    data = ec2.describe_launch_template_versions(LaunchTemplateName="web", Versions=["$Default"])["LaunchTemplateVersions"][0]["LaunchTemplateData"]
+    version = ec2.create_launch_template_version(LaunchTemplateName="web", LaunchTemplateData=data | {"KeyName": "new"})["LaunchTemplateVersion"]
+    ec2.modify_launch_template(LaunchTemplateName="web", DefaultVersion=str(version["VersionNumber"]))
+def refresh():
+    groups.start_instance_refresh(AutoScalingGroupName="blue")
 def state():
     versions = ec2.describe_launch_template_versions(LaunchTemplateName="web")["LaunchTemplateVersions"]
     print(json.dumps({"versions": [version["LaunchTemplateData"] for version in versions],
@@ -53,7 +55,6 @@ proved "plan shows all that would change, and an image of another architecture o
 
 going_wrong CreateLaunchTemplateVersion:throttled StartInstanceRefresh:throttled
 expect 0 deploy apply "$new" --refresh --journal undo
-aws replace
 aws state >state.json
 jq -e '.default == [2] and .groups == {green: "$Default", blue: "2"}' state.json >/dev/null || fail "$(cat state.json)"
 # AWS takes all else from the source, which moto does not.
@@ -66,7 +67,6 @@ says 'map(select(.check == "machines").current) | all(startswith("2 of 2 run") a
 proved "a version that differs in the image alone is the default, the pinned group names it, and a second apply does nothing"
 
 expect 0 ami-deploy undo --journal undo
-aws replace
 aws state | jq -e '.default == [1] and .groups == {green: "$Default", blue: "1"}' >/dev/null || fail "undo left something"
 expect 0 deploy status "$old"
 proved "undo brings templates, groups and machines back"
@@ -76,3 +76,22 @@ expect 1 deploy apply "$new" --refresh --journal undo
 says 'map(select(.record == "finding" and .status == "fail").current) == ["refresh Failed at 66 %: Timed out waiting for instances to be healthy"]'
 expect 0 ami-deploy undo --journal undo
 proved "a refresh that fails is told, and can be undone"
+
+aws refresh
+expect 1 deploy status "$old"
+says 'map(select(.status == "fail").target) == ["blue"]'
+expect 1 deploy plan "$old" --refresh
+says 'map(.target) == ["machines/blue"]'
+expect 0 deploy apply "$old" --refresh --journal undo
+proved "while a refresh runs nothing is done, even if all machines have the image"
+
+expect 0 deploy apply "$new" --journal undo
+expect 0 deploy apply "$new" --refresh --journal refreshed
+expect 1 ami-deploy undo --journal refreshed
+says 'length == 2 and all(.current | test("only replaced machines"))'
+proved "undo does not claim to revert a refresh whose template stays"
+
+aws edit
+expect 1 ami-deploy undo --journal undo
+says '.[0].error == "changed-since"'
+proved "undo does not drop the settings of a later version"

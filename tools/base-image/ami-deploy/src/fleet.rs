@@ -1,18 +1,19 @@
 //! Launch templates, groups and their machines, as places where things stand by name.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::SystemTime;
 
+use aws_change::{foreign_owner, optional_tags, parse_tags};
 use aws_options::{Account, Site};
-use change_options::{Objects, Refused, Wanted};
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Look};
 use serde_json::{Map, Value, json};
 
 use crate::disk::{disks, repeated};
 use crate::image::describe;
 
-/// The pauses between two looks at a refresh: the first ones are short.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
+/// How the description of each version starts that ami-deploy creates.
+const DESCRIPTION: &str = "ami-deploy: ";
 
 /// How an image begins that a parameter names.
 const PARAMETER: &str = "resolve:ssm:";
@@ -21,7 +22,11 @@ pub(crate) struct Fleet {
     pub(crate) ec2: Site,
     pub(crate) groups: Site,
     /// Whether things are put back: then a refresh that runs is broken off.
-    undoes: bool,
+    pub(crate) undoes: bool,
+    /// The default and the newest version of each template that was read, by `template/NAME`.
+    templates: BTreeMap<String, (Version, Version)>,
+    /// The template ID of each group that was read, by `group/NAME`.
+    group_templates: BTreeMap<String, String>,
 }
 
 /// A version of a launch template.
@@ -50,7 +55,12 @@ impl Version {
 
     /// The description of its copy with another image.
     fn with(&self, image: &str) -> String {
-        format!("ami-deploy: {image} in place of that of {}", self.number)
+        format!("{DESCRIPTION}{image} in place of that of {}", self.number)
+    }
+
+    /// Whether it is the copy of `source` that a killed or undone apply has made.
+    fn is_copy_of(&self, source: &Self, image: &str) -> bool {
+        self.description == source.with(image) && self.image() == image
     }
 }
 
@@ -75,12 +85,19 @@ pub(crate) struct Group {
     machines: Vec<String>,
     /// So many of them a refresh does not replace.
     pub(crate) held: usize,
+    /// The other tool that manages it.
+    pub(crate) owner: Option<String>,
 }
 
 impl Group {
     /// Whether it follows the template by itself.
     fn follows(version: &str) -> bool {
         version.is_empty() || version.starts_with('$')
+    }
+
+    /// Whether a new image changes the group itself.
+    pub(crate) fn is_pinned(&self) -> bool {
+        !Self::follows(self.version())
     }
 
     /// The version it names by its number, if it does anywhere: kinds of machines may have one of their own.
@@ -132,7 +149,7 @@ fn overrides(policy: &Value) -> impl Iterator<Item = &Value> {
 impl Fleet {
     pub(crate) fn new(account: &Account, look: &Look, undoes: bool) -> cli::Result<Self> {
         let (ec2, groups) = (account.site(aws::EC2, look)?, account.site(aws::AUTOSCALING, look)?);
-        Ok(Self { ec2, groups, undoes })
+        Ok(Self { ec2, groups, undoes, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }
 
     fn versions(&mut self, by: Value, versions: &[&str]) -> cli::Result<Vec<Version>> {
@@ -159,6 +176,40 @@ impl Fleet {
         Ok(self.versions(json!({"LaunchTemplateName": name}), &["$Default"])?.remove(0))
     }
 
+    /// The other tool that manages a template.
+    pub(crate) fn template_owner(&mut self, name: &str) -> cli::Result<Option<String>> {
+        let reply = self.ec2.call("DescribeLaunchTemplates", &json!({"LaunchTemplateName": [name]}));
+        let reply = optional_tags(reply, name)?.unwrap_or_default();
+        Ok(foreign_owner(&parse_tags(&reply["launchTemplates"][0]["tagSet"])))
+    }
+
+    /// The number of a template's default version once it has this image.
+    fn planned_version(&self, template_id: &str, image: &str) -> Option<String> {
+        let (default, newest) =
+            self.templates.values().find(|(default, _)| default.template == template_id)?;
+        if default.image() == image {
+            Some(default.number.clone())
+        } else if newest.is_copy_of(default, image) {
+            Some(newest.number.clone())
+        } else {
+            newest.number.parse::<u64>().ok().map(|number| (number + 1).to_string())
+        }
+    }
+
+    /// The images other than `image` with which a group starts some instance types.
+    fn override_images(&mut self, group: &Group, image: &str) -> cli::Result<BTreeSet<String>> {
+        let specifications = group.policy.iter().flat_map(overrides).chain([&group.template]);
+        let versions = specifications.filter_map(|one| one["Version"].as_str());
+        let versions: BTreeSet<_> = versions.filter(|it| !it.is_empty() && *it != group.version()).collect();
+        let mut images = BTreeSet::new();
+        for version in versions {
+            let by = json!({"LaunchTemplateId": group.template["LaunchTemplateId"]});
+            images.insert(self.versions(by, &[version])?.remove(0).image().to_owned());
+        }
+        images.remove(image);
+        Ok(images)
+    }
+
     pub(crate) fn group(&mut self, name: &str) -> cli::Result<Group> {
         let doing = format!("looking for the group {name}");
         let asked = json!({"AutoScalingGroupNames": [name]});
@@ -167,7 +218,10 @@ impl Fleet {
         if found.is_null() {
             return Err(Error::invalid(doing, "none found"));
         }
-        let machines = found["Instances"].as_array().into_iter().flatten();
+        // Replaced machines stay in the list while their lifecycle hooks run.
+        let is_leaving =
+            |one: &Value| one["LifecycleState"].as_str().is_some_and(|it| it.starts_with("Terminat"));
+        let machines = found["Instances"].as_array().into_iter().flatten().filter(|one| !is_leaving(one));
         let held = machines.clone().filter(|one| is_held(one)).count();
         let machines = machines.filter_map(|one| one["InstanceId"].as_str()).map(str::to_owned).collect();
         let policy = Some(found["MixedInstancesPolicy"].take()).filter(Value::is_object);
@@ -189,7 +243,7 @@ impl Fleet {
             let hint = "two templates have two images: give each a group of its own";
             return Err(Error::invalid(doing, why).hint(hint));
         }
-        Ok(Group { policy, template, machines, held })
+        Ok(Group { policy, template, machines, held, owner: foreign_owner(&parse_tags(&found["Tags"])) })
     }
 
     /// The version with which a group starts machines.
@@ -220,8 +274,7 @@ impl Fleet {
     fn new_version(&mut self, name: &str, image: &str) -> cli::Result<String> {
         let default = self.default_of(name)?;
         let newest = self.versions(json!({"LaunchTemplateName": name}), &["$Latest"])?.remove(0);
-        // An earlier run may have come as far as this.
-        if newest.description == default.with(image) && newest.image() == image {
+        if newest.is_copy_of(&default, image) {
             return Ok(newest.number);
         }
         self.copy(&default, image, &format!("changing the launch template {name}"))
@@ -246,7 +299,7 @@ impl Fleet {
 
     /// Makes a version with the image the default, or the one that was it before.
     fn template(&mut self, name: &str, object: &Value) -> cli::Result<()> {
-        let number = if let Some(before) = object["version"].as_str() {
+        let number = if let Some(before) = object["version"].as_str().filter(|_| self.undoes) {
             before.to_owned()
         } else {
             self.new_version(name, object["image"].as_str().unwrap_or_default())?
@@ -271,7 +324,7 @@ impl Fleet {
         if Group::follows(group.version()) {
             return Ok(());
         }
-        let number = if let Some(before) = object["version"].as_str() {
+        let number = if let Some(before) = object["version"].as_str().filter(|_| self.undoes) {
             before.to_owned()
         } else {
             let by = json!({"LaunchTemplateId": group.template["LaunchTemplateId"]});
@@ -291,70 +344,14 @@ impl Fleet {
             .map(drop)
     }
 
-    /// The newest refresh of a group: its status, how far it is in percent, and why.
-    pub(crate) fn newest_refresh(&mut self, name: &str) -> cli::Result<Option<Refresh>> {
-        let asked = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
-        let answer = self.groups.call("DescribeInstanceRefreshes", &asked);
-        let answer = answer.doing(format!("looking at the refresh of {name}"))?;
-        let text =
-            |field: &str| answer["InstanceRefreshes"][0][field].as_str().unwrap_or_default().to_owned();
-        let refresh = Refresh {
-            status: text("Status"),
-            percent: text("PercentageComplete"),
-            why: text("StatusReason"),
-        };
-        Ok(Some(refresh).filter(|refresh| !refresh.status.is_empty()))
-    }
-
-    /// Follows the newest refresh to its end.
-    fn follow(&mut self, name: &str) -> cli::Result<Option<Refresh>> {
-        for looks in 1.. {
-            let Some(refresh) = self.newest_refresh(name)? else { return Ok(None) };
-            if !refresh.runs() {
-                return Ok(Some(refresh));
-            }
-            cli::note(format!("{name}: {refresh}"));
-            let pause = PAUSES.0.saturating_mul(looks).min(PAUSES.1);
-            if !self.groups.wait(pause) {
-                let hint =
-                    "it continues by itself: run the same command to follow it, or `undo` to revert it";
-                return Err(Error::unavailable(
-                    format!("refreshing {name}"),
-                    format!("{refresh}, and the time limit is reached"),
-                )
-                .hint(hint));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Replaces the machines that run another image; tells why it did not work.
-    fn refresh(&mut self, name: &str, object: &Value) -> cli::Result<Option<Refused>> {
-        let doing = format!("refreshing {name}");
-        let asked = json!({"AutoScalingGroupName": name});
-        if self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs()) {
-            if self.undoes {
-                self.groups.call("CancelInstanceRefresh", &asked).doing(&doing)?;
-            }
-            self.follow(name)?;
-            // It may have begun before the template changed.
-            if self.running(name)? == object["images"] {
-                return Ok(None);
-            }
-        }
-        let mut asked = asked;
-        asked["Preferences"] = json!({"SkipMatching": true});
-        self.groups.call_once("StartInstanceRefresh", &asked).doing(&doing)?;
-        let ended = self.follow(name)?;
-        Ok(ended.filter(|refresh| refresh.status != "Successful").map(|refresh| Refused {
-            name: format!("machines/{name}"),
-            by: refresh.to_string(),
-            fix: Some("see why machines do not become healthy, then apply again, or undo".to_owned()),
-        }))
+    /// Whether a refresh of a group ends with these images.
+    fn starts(&mut self, name: &str, images: &Value) -> cli::Result<bool> {
+        let group = self.group(name)?;
+        Ok(*images == json!([self.version_of(&group)?.image()]))
     }
 
     /// The images that run, as an object has them.
-    fn running(&mut self, name: &str) -> cli::Result<Value> {
+    pub(crate) fn running(&mut self, name: &str) -> cli::Result<Value> {
         Ok(self.machines(name)?.into_keys().collect::<Vec<_>>().into())
     }
 }
@@ -367,31 +364,6 @@ fn of_machines(images: Value, starts: &str) -> Value {
         object["image"] = starts.into();
     }
     object
-}
-
-/// An instance refresh.
-#[derive(Clone, Debug)]
-pub(crate) struct Refresh {
-    status: String,
-    percent: String,
-    why: String,
-}
-
-impl Refresh {
-    pub(crate) fn runs(&self) -> bool {
-        ["Pending", "InProgress", "Cancelling", "RollbackInProgress", "Baking"].contains(&&*self.status)
-    }
-}
-
-impl std::fmt::Display for Refresh {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { status, percent, why } = self;
-        write!(f, "refresh {status}")?;
-        if !percent.is_empty() {
-            write!(f, " at {percent} %")?;
-        }
-        if why.is_empty() { Ok(()) } else { write!(f, ": {why}") }
-    }
 }
 
 /// What should stand everywhere: templates first, then groups, then their machines.
@@ -409,32 +381,66 @@ pub(crate) fn wanted(image: &str, templates: &[String], groups: &[String], refre
 }
 
 impl Objects for Fleet {
-    fn read(&mut self, name: &str) -> cli::Result<Option<Value>> {
-        let (kind, name) = name.split_once('/').unwrap_or_default();
-        Ok(Some(match kind {
-            "template" => {
-                let default = self.default_of(name)?;
-                json!({"image": default.image(), "version": default.number})
+    fn target(&mut self) -> cli::Result<Target> {
+        Ok(aws_change::target(&self.ec2, self.undoes))
+    }
+
+    fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {
+        let (kind, name) = reference.split_once('/').unwrap_or_default();
+        if kind == "template" {
+            let default = self.default_of(name)?;
+            let newest = self.versions(json!({"LaunchTemplateName": name}), &["$Latest"])?.remove(0);
+            let object = json!({"image": default.image(), "version": default.number});
+            self.templates.insert(reference.to_owned(), (default, newest));
+            return Ok(Some(object));
+        }
+        let group = self.group(name)?;
+        let version = self.version_of(&group)?;
+        if kind == "group" {
+            let mut object = json!({"image": version.image(), "version": group.version()});
+            let override_images = self.override_images(&group, version.image())?;
+            if !override_images.is_empty() {
+                object["override_images"] = json!(override_images);
             }
-            "group" => {
-                let group = self.group(name)?;
-                let version = self.version_of(&group)?;
-                json!({"image": version.image(), "version": group.version()})
-            }
-            _ => {
-                let group = self.group(name)?;
-                let version = self.version_of(&group)?;
-                of_machines(self.running(name)?, version.image())
-            }
-        }))
+            self.group_templates.insert(reference.to_owned(), version.template);
+            return Ok(Some(object));
+        }
+        // Until it has ended, a refresh can fail or roll back, even if all machines are new.
+        let is_refreshing = self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs());
+        let mut object = of_machines(self.running(name)?, version.image());
+        if is_refreshing {
+            object["refreshing"] = true.into();
+        }
+        Ok(Some(object))
     }
 
     fn same(&self, there: &Value, wanted: &Value) -> bool {
-        // A refresh that failed or goes on leaves some of both, which no one else did.
-        let is_between = self.undoes && wanted["images"].is_array();
-        // A group without machines has none that runs another image.
-        let is_empty = there["images"].as_array().is_some_and(Vec::is_empty);
-        is_between || is_empty || there["image"] == wanted["image"] && there["images"] == wanted["images"]
+        if wanted["images"].is_array() {
+            // A group without machines has none that runs another image.
+            let is_empty = there["images"].as_array().is_some_and(Vec::is_empty);
+            let is_replaced =
+                is_empty || there["image"] == wanted["image"] && there["images"] == wanted["images"];
+            // A refresh that failed or goes on leaves some of both, which no one else did.
+            return self.undoes || is_replaced && there["refreshing"].is_null();
+        }
+        // A later version with the same image has settings that undo would lose.
+        let is_later = self.undoes && wanted["version"].is_string() && there["version"] != wanted["version"];
+        there["image"] == wanted["image"] && !is_later && (self.undoes || there["override_images"].is_null())
+    }
+
+    fn merged(&self, name: &str, live: Option<&Value>, wanted: &Value) -> Result<Value, Refused> {
+        let Some((image, live)) = wanted["image"].as_str().zip(live) else { return Ok(wanted.clone()) };
+        let version = live["version"].as_str().unwrap_or_default();
+        let of_template = self.templates.get(name).map(|(default, _)| &default.template);
+        let template = of_template.or(self.group_templates.get(name)).filter(|_| !Group::follows(version));
+        let planned = template.and_then(|template| self.planned_version(template, image));
+        Ok(json!({"image": image, "version": planned.as_deref().unwrap_or(version)}))
+    }
+
+    /// The versions that an apply selects are ones that it has created.
+    fn is_original(&mut self, reference: &str, _live: &Value, _applied_at: SystemTime) -> cli::Result<bool> {
+        let default = self.templates.get(reference).map(|(default, _)| default);
+        Ok(default.is_none_or(|default| default.description.starts_with(DESCRIPTION)))
     }
 
     fn spared(&self, name: &str, there: &Value) -> Option<Refused> {
@@ -461,6 +467,7 @@ impl Objects for Fleet {
     /// In their order, whichever way they go: machines start from what stands in templates.
     fn make(&mut self, changes: &[Wanted]) -> cli::Result<Vec<Refused>> {
         let mut left = Vec::new();
+        let is_refresh_alone = changes.iter().all(|one| one.name.starts_with("machines/"));
         for kind in ["template", "group", "machines"] {
             for one in changes {
                 let Some((of, name)) = one.name.split_once('/').filter(|(of, _)| *of == kind) else {
@@ -470,6 +477,13 @@ impl Objects for Fleet {
                 match of {
                     "template" => self.template(name, &object)?,
                     "group" => self.pin(name, &object)?,
+                    _ if self.undoes && is_refresh_alone && !self.starts(name, &object["images"])? => {
+                        left.push(Refused {
+                            name: one.name.clone(),
+                            by: "the last apply only replaced machines; the group keeps its image".to_owned(),
+                            fix: Some("apply the previous image with --refresh".to_owned()),
+                        });
+                    }
                     _ => left.extend(self.refresh(name, &object)?),
                 }
             }
@@ -495,6 +509,7 @@ mod tests {
             policy: Some(policy),
             machines: Vec::new(),
             held: 0,
+            owner: None,
         };
         assert_eq!(group(policy("$Default", "3")).version(), "3");
         assert_eq!(group(policy("$Default", "$Latest")).version(), "$Default");

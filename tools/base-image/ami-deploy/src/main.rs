@@ -14,28 +14,38 @@
 //! ```
 //!
 //! `undo` restores the previous versions, cancels a running refresh, and replaces the machines again if the
-//! apply did.
+//! apply did. It refuses if a template or group has got another version since.
 //!
 //! # Refused changes
 //! - an image that is unavailable or deprecated, or that the template's machines cannot run or hold
 //! - a group that uses none of the templates, or a version newer than the default with other settings
+//! - without `--adopt`: a template, or a group with a fixed version, that belongs to a `CloudFormation` stack or
+//!   an EKS node group, or has a tag such as `ManagedBy=Terraform`. Reading a template's tags needs
+//!   `ec2:DescribeLaunchTemplates`
 //!
 //! Templates that take the image from a parameter are left alone: change the parameter instead.
 //!
 //! # Interruption
 //! After `--timeout`, a refresh continues at AWS. Run the same command again to follow it; nothing is done
-//! twice.
+//! twice. The same holds for a killed run. While a refresh runs, `status` and `plan --refresh` do not pass.
+//!
+//! # Undo
+//! The journal records account, region and endpoint, and `undo` refuses any other. The account is requested
+//! from STS; if that is unreachable, a long-term access key stands in for it. With a journal of an earlier
+//! release, `undo` requires that ami-deploy created the default version of each template.
 //!
 //! # Exit status
-//! 0 done, or nothing to change; 1 changes pending (`plan`, `status`), the image is refused, or a refresh
+//! 0 done, or nothing to change; 1 changes pending (`plan`, `status`), a change is refused, or a refresh
 //! failed; 2 invalid argument or credentials; 3 time limit reached, or AWS is unavailable: try again.
 
 mod disk;
 mod fleet;
 mod image;
+mod refresh;
 
 use std::process::ExitCode;
 
+use aws_change::Adopt;
 use aws_options::Account;
 use change_options::objects::{self, Journal};
 use clap::{Args as Group, Parser, Subcommand};
@@ -89,6 +99,8 @@ struct Job {
     #[arg(long, requires = "group")]
     refresh: bool,
     #[command(flatten)]
+    ownership: Adopt,
+    #[command(flatten)]
     site: Site,
 }
 
@@ -138,8 +150,32 @@ impl Job {
     fn run(&self, out: &mut Out, go_on: impl FnOnce(&mut Fleet, &mut Out) -> cli::Result) -> cli::Result {
         let mut fleet = self.site.fleet(false)?;
         let mut findings = self.check_groups(&mut fleet)?;
+        if !self.ownership.adopt {
+            findings.extend(self.check_owners(&mut fleet)?);
+        }
         findings.extend(image::judge(&mut fleet, &self.image, &self.template)?);
         if findings.is_empty() { go_on(&mut fleet, out) } else { out.findings(findings) }
+    }
+
+    /// No other tool manages a template or group that would change: its next run would revert the image.
+    fn check_owners(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
+        const OWNER: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
+            .fix("change the image there, or use --adopt");
+        let mut findings = Vec::new();
+        for name in &self.template {
+            if fleet.default_of(name)?.image() != self.image {
+                findings.extend(fleet.template_owner(name)?.map(|owner| OWNER.holds(name, false).is(owner)));
+            }
+        }
+        for name in &self.group {
+            let group = fleet.group(name)?;
+            if let Some(owner) = group.owner.as_ref().filter(|_| group.is_pinned())
+                && fleet.version_of(&group)?.image() != self.image
+            {
+                findings.push(OWNER.holds(name, false).is(owner));
+            }
+        }
+        Ok(findings)
     }
 
     /// Each group uses one of the templates, and loses nothing by a copy of its default version.
@@ -187,17 +223,23 @@ impl Job {
 
 /// Judges templates and groups, and tells how far each refresh is.
 fn status(job: &Job, out: &mut Out) -> cli::Result {
-    const MACHINES: Rule = Rule::new(TOOL, "machines", Severity::Medium, "machines run another image")
-        .fix("replace them with ami-deploy apply --refresh");
+    const MACHINES: Rule = Rule::new(
+        TOOL,
+        "machines",
+        Severity::Medium,
+        "machines run another image, or their refresh has not ended",
+    )
+    .fix("replace them with ami-deploy apply --refresh");
     let mut fleet = job.site.fleet(false)?;
     let told = objects::check(TOOL, &mut fleet, &wanted(&job.image, &job.template, &job.group, false), out)?;
     let mut findings: Vec<Finding> = Vec::new();
     for name in &job.group {
+        let refresh = fleet.newest_refresh(name)?;
         let machines = fleet.machines(name)?;
         let (all, new) = (machines.values().sum::<usize>(), machines.get(&job.image).copied().unwrap_or(0));
-        let refresh = fleet.newest_refresh(name)?.map_or_else(String::new, |refresh| format!("; {refresh}"));
-        let finding =
-            MACHINES.holds(name, all == new).is(format!("{new} of {all} run {}{refresh}", job.image));
+        let is_done = all == new && !refresh.as_ref().is_some_and(refresh::Refresh::runs);
+        let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
+        let finding = MACHINES.holds(name, is_done).is(format!("{new} of {all} run {}{refresh}", job.image));
         findings.push(finding);
     }
     let machines = out.findings(findings)?;
