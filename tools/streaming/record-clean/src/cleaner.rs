@@ -51,12 +51,17 @@ impl Cleaner {
                 steps.push(Step::new(rule, key.clone())?);
             }
         }
-        let hidden = Hidden::trace(&steps);
-        for step in &mut steps {
+        let hidden = Hidden::trace(steps.iter());
+        let origins = |at: usize| {
+            let earlier = steps[..at].iter().filter(|step| !is_hiding(step));
+            Hidden::trace(earlier.chain(&steps[at..=at])).paths()
+        };
+        let origins: Vec<_> = (0..steps.len()).map(origins).collect();
+        for (step, origins) in steps.iter_mut().zip(origins) {
             step.is_sensitive = step.paths.iter().any(|path| hidden.contains(path))
                 || hidden.has_masks && matches!(step.rule, Rule::Jq(_));
             if let (Rule::Mask(_) | Rule::Hash(_), [path]) = (&step.rule, &step.paths[..]) {
-                step.guard = Some(Guard::new(path.clone(), hidden.paths()));
+                step.guard = Some(Guard::new(path.clone(), hidden.paths(), origins));
             }
         }
         let mirrors = steps.iter().map(|step| mirror(step, &steps)).collect::<cli::Result<_>>()?;
@@ -78,16 +83,20 @@ impl Cleaner {
     }
 
     /// Whether the redactor reaches the masked values of a record: it is a readable change, and each masked
-    /// column is where the rules expect it.
-    pub(crate) fn can_redact(&self, record: &Row) -> bool {
+    /// column is where the rules expect it. A mask whose column it lacks counts as unmatched until a row has it.
+    pub(crate) fn prepare_redaction(&mut self, record: &Row) -> bool {
         let Some(change) = Shape::detect(record).and_then(|shape| Change::open(record, shape)) else {
             return false;
         };
+        if let Some(after) = &change.after {
+            let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
+            guards.for_each(|guard| guard.inspect_rejected(record, after));
+        }
         let paths = self.hidden.paths();
         let is_reachable = |row: &Row| {
-            paths
-                .iter()
-                .all(|path| Guard::new(path.clone(), paths.clone()).inspect(row, Evidence::None).is_ok())
+            paths.iter().all(|path| {
+                Guard::new(path.clone(), paths.clone(), Vec::new()).inspect(row, Evidence::None).is_ok()
+            })
         };
         let rows: Vec<_> = change.after.iter().chain(&change.before).collect();
         change.unreadable.is_none() && !rows.is_empty() && rows.into_iter().all(is_reachable)
@@ -197,6 +206,10 @@ fn apply_to_envelope(
     Ok(verdict)
 }
 
+fn is_hiding(step: &Step) -> bool {
+    matches!(step.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_))
+}
+
 /// Returns the column in `after.card`, `value.after.card` or `payload.after.card`.
 fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
     let depth = path.names().position(|name| !matches!(name, "value" | "payload"))?;
@@ -205,8 +218,7 @@ fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
 
 fn mirror(step: &Step, steps: &[Step]) -> cli::Result<Option<Mirror>> {
     let Some(column) = step.paths.first().and_then(|path| column_in("after", path)) else { return Ok(None) };
-    let mut hiding =
-        steps.iter().filter(|step| matches!(step.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_)));
+    let mut hiding = steps.iter().filter(|step| is_hiding(step));
     let covers_before =
         !hiding.any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)));
     let rule = match &step.rule {

@@ -23,6 +23,8 @@ pub(crate) struct Guard {
     path: FieldPath,
     /// The fields that any rule hides.
     hidden: Vec<FieldPath>,
+    /// The field, and those that earlier rules make it of.
+    origins: Vec<FieldPath>,
     has_matched: bool,
     /// Set if the current row lacks the field; it counts unless the row is filtered or rejected.
     is_missing: bool,
@@ -31,8 +33,16 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    pub(crate) fn new(path: FieldPath, hidden: Vec<FieldPath>) -> Self {
-        Self { path, hidden, has_matched: false, is_missing: false, has_missed: false, similar: None }
+    pub(crate) fn new(path: FieldPath, hidden: Vec<FieldPath>, origins: Vec<FieldPath>) -> Self {
+        Self {
+            path,
+            hidden,
+            origins,
+            has_matched: false,
+            is_missing: false,
+            has_missed: false,
+            similar: None,
+        }
     }
 
     /// Looks for the field in a row.
@@ -92,6 +102,12 @@ impl Guard {
         }
     }
 
+    /// Looks for the field in a change that is rejected, perhaps before it came to this rule.
+    pub(crate) fn inspect_rejected(&mut self, record: &Row, after: &Row) {
+        let has_origin = |row: &Row| self.origins.iter().any(|path| row.field(path.first()).is_some());
+        self.has_missed |= !has_origin(record) && !has_origin(after);
+    }
+
     /// Ends a row.
     pub(crate) fn finish(&mut self, is_written: bool) {
         self.has_missed |= std::mem::take(&mut self.is_missing) && is_written;
@@ -136,6 +152,10 @@ fn similar(row: &Row, path: &FieldPath) -> Option<String> {
     row.fields.iter().filter(|field| !may_be_key(field)).find(overlaps).map(|field| field.name.to_string())
 }
 
+fn is_uuid(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+}
+
 /// Debezium fills the other columns of a key-only row with null, 0 or empty text.
 fn may_be_key(field: &Field) -> bool {
     let name = field.name.to_lowercase();
@@ -143,10 +163,16 @@ fn may_be_key(field: &Field) -> bool {
         || name.ends_with("key")
         || matches!(&*field.json, "null" | "\"\"" | "false" | "0.0")
         || field.json.parse::<i32>().is_ok()
+        || is_uuid(field.json.trim_matches('"'))
 }
 
 /// Whether `before` has the whole row. A change record does not say so, and a key may have one text or
-/// time beside its numbers.
+/// time beside its numbers, unless that looks like an address or the number of a card or phone.
 pub(crate) fn has_more_than_a_key(row: &Row) -> bool {
-    row.fields.iter().filter(|field| !may_be_key(field)).count() > 1
+    let is_personal = |json: &str| {
+        let has_many_digits = json.bytes().filter(u8::is_ascii_digit).count() >= 9;
+        json.contains('@') || json.starts_with('"') && has_many_digits && !json.contains(':')
+    };
+    let others: Vec<_> = row.fields.iter().filter(|field| !may_be_key(field)).collect();
+    others.len() > 1 || row.fields.len() > 1 && others.iter().any(|field| is_personal(&field.json))
 }

@@ -19,9 +19,9 @@ pub(crate) struct Hidden {
 
 impl Hidden {
     /// Follows the hidden fields back through the rules that moved their values.
-    pub(crate) fn trace(steps: &[Step]) -> Self {
+    pub(crate) fn trace<'a>(steps: impl DoubleEndedIterator<Item = &'a Step>) -> Self {
         let mut hidden = Self::default();
-        for step in steps.iter().rev() {
+        for step in steps.rev() {
             let sources: Vec<&FieldPath> = match &step.rule {
                 Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_) => step.paths.iter().collect(),
                 Rule::Rename(names) => {

@@ -56,7 +56,8 @@
 //! If rows lack the field of a `mask` or `hash`, and no row has had it, they are held back. The run ends with
 //! status 2, without writing them, at the end of the input, after 64 MiB, or when it would have to wait more
 //! than 2 seconds for more rows. If the field is only rare, write it with a slash: `/phone`. Empty input, rows
-//! whose parent object is null, and deletes that have only a key do not stop the run.
+//! whose parent object is null, and deletes that have only a key do not stop the run. A delete does not say
+//! whether it has only a key: that is assumed if, beside IDs and small numbers, it has at most one column.
 //!
 //! A row is rejected if it spells a masked field in another case, or has it inside a list or a text.
 //!

@@ -94,7 +94,12 @@ impl<'a> Run<'a> {
         let read = self.read(input);
         // The rows before a failure are written, if they may be.
         self.release()?;
-        self.require_matches()?;
+        if let Err(unmatched) = self.require_matches() {
+            if let Some(error) = read.err().filter(|error| error.to_string() != unmatched.to_string()) {
+                cli::warn(error.to_string());
+            }
+            return Err(unmatched);
+        }
         read?;
         cli::warn_of_missing(&self.named);
         Ok(())
@@ -201,9 +206,9 @@ impl<'a> Run<'a> {
             |json: &&str| Row::parse(json.as_bytes()).is_ok_and(|row| has_more_than_a_key(&row));
         if let Some(row) = change.after.or(change.before.filter(is_complete)) {
             add(row.as_bytes());
-            if self.cleaner.has_used_envelope {
-                add(line);
-            }
+        }
+        if self.cleaner.has_used_envelope {
+            add(line);
         }
     }
 
@@ -236,7 +241,7 @@ impl<'a> Run<'a> {
         let redacted = match Row::parse(line.bytes) {
             Ok(row) if !row.is_message() && message::change::read(line.bytes).is_none() => return whole,
             Err(_) if !may_be_change(line.bytes) => return whole,
-            Ok(mut row) if self.cleaner.can_redact(&row) => {
+            Ok(mut row) if self.cleaner.prepare_redaction(&row) => {
                 self.redactor.clean(&mut row).ok().map(|_| row.json())
             }
             _ => None,

@@ -217,12 +217,14 @@ fn a_mask_is_unmatched_if_rows_that_are_written_lack_its_field() {
         }
     }
     assert!(is_unmatched("mask: {iban: 2}", &[delete(&json!({"iban_no": IBAN}))]));
+    assert!(is_unmatched("mask: {iban: 2}", &[delete(&json!({"id": 1, "konto": IBAN}))]));
     assert!(is_unmatched("mask: {after.iban: 2}", &[insert(&row)]));
     for (rule, records) in [
         ("mask: {/iban: 2}", vec![row.clone()]),
         ("mask: {meta.iban: 2}", vec![row.clone()]),
         ("mask: {iban: 2}", vec![row.clone(), json!({"iban": null})]),
         ("mask: {iban: 2}", vec![delete(&json!({"shop": "north", "id": 1, "line": 2}))]),
+        ("mask: {iban: 2}", vec![delete(&json!({"id": 1, "at": "2026-01-01T00:00:00Z"}))]),
         ("mask: {before.iban: 2}", vec![insert(&row), delete(&json!({"id": 1}))]),
         ("[mask: {iban: 2}, discard: {id: [1]}]", vec![row]),
     ] {
