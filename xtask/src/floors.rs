@@ -37,6 +37,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "memchr",
         &[
             "ndjson",
+            "message",
             "image-packages",
             "elastic",
             "log-lines",
