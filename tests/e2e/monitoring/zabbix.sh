@@ -65,7 +65,7 @@ all() {
   says 'length == 0'
   ! grep -r "$BMC" "$OUT" "$ERR" "$dir/undo" || fail "a secret is told"
   zabbix_do "$dir" host.get '{"filter": {"host": ["m1"]}, "selectMacros": "extend", "selectTags": "extend"}' >there
-  jq -e '.[0] | (.macros | map("\(.macro) \(.type) \(.value)") | sort) == ["{$BMC} 1 null", "{$PLACE} 0 r7"] and (.tags | length) == 2' there >/dev/null || fail "the host is not as wanted"
+  jq -e '.[0] | (.macros | map(select(.macro != "{$BAREPLANE_MANAGED}") | "\(.macro) \(.type) \(.value)") | sort) == ["{$BMC} 1 null", "{$PLACE} 0 r7"] and (.tags | length) == 2' there >/dev/null || fail "the host is not as wanted"
   proved "${dir##*/}: hosts are as the platform has them, with a secret, and a second apply changes nothing"
 
   machine m1 >m1.ndjson
@@ -145,10 +145,14 @@ all() {
 
   host m1 | expect 1 zbx-sync plan "${sync[@]}" --prune
   says 'map("\(.action) \(.target)") == ["delete m2"]'
+  expect 1 zbx-sync undo "${sync[@]}" --journal "$dir/undo"
+  says '.[0].error == "changed-since"'
+  zabbix_do "$dir" host.update "$(jq -nc --rawfile id id '{hostid: ($id | rtrimstr("\n")), tls_accept: 1}')" >/dev/null
+  zabbix_do "$dir" item.delete "$(zabbix_do "$dir" item.get '{"output": ["itemid"], "group": "Kubernetes/worker", "inherited": false, "filter": {"flags": 0}}' | jq -c 'map(.itemid)')" >/dev/null
   expect 0 zbx-sync undo "${sync[@]}" --journal "$dir/undo"
   expect 1 zbx-sync check "${sync[@]}" hosts
   says 'map(.status) == ["fail", "fail"]'
-  proved "${dir##*/}: undo takes the hosts away again"
+  proved "${dir##*/}: undo takes the hosts away again, once they have nothing that was set by hand"
 }
 
 all "$WORK/6.0" &

@@ -1,85 +1,307 @@
-//! What a host should be, in the words that plan shows.
+//! A Zabbix host as plans and journals show it, and which of its parts zbx-sync manages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use host_records::HostEntry;
-use serde_json::{Value, json};
-use zabbix::Pattern;
+use serde_json::{Map, Value, json};
 
-use crate::Zabbix;
+/// The tag of managed hosts; its value is the cluster.
+pub(crate) const OWNER_TAG: &str = "bareplane";
+/// The macro that lists the entries that zbx-sync has set, as short hashes so that they fit its value.
+pub(crate) const MANAGED_MACRO: &str = "{$BAREPLANE_MANAGED}";
+/// The macro that lists the templates that zbx-sync has unlinked, whose items stay on the host.
+pub(crate) const UNLINKED_MACRO: &str = "{$BAREPLANE_UNLINKED}";
 
-/// The tag of our hosts; its value is the cluster.
-pub(crate) const OURS: &str = "bareplane";
-
-/// How Zabbix reaches a host itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Interface {
-    Agent,
-    Snmp,
-    Ipmi,
-}
-
-/// The name, Zabbix's number and the usual port of each.
+/// The name, Zabbix's type and the usual port of the interfaces that zbx-sync creates.
 pub(crate) const INTERFACES: [(&str, &str, &str); 3] =
     [("agent", "1", "10050"), ("snmp", "2", "161"), ("ipmi", "3", "623")];
 
-/// The host of a record. Lists are sorted: their order says nothing.
-pub(crate) fn wanted(record: &HostEntry, site: &Zabbix) -> Value {
-    let groups: BTreeSet<_> = site.groups.iter().flat_map(|text| texts(text, record)).collect();
-    let templates: BTreeSet<_> = site.templates.iter().collect();
-    let mut tags = BTreeSet::from([(OURS.to_owned(), record.cluster.clone())]);
-    for tag in &site.tags {
-        tags.extend(texts(&tag.text, record).into_iter().map(|text| (tag.name.clone(), text)));
+pub(crate) type Fields = Map<String, Value>;
+
+/// The lists of a host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Section {
+    Groups,
+    Templates,
+    Macros,
+    Interfaces,
+    Tags,
+}
+
+impl Section {
+    const ALL: [Self; 5] = [Self::Groups, Self::Templates, Self::Macros, Self::Interfaces, Self::Tags];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Groups => "groups",
+            Self::Templates => "templates",
+            Self::Macros => "macros",
+            Self::Interfaces => "interfaces",
+            Self::Tags => "tags",
+        }
     }
-    let macros = site.macros.iter().map(|one| {
-        let text = one.text.fill(|name| field(record, name));
-        (
-            one.name.clone(),
-            if one.secret.is_some() { json!({"secret": true}) } else { json!({"value": text}) },
-        )
-    });
-    let interfaces: Vec<_> = site.reach.iter().filter_map(|how| interface(*how, record)).collect();
-    json!({
-        "groups": groups, "templates": templates, "macros": macros.collect::<BTreeMap<_, _>>(), "interfaces": sorted(interfaces),
-        "tags": tags.into_iter().map(|(tag, value)| json!({"tag": tag, "value": value})).collect::<Vec<_>>(),
-    })
-}
 
-/// A name in braces that no record has anything under: a slip of the pen would be an empty text.
-pub(crate) fn unknown<'a>(site: &'a Zabbix, records: &[HostEntry]) -> Option<&'a str> {
-    let pairs = site.tags.iter().chain(&site.macros).map(|one| &one.text);
-    let mut names = site.groups.iter().chain(pairs).flat_map(Pattern::fields);
-    names.find(|name| records.iter().all(|record| field(record, name).is_empty()))
-}
+    /// The fields of an entry that zbx-sync sets. All others belong to the administrator.
+    pub(crate) fn managed_fields(self) -> &'static [&'static str] {
+        match self {
+            Self::Groups | Self::Templates => &[],
+            Self::Macros => &["value", "secret", "vault"],
+            Self::Interfaces => &["address", "port"],
+            Self::Tags => &["tag", "value"],
+        }
+    }
 
-/// A text for each role if it names them, one otherwise.
-fn texts(text: &Pattern, record: &HostEntry) -> BTreeSet<String> {
-    let of =
-        |role: &str| text.fill(|name| if name == "role" { role.to_owned() } else { field(record, name) });
-    if record.roles.is_empty() { [of("")].into() } else { record.roles.iter().map(|role| of(role)).collect() }
-}
-
-fn field(record: &HostEntry, name: &str) -> String {
-    match name {
-        "name" => record.name.clone(),
-        "cluster" => record.cluster.clone(),
-        "role" => record.roles.join(","),
-        "os" => record.os.clone().unwrap_or_default(),
-        "kubernetes" => record.kubernetes.clone(),
-        label => record.labels.get(label).cloned().unwrap_or_default(),
+    fn agree(self, a: &Fields, b: &Fields) -> bool {
+        self.managed_fields().iter().all(|field| a.get(*field) == b.get(*field))
     }
 }
 
-fn interface(how: Interface, record: &HostEntry) -> Option<Value> {
-    let address = match how {
-        Interface::Ipmi => record.bmc.as_ref().map(|bmc| bmc.address.to_string()),
-        _ => record.ip.map(|ip| ip.to_string()).or_else(|| record.ip6.map(|ip| ip.to_string())),
-    };
-    let (name, _, port) = INTERFACES[how as usize];
-    Some(json!({"type": name, "address": address?, "port": port}))
+/// Entries are keyed by name, so that undo can revert one and keep the others.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Host {
+    entries: BTreeMap<(Section, String), Fields>,
+    /// The host's own properties that differ from Zabbix's defaults. They are written only to restore a
+    /// deleted host.
+    pub(crate) settings: Fields,
 }
 
-pub(crate) fn sorted(mut list: Vec<Value>) -> Vec<Value> {
-    list.sort_by_key(Value::to_string);
-    list
+impl Host {
+    /// Reads an object of a plan or journal. Earlier releases wrote lists where there are maps now.
+    pub(crate) fn from_value(object: &Value) -> Self {
+        let mut host = Self { settings: fields(&object["settings"]), ..Self::default() };
+        for section in Section::ALL {
+            let entries = &object[section.name()];
+            for (name, entry) in entries.as_object().into_iter().flatten() {
+                host.insert(section, name, entry);
+            }
+            for entry in entries.as_array().into_iter().flatten() {
+                let text = |field: &str| entry[field].as_str().unwrap_or_default();
+                match section {
+                    Section::Tags => host.add_tag(text("tag"), text("value")),
+                    Section::Interfaces => {
+                        let kind = entry["type"].as_str().unwrap_or("jmx");
+                        let is_default = host.get(section, kind).is_none();
+                        let entry = json!({"address": entry["address"], "port": entry["port"]});
+                        host.add_interface(kind, is_default, &entry);
+                    }
+                    _ => host.insert(section, entry.as_str().unwrap_or_default(), &Value::Null),
+                }
+            }
+        }
+        host
+    }
+
+    pub(crate) fn to_value(&self) -> Value {
+        let mut object = Fields::new();
+        for section in Section::ALL {
+            let entries = self.section(section).map(|(name, entry)| (name.to_owned(), entry.clone().into()));
+            object.insert(section.name().to_owned(), Value::Object(entries.collect()));
+        }
+        object.insert("settings".to_owned(), self.settings.clone().into());
+        object.into()
+    }
+
+    pub(crate) fn section(&self, section: Section) -> impl Iterator<Item = (&str, &Fields)> {
+        let entries = self.entries.iter().filter(move |((of, _), _)| *of == section);
+        entries.map(|((_, name), entry)| (name.as_str(), entry))
+    }
+
+    pub(crate) fn names(&self, section: Section) -> Vec<&str> {
+        self.section(section).map(|(name, _)| name).collect()
+    }
+
+    pub(crate) fn get(&self, section: Section, name: &str) -> Option<&Fields> {
+        self.entries.get(&(section, name.to_owned()))
+    }
+
+    pub(crate) fn insert(&mut self, section: Section, name: &str, entry: &Value) {
+        self.entries.insert((section, name.to_owned()), fields(entry));
+    }
+
+    pub(crate) fn add_tag(&mut self, tag: &str, value: &str) {
+        let name = format!("{}={value}", tag.replace('\\', "\\\\").replace('=', "\\="));
+        self.insert(Section::Tags, &name, &json!({"tag": tag, "value": value}));
+    }
+
+    /// Adds an interface and returns its name: the type, with a number for all but the default one.
+    pub(crate) fn add_interface(&mut self, kind: &str, is_default: bool, entry: &Value) -> String {
+        let prefix = format!("{kind} ");
+        let further = self.section(Section::Interfaces).filter(|(name, _)| name.starts_with(&prefix)).count();
+        let name = if is_default { kind.to_owned() } else { format!("{prefix}{}", further + 2) };
+        self.insert(Section::Interfaces, &name, entry);
+        name
+    }
+
+    /// Returns the values of the owner tag. An empty one hands a host over to any cluster.
+    pub(crate) fn clusters(&self) -> BTreeSet<&str> {
+        let tags = self.section(Section::Tags).filter(|(_, tag)| text(tag, "tag") == OWNER_TAG);
+        tags.map(|(_, tag)| text(tag, "value")).collect()
+    }
+
+    /// Whether the tag and the macros were copied from a host of another name, as the frontend's Clone does.
+    pub(crate) fn is_clone(&self, name: &str) -> bool {
+        self.macro_value(MANAGED_MACRO).is_some_and(|hashes| !hashes.contains(&hash("host", name)))
+    }
+
+    pub(crate) fn unlinked_templates(&self) -> BTreeSet<&str> {
+        self.macro_value(UNLINKED_MACRO).into_iter().flat_map(|names| names.split(',')).collect()
+    }
+
+    fn macro_value(&self, name: &str) -> Option<&str> {
+        self.get(Section::Macros, name).map(|entry| text(entry, "value"))
+    }
+
+    /// Without the list of managed entries, a host is of an earlier release, which managed all entries, or
+    /// is being handed over.
+    fn is_managed(&self, section: Section, name: &str) -> bool {
+        if is_bookkeeping(section, name)
+            || section == Section::Interfaces && INTERFACES.iter().all(|(kind, ..)| *kind != name)
+        {
+            return false;
+        }
+        let is_owner_tag = section == Section::Tags && name.starts_with(&format!("{OWNER_TAG}="));
+        is_owner_tag
+            || match self.macro_value(MANAGED_MACRO) {
+                Some(hashes) => hashes.contains(&hash(section.name(), name)),
+                None => self.get(Section::Tags, &format!("{OWNER_TAG}=")).is_none(),
+            }
+    }
+
+    fn managed(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+        self.entries.iter().filter(|((section, name), _)| self.is_managed(*section, name))
+    }
+
+    fn manual(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+        let entries = self.entries.iter().filter(|((section, name), _)| !is_bookkeeping(*section, name));
+        entries.filter(|((section, name), _)| !self.is_managed(*section, name))
+    }
+
+    /// Whether this host has all that `wanted` manages, and no managed entry that `wanted` lacks.
+    pub(crate) fn satisfies(&self, wanted: &Self) -> bool {
+        wanted
+            .managed()
+            .all(|(key, entry)| self.entries.get(key).is_some_and(|live| key.0.agree(live, entry)))
+            && self.managed().all(|(key, _)| wanted.entries.contains_key(key))
+    }
+
+    /// Returns this host, named `name`, with its managed entries replaced by those of the document.
+    pub(crate) fn merged(&self, name: &str, wanted: &Self) -> Self {
+        let mut merged = Self { settings: self.settings.clone(), ..Self::default() };
+        merged.keep_manual_entries(self);
+        let mut hashes = vec![hash("host", name)];
+        for (key @ (section, name), entry) in &wanted.entries {
+            let live = self.entries.get(key);
+            let mut fields = live.cloned().unwrap_or_default();
+            let is_as_wanted = live.is_some_and(|live| section.agree(live, entry));
+            if !is_as_wanted {
+                fields.retain(|field, _| !section.managed_fields().contains(&field.as_str()));
+            }
+            fields.extend(entry.clone());
+            merged.entries.insert(key.clone(), fields);
+            // An entry that the administrator added first stays theirs.
+            if !is_as_wanted || self.is_managed(*section, name) {
+                hashes.push(hash(section.name(), name));
+            }
+        }
+        merged.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
+        merged.note_unlinked_templates(self);
+        merged
+    }
+
+    /// Adds the entries that were set by hand on `live`, unless this host has them.
+    pub(crate) fn keep_manual_entries(&mut self, live: &Self) {
+        for (key, entry) in live.manual() {
+            self.entries.entry(key.clone()).or_insert_with(|| entry.clone());
+        }
+    }
+
+    /// Records the templates that `live` has or had, and that this host lacks.
+    pub(crate) fn note_unlinked_templates(&mut self, live: &Self) {
+        let mut names = live.unlinked_templates();
+        names.extend(live.names(Section::Templates));
+        let names: Vec<_> =
+            names.into_iter().filter(|name| self.get(Section::Templates, name).is_none()).collect();
+        if names.is_empty() {
+            self.entries.remove(&(Section::Macros, UNLINKED_MACRO.to_owned()));
+        } else {
+            self.insert(Section::Macros, UNLINKED_MACRO, &json!({"value": names.join(",")}));
+        }
+    }
+
+    /// Names what was set by hand, and would be lost with the host.
+    pub(crate) fn manual_parts(&self) -> Vec<String> {
+        let entries = self.manual().map(|((section, name), _)| format!("{} {name}", section.name()));
+        let fields = self.managed().flat_map(|((section, name), entry)| {
+            let fields = entry.keys().filter(|field| !section.managed_fields().contains(&field.as_str()));
+            fields.map(move |field| format!("{field} of {name}"))
+        });
+        // New hosts get their inventory mode from Zabbix's settings.
+        let settings = self.settings.keys().filter(|name| *name != "inventory_mode").cloned();
+        entries.chain(fields).chain(settings).collect()
+    }
+
+    /// Returns an entry of which only fields set by hand are left: undo has removed the others.
+    pub(crate) fn orphaned_entry(&self) -> Option<&str> {
+        let is_orphaned = |section: Section, entry: &Fields| {
+            !entry.is_empty() && section.managed_fields().iter().all(|field| !entry.contains_key(*field))
+        };
+        let orphan = self.entries.iter().find(|((section, _), entry)| is_orphaned(*section, entry));
+        orphan.map(|((_, name), _)| name.as_str())
+    }
+}
+
+fn is_bookkeeping(section: Section, name: &str) -> bool {
+    section == Section::Macros && [MANAGED_MACRO, UNLINKED_MACRO].contains(&name)
+}
+
+fn hash(kind: &str, name: &str) -> String {
+    format!("{:.8}", files::sha256_hex(format!("{kind} {name}").as_bytes()))
+}
+
+fn fields(value: &Value) -> Fields {
+    value.as_object().cloned().unwrap_or_default()
+}
+
+/// Returns a text field; empty if it is missing.
+pub(crate) fn text<'a>(entry: &'a Fields, field: &str) -> &'a str {
+    entry.get(field).and_then(Value::as_str).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_groups(cluster: &str, groups: &[&str]) -> Host {
+        Host::from_value(&json!({"groups": groups, "tags": [{"tag": OWNER_TAG, "value": cluster}]}))
+    }
+
+    #[test]
+    fn what_the_document_omits_goes_and_what_was_added_by_hand_stays() {
+        let mut live = Host::default().merged("w1", &in_groups("prod", &["a", "b"]));
+        live.insert(Section::Groups, "manual", &Value::Null);
+        assert!(live.satisfies(&in_groups("prod", &["a", "b"])));
+        assert!(!live.satisfies(&in_groups("prod", &["a"])));
+        let named_too = live.merged("w1", &in_groups("prod", &["a", "manual"]));
+        assert_eq!(
+            named_too.merged("w1", &in_groups("prod", &["c"])).names(Section::Groups),
+            ["c", "manual"]
+        );
+    }
+
+    #[test]
+    fn a_host_of_an_earlier_release_is_managed_whole_and_one_that_is_handed_over_keeps_its_entries() {
+        let wanted = in_groups("prod", &["a"]);
+        assert!(wanted.satisfies(&wanted));
+        assert_eq!(in_groups("prod", &["old"]).merged("w1", &wanted).names(Section::Groups), ["a"]);
+        let handed_over = in_groups("", &["old"]).merged("w1", &wanted);
+        assert_eq!(handed_over.names(Section::Groups), ["a", "old"]);
+        assert_eq!(handed_over.clusters(), ["prod"].into());
+    }
+
+    #[test]
+    fn tags_whose_name_and_value_join_to_the_same_text_stay_apart() {
+        let mut host = Host::default();
+        host.add_tag("a=b", "c");
+        host.add_tag("a", "b=c");
+        assert_eq!(Host::from_value(&host.to_value()).section(Section::Tags).count(), 2);
+    }
 }

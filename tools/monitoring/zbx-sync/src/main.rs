@@ -22,25 +22,49 @@
 //! ```
 //!
 //! # Managed hosts
-//! Hosts made by zbx-sync have the tag `bareplane` with the name of the cluster. Manual changes to them
-//! are reverted; `plan` shows this. A host of the same name without the tag is not changed, and ends
-//! the run. `--prune` also deletes hosts of these clusters that are not in the records, with their
-//! history.
+//! Hosts made by zbx-sync have the tag `bareplane` with the name of the cluster. A host of another cluster
+//! is not changed, and is a finding. A host of the same name without the tag is not changed, and ends the
+//! run; add the tag, without a value, to hand it over.
+//!
+//! Hosts of these clusters that are not in the records get a warning. `--prune` deletes them with their
+//! history, but not hosts that were cloned from them.
+//!
+//! # Manual changes
+//! zbx-sync manages the groups, templates, tags and macros that it has set, and the address and port of its
+//! interfaces. It restores them after a manual change, and removes them when the options no longer name
+//! them; `plan` shows both. The macro `{$BAREPLANE_MANAGED}` records which they are. On a host of an earlier
+//! release, which lacks it, all of these count as managed until the first change.
+//!
+//! Everything else stays: other entries, SNMP versions and credentials, DNS names, descriptions, proxy,
+//! inventory, encryption and IPMI settings. A disabled host stays disabled, and is a finding.
+//!
+//! The items of an unlinked template stay on the host with their history, and are a finding until you delete
+//! them. The macro `{$BAREPLANE_UNLINKED}` names such templates. Host groups are never deleted.
+//!
+//! # Undo
+//! `undo` needs the `--url` of the apply. It keeps what was set by hand since, and does not delete a host
+//! that has such settings or items. A pruned host comes back with its settings, but without history, items
+//! of its own and passwords; secret macros come back if `undo` gets their `--macro`. Lost secrets are a finding.
 //!
 //! # Placeholders
 //! Groups, tags and macros can contain fields of the record: `{name}`, `{cluster}`, `{role}`, `{os}`
-//! and any label. A group or tag with `{role}` exists once per role.
+//! and any label. A group or tag with `{role}` exists once per role. An empty macro value is
+//! refused, since it usually comes from an unset variable; `--macro NAME`, without `=`, sets one.
 //!
 //! # Secrets
 //! A macro with the value `env:NAME` or `file:PATH` is a secret macro. Zabbix does not show its text,
 //! so an existing one counts as correct; `--renew-secrets` writes it again.
 //!
 //! # Exit status
-//! 0 everything is in line with the records, or was changed; 1 changes pending (`check`, `plan`), or a
-//! host was changed since (`undo`); 2 invalid arguments or records, a host that zbx-sync did not
-//! create, or access denied; 3 Zabbix does not answer: try again.
+//! 0 everything is in line with the records, or was changed; 1 changes pending (`check`, `plan`), findings,
+//! or `undo` refuses; 2 invalid arguments or records, a host that zbx-sync did not create, or access denied;
+//! 3 Zabbix does not answer: try again.
 
+mod document;
 mod host;
+mod reply;
+mod request;
+mod server;
 mod store;
 
 use std::collections::BTreeMap;
@@ -55,7 +79,9 @@ use host_records::HostEntry;
 use http_options::{Access, Url};
 use zabbix::Pattern;
 
-use crate::host::Interface;
+use crate::document::Interface;
+use crate::host::{MANAGED_MACRO, UNLINKED_MACRO};
+use crate::server::Server;
 use crate::store::Store;
 
 #[derive(Parser)]
@@ -80,7 +106,7 @@ struct Zabbix {
     #[arg(long = "tag", value_name = "NAME=TEXT")]
     tags: Vec<Pair>,
     /// Host macro; its value can come from a variable or a file; can be repeated
-    #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH")]
+    #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH", value_parser = user_macro)]
     macros: Vec<Pair>,
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
     #[arg(long = "reach", value_name = "HOW", value_delimiter = ',')]
@@ -107,9 +133,24 @@ impl FromStr for Pair {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, text) = text.split_once('=').ok_or("use NAME=TEXT")?;
+        let (name, text) =
+            text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("use NAME=TEXT")?;
         Ok(Self { name: name.to_owned(), text: text.parse()?, secret: text.parse().ok() })
     }
+}
+
+fn user_macro(text: &str) -> Result<Pair, String> {
+    if !text.contains('=') && text.starts_with("{$") && text.ends_with('}') {
+        return format!("{text}=").parse();
+    }
+    let pair: Pair = text.parse()?;
+    if [MANAGED_MACRO, UNLINKED_MACRO].contains(&pair.name.as_str()) {
+        return Err("zbx-sync sets this macro itself".to_owned());
+    }
+    if text.len() == pair.name.len() + 1 {
+        return Err("the value is empty; if that is intended, give the name without `=`".to_owned());
+    }
+    Ok(pair)
 }
 
 fn main() -> ExitCode {
@@ -121,17 +162,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Check(job) | Verb::Plan(job) | Verb::Apply { job, .. } => Some(job.options()),
         Verb::Undo { .. } => None,
     };
+    let is_undoing = site.is_none();
+    let open = |options: &Zabbix, look: &cli::Look| open(options, look, is_undoing);
     args.verb.run(env!("CARGO_PKG_NAME"), out, open, |input| wanted(input, site))
 }
 
-fn open(site: &Zabbix, look: &cli::Look) -> cli::Result<Store> {
+fn open(site: &Zabbix, look: &cli::Look, is_undoing: bool) -> cli::Result<Store> {
     let url = site.url.to_string();
-    let secrets = site.macros.iter().filter_map(|one| Some((one.name.clone(), secret(one.secret.as_ref()?))));
-    let secrets = secrets.map(|(name, text)| Ok((name, text?))).collect::<cli::Result<BTreeMap<_, _>>>()?;
-    let api = zabbix_options::api(&url, &site.access, look.deadline, &look.stop)?;
-    let store = Store { api, url, secrets, renew: site.renew_secrets, prune: site.prune };
-    store.knows(&site.templates)?;
-    Ok(store)
+    let mut secrets = BTreeMap::new();
+    for one in &site.macros {
+        let Some(place) = &one.secret else { continue };
+        let text = secret(place)?;
+        if text.is_empty() {
+            return Err(Error::invalid(format!("reading the secret {place}"), "it is empty"));
+        }
+        secrets.insert(one.name.clone(), text);
+    }
+    let server = Server { api: zabbix_options::api(&url, &site.access, look.deadline, &look.stop)?, url };
+    server.templates(&site.templates.iter().map(String::as_str).collect::<Vec<_>>())?;
+    let (is_renewing, is_pruning) = (site.renew_secrets && !is_undoing, site.prune);
+    Ok(Store { server, secrets, is_renewing, is_pruning, is_undoing, cache: BTreeMap::new() })
 }
 
 fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<Wanted>> {
@@ -140,12 +190,14 @@ fn wanted(input: &Input, site: Option<&Zabbix>) -> cli::Result<Vec<Wanted>> {
     if records.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no hosts"));
     }
-    if let Some(name) = host::unknown(site, &records) {
+    if let Some(name) = document::unknown(site, &records) {
         return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));
     }
     let mut hosts = BTreeMap::new();
     for record in &records {
-        if hosts.insert(record.name.clone(), host::wanted(record, site)).is_some() {
+        let host = document::wanted(record, site)
+            .map_err(|why| Error::invalid(format!("reading host {}", record.name), why))?;
+        if hosts.insert(record.name.clone(), host.to_value()).is_some() {
             return Err(Error::invalid(
                 format!("reading {input}"),
                 format!("{} is listed twice", record.name),

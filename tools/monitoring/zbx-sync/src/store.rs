@@ -1,210 +1,240 @@
-//! The hosts that Zabbix has.
+//! The hosts of a Zabbix, as objects for plan, apply and undo.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use change_options::{Objects, Wanted};
-use cli::{Context, Error, Result};
+use change_options::{Objects, Refused, Target, Wanted};
+use cli::{Error, Result};
+use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
-use zabbix::Api;
 
-use crate::host::{INTERFACES, OURS, sorted};
+use crate::host::{Host, OWNER_TAG, Section, text};
+use crate::request::Request;
+use crate::server::Server;
 
-/// Zabbix, by its API.
+const TOOL: &str = env!("CARGO_PKG_NAME");
+const DISABLED: Rule = Rule::new(TOOL, "monitored", Severity::High, "the host was disabled by hand")
+    .fix("enable it in Zabbix; for a pause, use a maintenance period");
+const UNLINKED: Rule =
+    Rule::new(TOOL, "unlinked-template", Severity::Medium, "checks of an unlinked template still run")
+        .fix("delete them in Zabbix, which deletes their history, or link the template again");
+const LEFT_OVER: Rule =
+    Rule::new(TOOL, "left-over", Severity::Low, "a host of this cluster is not in the records")
+        .fix("--prune deletes it with its history");
+
+/// How far the audit log's time of a change may be from the end of its apply.
+const MAX_APPLY_SECONDS: u64 = 3600;
+
 #[derive(Debug)]
 pub(crate) struct Store {
-    pub(crate) api: Api,
-    pub(crate) url: String,
+    pub(crate) server: Server,
     /// The texts of secret macros.
     pub(crate) secrets: BTreeMap<String, String>,
-    pub(crate) renew: bool,
-    pub(crate) prune: bool,
+    /// Set until the secrets are written.
+    pub(crate) is_renewing: bool,
+    pub(crate) is_pruning: bool,
+    pub(crate) is_undoing: bool,
+    /// The hosts as they were last read.
+    pub(crate) cache: BTreeMap<String, Option<Host>>,
 }
 
 impl Store {
-    fn ask(&self, method: &str, params: &Value) -> Result<Value> {
-        self.api.ask(method, params).doing(format!("asking {}", self.url))
+    fn cached(&mut self, name: &str) -> Result<Option<&Host>> {
+        if !self.cache.contains_key(name) {
+            self.cache.insert(name.to_owned(), self.server.host(name)?.map(|live| live.host));
+        }
+        Ok(self.cache[name].as_ref())
     }
 
-    fn change(&self, what: &str, method: &str, params: &Value) -> Result<Value> {
-        self.api.change(method, params).doing(format!("changing {what}"))
+    /// Creates or updates a host; returns what could not be done.
+    fn put(&self, name: &str, object: &Value) -> Result<Option<Refused>> {
+        let mut host = Host::from_value(object);
+        if let Some(entry) = host.orphaned_entry() {
+            return Ok(Some(refused(name, format!("{entry} was edited since"), "remove it in Zabbix")));
+        }
+        let live = self.server.host(name)?;
+        if let Some(live) = &live {
+            host.keep_manual_entries(&live.host);
+            host.note_unlinked_templates(&live.host);
+        }
+        let mut request =
+            Request { host: &host, live: live.as_ref(), secrets: &self.secrets, lost_secrets: Vec::new() };
+        let mut parameters = request.parameters(name);
+        if request.changes(Section::Templates) {
+            parameters["templates"] = self.server.templates(&host.names(Section::Templates))?.into();
+        }
+        if request.changes(Section::Groups) {
+            parameters["groups"] = self.server.groups(&host.names(Section::Groups))?.into();
+        }
+        let method = if live.is_some() { "host.update" } else { "host.create" };
+        if let Some(why) = self.server.change(name, method, &parameters)? {
+            return Ok(Some(refused(name, why, "resolve it in Zabbix, and run the command again")));
+        }
+        if self.is_undoing
+            && let Some(finding) = self.unlinked_checks(name, &host)?
+        {
+            cli::warn_of(&finding);
+        }
+        let why = format!("restored without {}", request.lost_secrets.join(", "));
+        Ok((!request.lost_secrets.is_empty())
+            .then(|| refused(name, why, "set these secrets again in Zabbix")))
     }
 
-    /// Templates are there before hosts are linked to them.
-    pub(crate) fn knows(&self, templates: &[String]) -> Result<()> {
-        let known = self.ids("template.get", "host", "templateid", templates)?;
-        match templates.iter().find(|name| !known.contains_key(*name)) {
-            None => Ok(()),
-            Some(name) => {
-                Err(Error::invalid("looking for the templates", format!("Zabbix has no template `{name}`"))
-                    .hint("`zbx-lld --template` prints `Bareplane machine`: import it"))
+    /// Deletes a host; returns the reason if it stays.
+    fn delete(&self, name: &str) -> Result<Option<Refused>> {
+        let Some(live) = self.server.host(name)? else { return Ok(None) };
+        if self.is_undoing {
+            let mut manual = live.host.manual_parts();
+            manual.extend(self.server.checks("host.get", &[name])?);
+            if !manual.is_empty() {
+                let why = format!("added by hand since: {}", summary(manual));
+                return Ok(Some(refused(name, why, "delete the host in Zabbix if that is not needed")));
             }
         }
+        let rejected = self.server.change(name, "host.delete", &json!([live.id]))?;
+        Ok(rejected.map(|why| refused(name, why, "resolve it in Zabbix, and run the command again")))
     }
 
-    /// Zabbix's numbers of things by name.
-    fn ids(&self, method: &str, name: &str, id: &str, names: &[String]) -> Result<BTreeMap<String, Value>> {
-        if names.is_empty() {
-            return Ok(BTreeMap::new());
+    /// Returns the hosts that zbx-sync created for the clusters of the records, and that these do not name.
+    fn unnamed_hosts(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
+        let mut clusters = BTreeSet::new();
+        for object in wanted.iter().filter_map(|one| one.object.as_ref()) {
+            clusters.extend(Host::from_value(object).clusters().into_iter().map(str::to_owned));
         }
-        let found = self.ask(method, &json!({"output": [name, id], "filter": {name: names}}))?;
-        Ok(list(&found).map(|one| (text(one, name), one[id].clone())).collect())
-    }
-
-    /// The numbers of groups; those that are missing are made.
-    fn groups(&self, names: &[String]) -> Result<Vec<Value>> {
-        let mut known = self.ids("hostgroup.get", "name", "groupid", names)?;
+        let mut names = self.server.tagged_hosts(&clusters)?;
+        for one in wanted {
+            names.remove(&one.name);
+        }
+        let mut unnamed = Vec::new();
         for name in names {
-            if !known.contains_key(name) {
-                let made =
-                    self.change(&format!("group {name}"), "hostgroup.create", &json!({"name": name}))?;
-                known.insert(name.clone(), made["groupids"][0].clone());
+            let is_ours = |host: &Host| {
+                !host.is_clone(&name) && host.clusters().iter().all(|cluster| clusters.contains(*cluster))
+            };
+            if self.cached(&name)?.is_some_and(is_ours) {
+                unnamed.push(name);
             }
         }
-        Ok(known.into_values().map(|id| json!({"groupid": id})).collect())
+        Ok(unnamed)
     }
 
-    /// A host as Zabbix tells of it.
-    fn host(&self, name: &str) -> Result<Option<Value>> {
-        let groups = if self.api.splits_groups() { "selectHostGroups" } else { "selectGroups" };
-        let found = self.ask(
-            "host.get",
-            &json!({
-                "output": ["hostid"], "filter": {"host": [name]}, groups: ["name"], "selectParentTemplates": ["host"],
-                "selectTags": ["tag", "value"], "selectMacros": ["hostmacroid", "macro", "value", "type"],
-                "selectInterfaces": ["interfaceid", "type", "ip", "port"],
-            }),
-        )?;
-        Ok(list(&found).next().cloned())
+    /// Zabbix keeps the items of an unlinked template on the host; deleting them would delete their history.
+    fn unlinked_checks(&self, name: &str, host: &Host) -> Result<Option<Finding>> {
+        let templates: Vec<_> = host.unlinked_templates().into_iter().collect();
+        if templates.is_empty() {
+            return Ok(None);
+        }
+        let left =
+            &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
+        Ok((!left.is_empty()).then(|| UNLINKED.holds(name, false).is(summary(left.into_iter().collect()))))
     }
 }
 
 impl Objects for Store {
+    /// The API reveals no ID of the server.
+    fn target(&mut self) -> Result<Target> {
+        Ok(Target::new("url", &self.server.url))
+    }
+
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
-        let Some(host) = self.host(name)? else { return Ok(None) };
-        if !list(&host["tags"]).any(|tag| tag["tag"] == OURS) {
+        let Some(host) = self.cached(name)? else { return Ok(None) };
+        if host.clusters().is_empty() {
             return Err(Error::invalid(format!("reading host {name}"), "not created by zbx-sync")
-                .hint(format!("add the tag `{OURS}` to hand it over to zbx-sync")));
+                .hint(format!("add the tag `{OWNER_TAG}` to hand it over to zbx-sync")));
         }
-        Ok(Some(told(&host)))
+        Ok(Some(host.to_value()))
+    }
+
+    fn invalidate_cache(&mut self) {
+        self.cache.clear();
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        let there = self.host(name)?;
-        let templates = self.ids("template.get", "host", "templateid", &names(&object["templates"]))?;
-        let templates: Vec<_> = templates.into_values().map(|id| json!({"templateid": id})).collect();
-        let mut host = json!({
-            "groups": self.groups(&names(&object["groups"]))?,
-            "templates": templates,
-            "tags": object["tags"],
-            "macros": macros(object, there.as_ref(), &self.secrets),
-            "interfaces": interfaces(object, there.as_ref()),
-        });
-        let what = format!("host {name}");
-        if let Some(there) = &there {
-            host["hostid"] = there["hostid"].clone();
-            self.change(&what, "host.update", &host).map(drop)
-        } else {
-            host["host"] = name.into();
-            self.change(&what, "host.create", &host).map(drop)
-        }
+        as_error(self.put(name, object)?)
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        match self.host(name)? {
-            Some(host) => {
-                self.change(&format!("host {name}"), "host.delete", &json!([host["hostid"]])).map(drop)
-            }
-            None => Ok(()),
-        }
+        as_error(self.delete(name)?)
     }
 
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
-        let has_secret =
-            wanted["macros"].as_object().is_some_and(|all| all.values().any(|one| one["secret"] == true));
-        there == wanted && !(self.renew && has_secret)
+    fn make(&mut self, changes: &[Wanted]) -> Result<Vec<Refused>> {
+        self.is_renewing = false;
+        let mut rejected = Vec::new();
+        for Wanted { name, object } in changes {
+            rejected.extend(match object {
+                Some(object) => self.put(name, object)?,
+                None => self.delete(name)?,
+            });
+        }
+        Ok(rejected)
+    }
+
+    fn same(&self, live: &Value, wanted: &Value) -> bool {
+        let wanted = Host::from_value(wanted);
+        let renews = wanted.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
+        Host::from_value(live).satisfies(&wanted) && !(self.is_renewing && renews)
+    }
+
+    fn merged(
+        &self,
+        name: &str,
+        live: Option<&Value>,
+        wanted: &Value,
+    ) -> std::result::Result<Value, Refused> {
+        let (live, wanted) = (live.map(Host::from_value).unwrap_or_default(), Host::from_value(wanted));
+        let mut owners = live.clusters();
+        owners.remove("");
+        if !owners.is_empty() && owners.is_disjoint(&wanted.clusters()) {
+            let why = format!("it belongs to cluster {}", Vec::from_iter(owners).join(", "));
+            let fix = format!("give the hosts different names, or change its tag `{OWNER_TAG}` to move it");
+            return Err(refused(name, why, &fix));
+        }
+        Ok(live.merged(name, &wanted).to_value())
     }
 
     fn left_over(&mut self, wanted: &[Wanted]) -> Result<Vec<String>> {
-        if !self.prune {
-            return Ok(Vec::new());
+        if self.is_pruning { self.unnamed_hosts(wanted) } else { Ok(Vec::new()) }
+    }
+
+    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        for Wanted { name, .. } in wanted {
+            let Some(host) = self.cached(name)?.cloned() else { continue };
+            if text(&host.settings, "status") == "1" {
+                findings.push(DISABLED.holds(name, false).is("disabled").should_be("enabled"));
+            }
+            findings.extend(self.unlinked_checks(name, &host)?);
         }
-        let objects = wanted.iter().filter_map(|one| one.object.as_ref());
-        let tags = objects.flat_map(|object| list(&object["tags"])).filter(|tag| tag["tag"] == OURS);
-        let clusters: BTreeSet<_> = tags.map(|tag| text(tag, "value")).collect();
-        // Operator 1: equals.
-        let tags: Vec<_> =
-            clusters.iter().map(|name| json!({"tag": OURS, "value": name, "operator": "1"})).collect();
-        let found = self.ask("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
-        let known: BTreeSet<_> = wanted.iter().map(|one| one.name.as_str()).collect();
-        Ok(list(&found)
-            .map(|host| text(host, "host"))
-            .filter(|name| !known.contains(name.as_str()))
-            .collect())
+        // A warning only: the records may be a selection, such as the hosts of one role.
+        if !self.is_pruning {
+            findings
+                .extend(self.unnamed_hosts(wanted)?.iter().map(|name| LEFT_OVER.found(name, Status::Warn)));
+        }
+        Ok(findings)
+    }
+
+    fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
+        let Some(live) = self.server.host(name)? else { return Ok(true) };
+        let applied_at = applied_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let changes = self.server.audited_changes(&live.id)?;
+        Ok(changes.is_empty() || changes.iter().any(|at| at.abs_diff(applied_at) <= MAX_APPLY_SECONDS))
     }
 }
 
-/// A host in our words; see [`wanted`](crate::host::wanted).
-fn told(host: &Value) -> Value {
-    let all =
-        |field: &str, name: &str| list(&host[field]).map(|one| text(one, name)).collect::<BTreeSet<_>>();
-    let groups = all(if host["hostgroups"].is_array() { "hostgroups" } else { "groups" }, "name");
-    let macros = list(&host["macros"]).map(|one| {
-        let told = if one["type"] == "1" { json!({"secret": true}) } else { json!({"value": one["value"]}) };
-        (text(one, "macro"), told)
-    });
-    let interfaces = list(&host["interfaces"]).map(|one| {
-        let kind = INTERFACES.iter().find(|(_, number, _)| one["type"] == *number).map(|(name, ..)| name);
-        json!({"type": kind, "address": one["ip"], "port": one["port"]})
-    });
-    let tags = list(&host["tags"]).map(|one| json!({"tag": one["tag"], "value": one["value"]}));
-    json!({
-        "groups": groups, "templates": all("parentTemplates", "host"), "macros": macros.collect::<BTreeMap<_, _>>(),
-        "interfaces": sorted(interfaces.collect()), "tags": sorted(tags.collect()),
-    })
+fn refused(name: &str, by: String, fix: &str) -> Refused {
+    Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) }
 }
 
-/// Macros that are there keep their number, and their text if it is a secret we do not know.
-fn macros(object: &Value, there: Option<&Value>, secrets: &BTreeMap<String, String>) -> Vec<Value> {
-    let known = |name: &str| there.and_then(|host| list(&host["macros"]).find(|one| one["macro"] == name));
-    let all = object["macros"].as_object().into_iter().flatten().map(|(name, told)| {
-        let mut one = json!({"macro": name, "type": u8::from(told["secret"] == true).to_string()});
-        if let Some(text) = told["value"].as_str().or_else(|| secrets.get(name).map(String::as_str)) {
-            one["value"] = text.into();
-        }
-        if let Some(known) = known(name) {
-            one["hostmacroid"] = known["hostmacroid"].clone();
-        }
-        one
-    });
-    all.collect()
+fn as_error(refused: Option<Refused>) -> Result<()> {
+    refused
+        .map_or(Ok(()), |refused| Err(Error::invalid(format!("changing host {}", refused.name), refused.by)))
 }
 
-/// Interfaces that are there keep their number: items hang on it.
-fn interfaces(object: &Value, there: Option<&Value>) -> Vec<Value> {
-    let all = list(&object["interfaces"]).filter_map(|wanted| {
-        let (_, number, _) = INTERFACES.iter().find(|(name, ..)| wanted["type"] == *name)?;
-        let mut one = json!({
-            "type": number, "main": "1", "useip": "1", "dns": "", "ip": wanted["address"], "port": wanted["port"],
-        });
-        if *number == "2" {
-            one["details"] = json!({"version": "2", "bulk": "1", "community": "{$SNMP_COMMUNITY}"});
-        }
-        if let Some(known) = there.and_then(|host| list(&host["interfaces"]).find(|one| one["type"] == *number)) {
-            one["interfaceid"] = known["interfaceid"].clone();
-        }
-        Some(one)
-    });
-    all.collect()
-}
-
-fn list(value: &Value) -> impl Iterator<Item = &Value> {
-    value.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value, name: &str) -> String {
-    value[name].as_str().unwrap_or_default().to_owned()
-}
-
-fn names(value: &Value) -> Vec<String> {
-    list(value).filter_map(Value::as_str).map(str::to_owned).collect()
+/// Joins the first names of a list.
+fn summary(mut names: Vec<String>) -> String {
+    const SHOWN: usize = 5;
+    if names.len() > SHOWN {
+        let more = names.split_off(SHOWN).len();
+        names.push(format!("and {more} more"));
+    }
+    names.join(", ")
 }

@@ -1,0 +1,127 @@
+//! The parameters of `host.create` and `host.update`.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::host::{Fields, Host, INTERFACES, Section, text};
+use crate::reply::{LiveHost, REDACTED, default_snmp_details};
+
+/// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
+const TLS_PSK: u8 = 2;
+
+/// A write of one host.
+pub(crate) struct Request<'a> {
+    pub(crate) host: &'a Host,
+    pub(crate) live: Option<&'a LiveHost>,
+    /// The texts of secret macros.
+    pub(crate) secrets: &'a BTreeMap<String, String>,
+    /// Secrets that the host had, and that neither Zabbix nor the journal reveals.
+    pub(crate) lost_secrets: Vec<String>,
+}
+
+impl Request<'_> {
+    /// Whether a section has to be sent. Zabbix keeps those that are not.
+    pub(crate) fn changes(&self, section: Section) -> bool {
+        self.live.is_none_or(|live| !live.host.section(section).eq(self.host.section(section)))
+    }
+
+    /// Returns all parameters but groups and templates, which need their IDs.
+    pub(crate) fn parameters(&mut self, name: &str) -> Value {
+        let mut parameters = match self.live {
+            Some(live) => json!({"hostid": live.id}),
+            None => self.new_host(name),
+        };
+        let host = self.host;
+        if self.changes(Section::Tags) {
+            parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| tag.clone()).collect();
+        }
+        if self.changes(Section::Macros) {
+            let macros = host.section(Section::Macros);
+            parameters["macros"] = macros.filter_map(|(name, entry)| self.user_macro(name, entry)).collect();
+        }
+        if self.changes(Section::Interfaces) {
+            let interfaces = host.section(Section::Interfaces);
+            parameters["interfaces"] = interfaces.map(|(name, entry)| self.interface(name, entry)).collect();
+        }
+        parameters
+    }
+
+    fn new_host(&mut self, name: &str) -> Value {
+        let mut settings = self.host.settings.clone();
+        self.drop_redacted(&mut settings);
+        let uses_psk = |field: &str| text(&settings, field).parse().is_ok_and(|bits: u8| bits & TLS_PSK != 0);
+        if uses_psk("tls_connect") || uses_psk("tls_accept") {
+            // Enabled without its key, the host would accept unencrypted connections.
+            settings.retain(|field, _| !field.starts_with("tls_"));
+            settings.insert("status".to_owned(), "1".into());
+            self.lost_secrets.push("its pre-shared key (the host is disabled)".to_owned());
+        }
+        settings.insert("host".to_owned(), name.into());
+        settings.into()
+    }
+
+    fn id(&self, section: Section, name: &str) -> Option<&str> {
+        self.live?.entry_ids.get(&(section, name.to_owned())).map(String::as_str)
+    }
+
+    /// An existing secret keeps its text, unless the entry asks to renew it.
+    fn user_macro(&mut self, name: &str, entry: &Fields) -> Option<Value> {
+        let mut one = json!({"macro": name, "description": text(entry, "description")});
+        if let Some(id) = self.id(Section::Macros, name) {
+            one["hostmacroid"] = id.into();
+        }
+        let (kind, value) = if entry.contains_key("secret") {
+            let live = self.live.and_then(|live| live.host.get(Section::Macros, name));
+            if live.is_some_and(|live| live.contains_key("secret")) && !entry.contains_key("renew") {
+                one["type"] = "1".into();
+                return Some(one);
+            }
+            let Some(secret) = self.secrets.get(name) else {
+                self.lost_secrets.push(name.to_owned());
+                return None;
+            };
+            ("1", secret.as_str())
+        } else if entry.contains_key("vault") {
+            ("2", text(entry, "vault"))
+        } else {
+            ("0", text(entry, "value"))
+        };
+        one["type"] = kind.into();
+        one["value"] = value.into();
+        Some(one)
+    }
+
+    /// An existing interface keeps its ID, to which items refer, and all but its address and port.
+    fn interface(&mut self, name: &str, entry: &Fields) -> Value {
+        let kind =
+            INTERFACES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
+        let live = self.live.and_then(|live| live.host.get(Section::Interfaces, name));
+        let manual = live.unwrap_or(entry);
+        let mut one = json!({
+            "type": kind,
+            "main": if name.contains(' ') { "0" } else { "1" },
+            "useip": manual.get("useip").unwrap_or(&json!("1")),
+            "dns": text(manual, "dns"),
+            "ip": text(entry, "address"),
+            "port": text(entry, "port"),
+        });
+        if let Some(id) = self.id(Section::Interfaces, name) {
+            one["interfaceid"] = id.into();
+        } else if name.starts_with("snmp") {
+            one["details"] = default_snmp_details();
+            let mut details = entry.get("details").and_then(Value::as_object).cloned().unwrap_or_default();
+            self.drop_redacted(&mut details);
+            for (field, value) in details {
+                one["details"][field] = value;
+            }
+        }
+        one
+    }
+
+    fn drop_redacted(&mut self, fields: &mut Fields) {
+        let redacted = fields.iter().filter(|(_, value)| *value == REDACTED);
+        self.lost_secrets.extend(redacted.map(|(field, _)| field.clone()));
+        fields.retain(|_, value| *value != REDACTED);
+    }
+}

@@ -1,0 +1,142 @@
+//! The requests to the Zabbix API.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cli::{Context, Error, Result};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use zabbix::Api;
+
+use crate::host::{Fields, OWNER_TAG, text};
+use crate::reply::{HostReply, LiveHost};
+
+/// The `resourcetype` of hosts in the audit log.
+const AUDIT_HOST: u8 = 4;
+
+#[derive(Debug)]
+pub(crate) struct Server {
+    pub(crate) api: Api,
+    pub(crate) url: String,
+}
+
+/// The items, triggers and web scenarios of a host or template.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Checks {
+    items: Vec<Fields>,
+    discoveries: Vec<Fields>,
+    triggers: Vec<Fields>,
+    #[serde(rename = "httpTests")]
+    http_tests: Vec<Fields>,
+}
+
+impl Server {
+    fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
+        let doing = format!("asking {}", self.url);
+        serde_json::from_value(self.api.ask(method, parameters).doing(&doing)?).invalid(doing)
+    }
+
+    /// Sends a change; returns Zabbix's reason if it rejects it.
+    pub(crate) fn change(&self, host: &str, method: &str, parameters: &Value) -> Result<Option<String>> {
+        let is_denied =
+            |why: &str| ["permission", "authori", "re-login"].iter().any(|word| why.contains(word));
+        match self.api.change(method, parameters) {
+            Err(zabbix::Error::Refused(why)) if !is_denied(&why) => Ok(Some(why)),
+            changed => changed.map(|_| None).doing(format!("changing host {host}")),
+        }
+    }
+
+    fn ids(&self, method: &str, name: &str, id: &str, names: &[&str]) -> Result<BTreeMap<String, Value>> {
+        if names.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let found: Vec<Fields> =
+            self.list(method, &json!({"output": [name, id], "filter": {name: names}}))?;
+        Ok(found.iter().map(|one| (text(one, name).to_owned(), json!({id: text(one, id)}))).collect())
+    }
+
+    /// Returns references to templates, all of which must exist.
+    pub(crate) fn templates(&self, names: &[&str]) -> Result<Vec<Value>> {
+        let known = self.ids("template.get", "host", "templateid", names)?;
+        if let Some(name) = names.iter().find(|name| !known.contains_key(**name)) {
+            return Err(Error::invalid(
+                "looking for the templates",
+                format!("Zabbix has no template `{name}`"),
+            )
+            .hint("`zbx-lld --template` prints `Bareplane machine`: import it"));
+        }
+        Ok(known.into_values().collect())
+    }
+
+    /// Returns references to host groups, and creates those that are missing.
+    pub(crate) fn groups(&self, names: &[&str]) -> Result<Vec<Value>> {
+        let mut known = self.ids("hostgroup.get", "name", "groupid", names)?;
+        for &name in names {
+            if !known.contains_key(name) {
+                let created = self.api.change("hostgroup.create", &json!({"name": name}));
+                let created = created.doing(format!("changing group {name}"))?;
+                known.insert(name.to_owned(), json!({"groupid": created["groupids"][0]}));
+            }
+        }
+        Ok(known.into_values().collect())
+    }
+
+    pub(crate) fn host(&self, name: &str) -> Result<Option<LiveHost>> {
+        let groups = if self.api.splits_groups() { "selectHostGroups" } else { "selectGroups" };
+        let parameters = json!({
+            "output": "extend", "filter": {"host": [name]}, groups: ["name"], "selectParentTemplates": ["host"],
+            "selectTags": ["tag", "value"], "selectMacros": "extend", "selectInterfaces": "extend",
+            "selectInventory": "extend",
+        });
+        let found: Vec<HostReply> = self.list("host.get", &parameters)?;
+        Ok(found.into_iter().next().map(|reply| reply.into_live(name)))
+    }
+
+    /// Returns the names of the hosts that have the owner tag of one of these clusters.
+    pub(crate) fn tagged_hosts(&self, clusters: &BTreeSet<String>) -> Result<BTreeSet<String>> {
+        // Operator 1 is "equals", evaltype 2 is "or".
+        let tags: Vec<_> =
+            clusters.iter().map(|name| json!({"tag": OWNER_TAG, "value": name, "operator": "1"})).collect();
+        let found: Vec<Fields> =
+            self.list("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
+        Ok(found.iter().map(|host| text(host, "host").to_owned()).collect())
+    }
+
+    /// Names the items, discovery rules, triggers and web scenarios of these hosts (`host.get`) or templates
+    /// (`template.get`). Of a host, those that are inherited or discovered are left out.
+    pub(crate) fn checks(&self, method: &str, names: &[&str]) -> Result<BTreeSet<String>> {
+        let parameters = json!({
+            "output": ["host"], "filter": {"host": names},
+            "selectItems": ["key_", "templateid", "flags"], "selectDiscoveries": ["key_", "templateid"],
+            "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
+        });
+        let is_own = |one: &&Fields| {
+            method == "template.get" || text(one, "templateid") == "0" && text(one, "flags") != "4"
+        };
+        let mut all = BTreeSet::new();
+        for checks in self.list::<Checks>(method, &parameters)? {
+            for (kind, field, list) in [
+                ("item", "key_", checks.items),
+                ("discovery rule", "key_", checks.discoveries),
+                ("trigger", "description", checks.triggers),
+                ("web scenario", "name", checks.http_tests),
+            ] {
+                all.extend(list.iter().filter(is_own).map(|one| format!("{kind} {}", text(one, field))));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the times at which the audit log saw a host change, in seconds since 1970. Only super
+    /// administrators may read it; others get none.
+    pub(crate) fn audited_changes(&self, host_id: &str) -> Result<Vec<u64>> {
+        let filter = json!({"resourcetype": AUDIT_HOST, "resourceid": host_id});
+        let entries = match self.api.ask("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {
+            Err(zabbix::Error::Refused(_)) => return Ok(Vec::new()),
+            entries => entries.doing(format!("asking {}", self.url))?,
+        };
+        let entries = entries.as_array().into_iter().flatten();
+        Ok(entries.filter_map(|entry| entry["clock"].as_str()?.parse().ok()).collect())
+    }
+}
