@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use monitoring_records::HardwareEvent;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::field::{health, last, path, text};
 use crate::walk::{Group, Walk};
 
-/// The entries of one log that are known: its `Id` and time each, since a log that was cleared
-/// counts anew.
+/// The delivered entries of one log. Each has two keys: `Id` and time, which all releases read, and a hash
+/// that includes the message, since a cleared log reuses its IDs and a clock that is not set its times.
 pub type Seen = BTreeSet<String>;
 
 pub(crate) fn read(walk: &mut Walk, root: &Value) {
@@ -35,7 +35,9 @@ fn entries(walk: &mut Walk, service: &Value) {
         return; // Systems and managers may share one.
     }
     let missed = walk.told.missed.len();
-    let mut entries = walk.members(service, "Entries");
+    // A controller that is starting answers 404 for a while: that is not a cleared log.
+    let Some(first_page) = walk.linked_with(service, "Entries", 1) else { return };
+    let mut entries = walk.members(&json!({"Entries": first_page}), "Entries");
     if walk.told.end.is_some() || walk.told.missed.len() > missed && entries.is_empty() {
         return;
     }
@@ -44,14 +46,21 @@ fn entries(walk: &mut Walk, service: &Value) {
         (text(entry, "Created").map(str::to_owned), number)
     });
     let known = walk.wanted.known.get(&log);
+    let has_hashes = known.is_some_and(|known| known.iter().any(|key| !key.contains(' ')));
     let mut seen = Seen::new();
     for entry in &entries {
         let (id, time) = (text(entry, "Id").unwrap_or_default(), text(entry, "Created"));
         let key = format!("{id} {}", time.unwrap_or_default());
-        if !known.is_some_and(|known| known.contains(&key)) {
-            walk.told.events.push(event(entry, id, time, &log));
+        let event = event(entry, id, time, &log);
+        let hash = format!("{:.8}", files::sha256_hex(format!("{key} {}", event.message).as_bytes()));
+        if !known.is_some_and(|known| known.contains(&key) && (!has_hashes || known.contains(&hash))) {
+            walk.told.events.push(event);
         }
-        seen.insert(key);
+        seen.extend([key, hash]);
+    }
+    // Entries that could not be read this time must not look new next time.
+    if walk.told.missed.len() > missed {
+        seen.extend(known.into_iter().flatten().cloned());
     }
     walk.told.known.insert(log, seen);
 }

@@ -1,6 +1,6 @@
 //! The form the answers take.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::ValueEnum;
@@ -38,6 +38,15 @@ impl Shown {
     /// Whether the answers go on a page of numbers, which has no place for anything else.
     pub fn is_page(&self) -> bool {
         self.page().is_some()
+    }
+
+    /// Removes the group of log entries if the output is a page of metrics, and says so. A page cannot
+    /// hold them, so they must stay unread for a run that prints records.
+    pub fn skip_logs_on_page<G: Ord>(&self, groups: &mut BTreeSet<G>, logs: &G) {
+        if self.is_page() && groups.remove(logs) {
+            let hint = "read them in another run, with --groups logs --format json and without --out";
+            cli::warn_hint("log entries are not read: a page of metrics cannot hold them", hint);
+        }
     }
 
     /// The form of a page, where the answers go on one.

@@ -41,6 +41,9 @@
 //! `--state` saves the sensor list, which is slow to read, and the position in the event log. A log
 //! that was cleared, or lost the last entry read, is read from the start.
 //!
+//! Entries count as delivered once the reader of the output has consumed them. A Prometheus page cannot
+//! hold them: with one, logs are not read, and their entries stay new.
+//!
 //! # Exit status
 //! 0 everything was read; 1 something is missing: see the `scrape` records; 2 or 3 no machine could be
 //! read. To check the values, use thresh(1).
@@ -103,36 +106,36 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = args.targets.all(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
     let mut learnt: Learnt = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let groups = groups(args);
     args.watch.run(out, |look, out| {
         let access = args.access.of(look)?;
         let now = Mutex::new(learnt.clone());
         let job = Job { source: "ipmi", help: HELP };
         let answer = measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |target| {
             let mut machine = learnt.machines.get(&target.name).cloned().unwrap_or_default();
-            let reading = one(args, target, &access, &mut machine);
+            let reading = one(&groups, target, &access, &mut machine);
             let mut now = now.lock().unwrap_or_else(PoisonError::into_inner);
             now.machines.insert(target.name.clone(), machine);
             reading
         });
         let now = now.into_inner().unwrap_or_else(PoisonError::into_inner);
-        // An entry counts as told once somebody has taken it.
-        if now != learnt && out.taken()? {
+        if now != learnt && args.state.commit(out, STATE_VERSION, &now)? {
             learnt = now;
-            args.state.save(STATE_VERSION, &learnt)?;
         }
         answer
     })
 }
 
 /// What one machine tells; what it taught us is kept in `machine`.
-fn one(args: &Args, target: &Target, access: &Access, machine: &mut Machine) -> Reading {
+fn one(groups: &BTreeSet<Group>, target: &Target, access: &Access, machine: &mut Machine) -> Reading {
     let mut bmc = match Bmc::open(&target.address, access, machine.sensors.cipher()) {
         Ok(bmc) => bmc,
         Err(error) => {
             return Reading { failure: Some(error.reason), ..Reading::default() };
         }
     };
-    let wanted = Wanted { groups: groups(args), known: machine.sensors.clone(), place: machine.log.clone() };
+    let wanted =
+        Wanted { groups: groups.clone(), known: machine.sensors.clone(), place: machine.log.clone() };
     let told = ipmi::read(&mut bmc, &wanted);
     (machine.sensors, machine.log) = (told.known, told.place);
     Reading {
@@ -146,5 +149,8 @@ fn one(args: &Args, target: &Target, access: &Access, machine: &mut Machine) -> 
 
 fn groups(args: &Args) -> BTreeSet<Group> {
     let usual = [Group::Sensors, Group::Power, Group::System];
-    if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() }
+    let mut groups =
+        if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
+    args.shown.skip_logs_on_page(&mut groups, &Group::Logs);
+    groups
 }

@@ -37,6 +37,12 @@
 //! `thermal`, `power`, `system`, `storage`, `memory`, `processors`, `network`; only on request `logs`
 //! and `telemetry`. Logs can take minutes.
 //!
+//! # State
+//! `--state` saves which log entries were printed, so that each is printed once.
+//!
+//! Entries count as delivered once the reader of the output has consumed them. A Prometheus page cannot
+//! hold them: with one, logs are not read, and their entries stay new.
+//!
 //! # Exit status
 //! 0 everything was read; 1 something is missing: see the `scrape` records; 2 or 3 no machine could be
 //! read. To check the values, use thresh(1).
@@ -129,9 +135,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
     }
     let mut known: Logs = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let wanted = wanted(args);
     args.watch.run(out, |look, out| {
         let access = access(args, look)?;
-        let wanted = wanted(args);
         let now = Mutex::new(known.clone());
         let job = Job { source: "redfish", help: HELP };
         let answer = measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
@@ -143,10 +149,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
             reading
         });
-        // An entry counts as told once somebody has taken it.
-        if args.state.path().is_some() && out.taken()? {
-            known = now.into_inner().unwrap_or_else(PoisonError::into_inner);
-            args.state.save(STATE_VERSION, &known)?;
+        let now = now.into_inner().unwrap_or_else(PoisonError::into_inner);
+        if args.state.commit(out, STATE_VERSION, &now)? {
+            known = now;
         }
         answer
     })
@@ -173,7 +178,9 @@ fn access(args: &Args, look: &Look) -> cli::Result<Access> {
 fn wanted(args: &Args) -> Wanted {
     use Group::{Memory, Network, Power, Processors, Storage, System, Thermal};
     let usual = [Thermal, Power, System, Storage, Memory, Processors, Network];
-    let groups = if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
+    let mut groups =
+        if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
+    args.shown.skip_logs_on_page(&mut groups, &Group::Logs);
     Wanted { groups, expand: !args.no_expand, parallel: args.parallel.into(), known: BTreeMap::new() }
 }
 
