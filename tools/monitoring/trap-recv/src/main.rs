@@ -41,6 +41,11 @@
 //! lost its clock, for example in a factory reset, a message says so; SIGHUP makes trap-recv forget all
 //! clocks.
 //!
+//! # Informs
+//! An inform is acknowledged after the reader has consumed its record and its entry in `--zabbix-file` is on
+//! disk; a reader that is still there is waited for five seconds. The same inform from the same port within
+//! two minutes is a retransmission: it goes only to the output that lacks it.
+//!
 //! # Dropped messages
 //! Traps of one address above `--rate` are dropped, and so are those that the system cannot deliver in
 //! time. Both are counted. Unreadable and refused messages go to `--reject`, in hexadecimal with the
@@ -55,6 +60,7 @@
 //! the disk was full; 2 invalid arguments or users; 3 the address is in use.
 
 mod clock;
+mod informs;
 mod listener;
 mod outlets;
 mod rate;
@@ -142,7 +148,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     sources.end();
     outlets.counts.write(&args.metrics)?;
-    Ok(Answer::from(outlets.counts.unwritten == 0))
+    Ok(Answer::from(outlets.counts.missing() == 0))
 }
 
 fn users(args: &Args) -> cli::Result<Users> {

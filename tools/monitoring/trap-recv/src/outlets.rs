@@ -1,15 +1,16 @@
 //! Where everything that came goes, and how much went there.
 
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use cli::{Metrics, Out, Rejects, Result};
 use data_encoding::HEXLOWER;
 use records::Reject;
 
+use crate::informs::{Informs, Progress};
 use crate::listener::Datagram;
 use crate::rate::Sources;
-use crate::receiver::Heard;
+use crate::receiver::{Heard, Told};
 use crate::told;
 use crate::zabbix::TrapperFile;
 
@@ -22,6 +23,8 @@ pub(crate) struct Outlets<'a> {
     out: &'a mut Out,
     zabbix: Option<TrapperFile>,
     rejects: Option<Rejects>,
+    informs: Informs,
+    has_pending_acknowledgements: bool,
     pub(crate) counts: Counts,
 }
 
@@ -36,15 +39,24 @@ pub(crate) struct Counts {
     pub(crate) filtered: u64,
     /// What the system dropped before we saw it: none of those that were received.
     pub(crate) lost: u64,
-    /// Entries that Zabbix's file lacks.
-    pub(crate) unwritten: u64,
+    /// Entries that could not be written to Zabbix's file when they first arrived.
+    unwritten: u64,
+    /// Those among them that a retransmission made up for.
+    written_late: u64,
 }
 
 impl<'a> Outlets<'a> {
     pub(crate) fn open(zabbix: Option<&Path>, rejects: Option<&Path>, out: &'a mut Out) -> Result<Self> {
         let (zabbix, rejects) =
             (zabbix.map(TrapperFile::open).transpose()?, rejects.map(Rejects::append).transpose()?);
-        Ok(Self { out, zabbix, rejects, counts: Counts::default() })
+        Ok(Self {
+            out,
+            zabbix,
+            rejects,
+            informs: Informs::default(),
+            has_pending_acknowledgements: false,
+            counts: Counts::default(),
+        })
     }
 
     /// Whether the reader has left.
@@ -60,19 +72,14 @@ impl<'a> Outlets<'a> {
         sources: &mut Sources,
     ) -> Result<Option<Vec<u8>>> {
         match heard {
-            Heard::Trap(told, reply) => {
-                let trap = told::record(&told, from.from, SystemTime::now());
-                self.out.emit(&trap)?;
-                self.counts.printed += 1;
-                let Some(Err(error)) = self.zabbix.as_mut().map(|file| file.add(&trap)) else {
-                    return Ok(reply);
-                };
-                // The others still want their traps; the sender of an inform may try again.
-                self.counts.unwritten += 1;
-                if self.counts.unwritten.is_power_of_two() {
-                    cli::warn(format!("{error}; entries that are missing so far: {}", self.counts.unwritten));
-                }
-                Ok(None)
+            Heard::Trap(trap, None) => self.deliver(&trap, from, Progress::New).map(|_| None),
+            Heard::Trap(inform, acknowledgement) => {
+                let now = Instant::now();
+                let before = *self.informs.progress(from.from, &inform, now);
+                let after = self.deliver(&inform, from, before)?;
+                *self.informs.progress(from.from, &inform, now) = after;
+                self.has_pending_acknowledgements |= after == Progress::Delivered;
+                Ok(acknowledgement.filter(|_| after == Progress::Delivered))
             }
             Heard::Question(reply) => {
                 self.counts.answered += 1;
@@ -84,6 +91,32 @@ impl<'a> Outlets<'a> {
                 Ok(reply)
             }
         }
+    }
+
+    /// Writes a trap or inform to the outputs that lack it.
+    fn deliver(&mut self, notification: &Told, from: &Datagram, progress: Progress) -> Result<Progress> {
+        let trap = told::record(notification, from.from, SystemTime::now());
+        if progress == Progress::New {
+            self.out.emit(&trap)?;
+            self.counts.printed += 1;
+        } else {
+            self.counts.answered += 1;
+        }
+        let Some(file) = self.zabbix.as_mut().filter(|_| progress != Progress::Delivered) else {
+            return Ok(Progress::Delivered);
+        };
+        let Err(error) = file.add(&trap) else {
+            self.counts.written_late += u64::from(progress == Progress::Printed);
+            return Ok(Progress::Delivered);
+        };
+        // Standard output still gets its traps; the sender of an inform will try again.
+        if progress == Progress::New {
+            self.counts.unwritten += 1;
+            if self.counts.missing().is_power_of_two() {
+                cli::warn(format!("{error}; entries that are missing so far: {}", self.counts.missing()));
+            }
+        }
+        Ok(Progress::Printed)
     }
 
     /// Puts aside what is no trap, or tells why, once for each address and time.
@@ -100,15 +133,30 @@ impl<'a> Outlets<'a> {
         Ok(())
     }
 
-    /// Hands all to the readers; false if there is none any more.
+    /// Flushes all outputs, and returns whether replies may be sent. An acknowledgement requires that the
+    /// reader has consumed the record, and that the entry for Zabbix is on disk.
     pub(crate) fn flush(&mut self) -> Result<bool> {
         self.rejects.as_mut().map_or(Ok(()), Rejects::flush)?;
-        self.out.flush()?;
-        Ok(!self.is_closed())
+        if !std::mem::take(&mut self.has_pending_acknowledgements) {
+            self.out.flush()?;
+            return Ok(!self.is_closed());
+        }
+        let synced = self.zabbix.as_ref().map_or(Ok(()), TrapperFile::sync);
+        if let Err(error) = &synced {
+            cli::warn(error.to_string());
+            // The entries may be lost, so retransmissions have to be written again.
+            self.informs = Informs::default();
+        }
+        Ok(self.out.taken()? && synced.is_ok())
     }
 }
 
 impl Counts {
+    /// Returns the number of entries that Zabbix's file lacks.
+    pub(crate) fn missing(&self) -> u64 {
+        self.unwritten - self.written_late
+    }
+
     pub(crate) fn write(&self, metrics: &Metrics) -> Result<()> {
         #[expect(clippy::cast_precision_loss, reason = "nobody receives 2^53 traps")]
         let number = |count: u64| count as f64;
@@ -121,7 +169,7 @@ impl Counts {
             ("bareplane_traps_lost_total", "Messages dropped by the system.", number(self.lost)),
             (
                 "bareplane_traps_unwritten_total",
-                "Entries missing in the file for Zabbix.",
+                "Entries that could not be written to the file for Zabbix when they arrived.",
                 number(self.unwritten),
             ),
         ])

@@ -1,12 +1,8 @@
 //! What a message says, whether it is believed, and what its sender hears.
 
-use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::net::SocketAddr;
 
-use snmp::{
-    Binding, Body, Kind, Message, Oid, OldTrap, Outside, Pdu, Refused, Scoped, Sealed, V1, V2C, V3, Value,
-};
+use snmp::{Binding, Body, Kind, Message, Oid, Outside, Pdu, Refused, Scoped, Sealed, V1, V2C, V3, Value};
 
 use crate::clock::{Clocks, OwnClock};
 use crate::listener::Datagram;
@@ -39,8 +35,6 @@ pub(crate) struct Receiver {
     clock: OwnClock,
     clocks: Clocks,
     salt: u64,
-    /// The last inform of each sender: one that comes again was printed before.
-    informs: HashMap<SocketAddr, i32>,
 }
 
 /// The counters of RFC 3414 that say why a message was not taken.
@@ -50,9 +44,6 @@ const USER: u32 = 3;
 const ENGINE: u32 = 4;
 const SIGNATURE: u32 = 5;
 const PRIVACY: u32 = 6;
-
-/// How many senders of informs are remembered.
-const MOST: usize = 10_000;
 
 impl Receiver {
     pub(crate) fn new(users: Users) -> Self {
@@ -65,7 +56,6 @@ impl Receiver {
             clock: OwnClock::start(),
             clocks: Clocks::default(),
             salt: RandomState::new().hash_one(0),
-            informs: HashMap::new(),
         }
     }
 
@@ -83,7 +73,7 @@ impl Receiver {
         }
     }
 
-    fn open_for_all(&mut self, datagram: &Datagram) -> Heard {
+    fn open_for_all(&self, datagram: &Datagram) -> Heard {
         let message = match Message::read(&datagram.bytes) {
             Ok(message) => message,
             Err(error) => return refused(error),
@@ -99,7 +89,7 @@ impl Receiver {
             }
             _ => None,
         };
-        self.told(Told { version, user: None, body: message.body }, reply, datagram)
+        notification(Told { version, user: None, body: message.body }, reply)
     }
 
     fn sealed(&mut self, sealed: &Sealed, datagram: &Datagram) -> Heard {
@@ -144,26 +134,7 @@ impl Receiver {
             let outside = Outside { boots, time, ..sealed.outside.clone() };
             Scoped { pdu, ..scoped.clone() }.seal(&outside, keys.as_ref(), self.salt())
         });
-        self.told(Told { version: "3", user: Some(login.user), body: Body::Pdu(scoped.pdu) }, reply, datagram)
-    }
-
-    fn told(&mut self, told: Told, reply: Option<Vec<u8>>, datagram: &Datagram) -> Heard {
-        match &told.body {
-            Body::OldTrap(OldTrap { .. }) => Heard::Trap(told, reply),
-            Body::Pdu(pdu) if pdu.kind == Kind::Trap => Heard::Trap(told, reply),
-            Body::Pdu(pdu) if pdu.kind == Kind::Inform => {
-                if self.informs.len() >= MOST {
-                    self.informs.clear();
-                }
-                // Our acknowledgement got lost: one more is all that is wanted.
-                let is_again = self.informs.insert(datagram.from, pdu.id) == Some(pdu.id);
-                match reply {
-                    Some(reply) if is_again => Heard::Question(reply),
-                    reply => Heard::Trap(told, reply),
-                }
-            }
-            Body::Pdu(_) => refused("it is a request, which trap-recv does not answer"),
-        }
+        notification(Told { version: "3", user: Some(login.user), body: Body::Pdu(scoped.pdu) }, reply)
     }
 
     fn answer(&mut self, sealed: &Sealed, reason: u32) -> Option<Vec<u8>> {
@@ -187,6 +158,15 @@ impl Receiver {
     fn salt(&mut self) -> [u8; 8] {
         self.salt = self.salt.wrapping_add(1);
         self.salt.to_be_bytes()
+    }
+}
+
+fn notification(told: Told, acknowledgement: Option<Vec<u8>>) -> Heard {
+    match &told.body {
+        Body::Pdu(pdu) if !matches!(pdu.kind, Kind::Trap | Kind::Inform) => {
+            refused("it is a request, which trap-recv does not answer")
+        }
+        _ => Heard::Trap(told, acknowledgement),
     }
 }
 
@@ -220,15 +200,6 @@ mod tests {
         }
         let heard = receiver.hear(&message("nobody", Kind::Trap, true));
         assert!(matches!(heard, Heard::Refused(_, Some(_))), "{heard:?}");
-    }
-
-    #[test]
-    fn an_inform_that_comes_again_is_acknowledged_and_no_second_trap() {
-        let mut receiver = Receiver::new(Users::default());
-        let body = Body::Pdu(Pdu { kind: Kind::Inform, id: 7, ..Pdu::asking(&[]) });
-        let datagram = Datagram::of(Message { version: V2C, community: b"public".to_vec(), body }.write());
-        assert!(matches!(receiver.hear(&datagram), Heard::Trap(_, Some(_))));
-        assert!(matches!(receiver.hear(&datagram), Heard::Question(_)));
     }
 
     #[test]

@@ -30,6 +30,15 @@ impl TrapperFile {
         self.try_add(entry(trap).as_bytes()).doing(format!("writing {}", self.path.display()))
     }
 
+    /// Waits until the entries are on disk.
+    pub(crate) fn sync(&self) -> Result<()> {
+        match self.file.sync_data() {
+            // Pipes and devices cannot be synchronised.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
+            synced => synced.doing(format!("writing {}", self.path.display())),
+        }
+    }
+
     fn try_add(&mut self, entry: &[u8]) -> io::Result<()> {
         let ours = self.file.metadata()?;
         let is_ours = |there: std::fs::Metadata| (there.dev(), there.ino()) == (ours.dev(), ours.ino());

@@ -1,0 +1,74 @@
+//! Recent informs, so that a retransmission is acknowledged without being delivered twice.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use snmp::{Message, V2C};
+
+use crate::receiver::Told;
+
+/// Longer than the pause between retransmissions, for which 1 to 30 seconds are usual.
+const TTL: Duration = Duration::from_mins(2);
+const MAX_INFORMS: usize = 100_000;
+
+/// How far an inform has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    New,
+    /// Its record is printed, but the file for Zabbix lacks it.
+    Printed,
+    Delivered,
+}
+
+/// Informs by sender and content. A request-id alone does not identify one: it is unique only among a
+/// sender's outstanding requests (RFC 3416, 4.1).
+#[derive(Debug, Default)]
+pub(crate) struct Informs(HashMap<(SocketAddr, String), (Progress, Instant)>);
+
+impl Informs {
+    /// Returns the progress of an inform that arrives at `now`, for the caller to update.
+    pub(crate) fn progress(&mut self, from: SocketAddr, inform: &Told, now: Instant) -> &mut Progress {
+        if self.0.len() >= MAX_INFORMS {
+            self.0.retain(|_, (_, received_at)| now - *received_at < TTL);
+            // Forgetting costs a duplicate at worst.
+            if self.0.len() >= MAX_INFORMS / 2 {
+                self.0.clear();
+            }
+        }
+        // The datagrams of SNMP v3 differ between retransmissions; their PDUs do not.
+        let community = inform.user.clone().unwrap_or_default().into_bytes();
+        let content = Message { version: V2C, community, body: inform.body.clone() }.write();
+        let entry = self.0.entry((from, files::sha256_hex(&content))).or_insert((Progress::New, now));
+        if now - entry.1 >= TTL {
+            entry.0 = Progress::New;
+        }
+        entry.1 = now;
+        &mut entry.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use snmp::{Binding, Body, Kind, Oid, Pdu, Value};
+
+    use super::*;
+
+    fn inform(id: i32, count: u32) -> Told {
+        let bindings = vec![Binding { oid: Oid::default().with(&[1, 3, 6]), value: Value::Counter(count) }];
+        let pdu = Pdu { kind: Kind::Inform, id, bindings, ..Pdu::asking(&[]) };
+        Told { version: "2c", user: None, body: Body::Pdu(pdu) }
+    }
+
+    #[test]
+    fn only_the_same_content_from_the_same_sender_soon_after_is_a_retransmission() {
+        let [switch, router] = [5, 6].map(|host| SocketAddr::from(([10, 0, 0, host], 4242)));
+        let (mut informs, now) = (Informs::default(), Instant::now());
+        *informs.progress(switch, &inform(7, 1), now) = Progress::Delivered;
+        assert_eq!(*informs.progress(switch, &inform(7, 2), now), Progress::New);
+        assert_eq!(*informs.progress(switch, &inform(8, 1), now), Progress::New);
+        assert_eq!(*informs.progress(router, &inform(7, 1), now), Progress::New);
+        assert_eq!(*informs.progress(switch, &inform(7, 1), now), Progress::Delivered);
+        assert_eq!(*informs.progress(switch, &inform(7, 1), now + TTL), Progress::New);
+    }
+}
