@@ -37,6 +37,7 @@
 //! a value that the machine could not read, but not an absent part.
 //!
 //! `margin`, `after` and `missing` need `--state`. With it, the end of an alarm is a finding `pass`.
+//! The state is saved only after the reader has consumed the findings; otherwise the next run repeats them.
 //!
 //! # Exit status
 //! 0 no problems, or warnings only; 1 a finding is critical or unknown; 2 invalid arguments, limits or
@@ -110,6 +111,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         well: true,
     };
     let mut line = Vec::new();
+    let mut dropped_events = 0_u64;
     while rows.read_until(b'\n', &mut line).doing(&doing)? > 0 {
         let head: Head = serde_json::from_slice(&line).invalid(&doing)?;
         if !args.findings_only {
@@ -119,15 +121,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             "metric" => run.metric(&serde_json::from_slice(&line).invalid(&doing)?, out)?,
             // One machine is through: whoever watches hears of it now.
             "scrape" => out.flush()?,
+            "hardware-event" if args.findings_only => dropped_events += 1,
             _ => {}
         }
         line.clear();
     }
-    let answer = run.end(args, out)?;
-    // What nobody took is found again.
-    if out.taken()? {
-        args.state.save(STATE_VERSION, &memory)?;
+    if dropped_events > 0 {
+        let message = format!("--findings-only drops {dropped_events} log entries");
+        cli::warn_hint(message, "read --groups logs in a run of its own, whose output is stored");
     }
+    let answer = run.end(args, out)?;
+    args.state.commit(out, STATE_VERSION, &memory)?;
     Ok(answer)
 }
 

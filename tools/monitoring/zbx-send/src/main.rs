@@ -23,7 +23,7 @@
 //! # Records
 //! The target of a `metric` is the Zabbix host. In `--key`, `{metric}` is its name and `{id}` its label
 //! `id`, or else all labels; unit, target and any label work too. A `scrape` record becomes the metric
-//! `scrape_complete`. Other records are skipped and counted.
+//! `scrape_complete`. Other records are skipped and counted; skipped log entries get a warning.
 //!
 //! A Zabbix value has `host`, `key`, `value`, and optionally `clock` and `ns`, or `time`. `"state": 1`
 //! makes the item "not supported", with the value as the reason; so does a value that could not be read
@@ -41,7 +41,8 @@
 //! # When no server answers
 //! With `--spool`, values stay on disk until Zabbix has them; the next run sends them first. After a
 //! crash some are sent twice with the same time, and Zabbix keeps one. zbx-send can read the files in
-//! this folder.
+//! this folder. Values without an item leave it once `--await-items` is over and their `zabbix-item` record
+//! is delivered. A file that cannot be read stays, and makes the status 1.
 //!
 //! # Exit status
 //! 0 Zabbix accepted all values; 1 it did not accept or could not use some: see the records; 2 invalid

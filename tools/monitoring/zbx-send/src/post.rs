@@ -63,6 +63,11 @@ pub(crate) struct Post<'a> {
     /// Why nobody takes values: all that come go to the spool alone.
     unheard: Option<Error>,
     support: Option<Support>,
+    /// Skipped `hardware-event` records.
+    log_entries: u64,
+    has_unreadable_spool_file: bool,
+    /// False until `--await-items` has run out.
+    has_awaited_items: bool,
     pub(crate) counts: Counts,
 }
 
@@ -81,6 +86,9 @@ impl<'a> Post<'a> {
             refused: Vec::new(),
             unheard: None,
             support: args.url.as_ref().map(|url| Support::new(url, &args.access, stop)),
+            log_entries: 0,
+            has_unreadable_spool_file: false,
+            has_awaited_items: args.await_items.is_zero(),
             counts: Counts::default(),
         })
     }
@@ -121,7 +129,10 @@ impl<'a> Post<'a> {
                     self.send(Batch { values, file: Some(file) })?;
                 }
                 // It must not keep the others from being sent.
-                Err(error) => cli::warn(error.to_string()),
+                Err(error) => {
+                    cli::warn_hint(error.to_string(), "its values are not sent: repair or remove the file");
+                    self.has_unreadable_spool_file = true;
+                }
             }
         }
         Ok(())
@@ -144,6 +155,10 @@ impl<'a> Post<'a> {
             }
             Ok(Read::Away) => self.counts.away += 1,
             Ok(Read::Other) => self.counts.other += 1,
+            Ok(Read::LogEntry) => {
+                self.counts.other += 1;
+                self.log_entries += 1;
+            }
             Err(bad) => {
                 self.counts.rejected += 1;
                 if let Some(rejects) = &mut self.rejects {
@@ -225,7 +240,13 @@ impl<'a> Post<'a> {
     /// Waits for items that Zabbix does not have yet, and tells of those it never had.
     pub(crate) fn finish(&mut self, out: &mut Out) -> Result {
         self.await_items();
-        let mut well = self.tell(out)?;
+        self.has_awaited_items |= !self.stop.requested();
+        let mut well = self.tell(out)? && !self.has_unreadable_spool_file;
+        if self.log_entries > 0 {
+            let message =
+                format!("{} log entries are not sent: Zabbix has no item for them", self.log_entries);
+            cli::warn_hint(message, "read --groups logs in a run of its own, whose output is stored");
+        }
         if let Some(error) = self.unheard.take() {
             return Err(match self.counts.waiting {
                 0 => error,
@@ -266,9 +287,10 @@ impl<'a> Post<'a> {
                 "Zabbix accepts values about a minute after discovery: use --await-items 2m",
             );
         }
-        // They are told of: nobody has to send them again.
-        out.flush()?;
-        refused.iter().filter_map(|batch| batch.file.as_deref()).try_for_each(spool::remove)?;
+        // Refused values leave the spool only after the wait for their items, and once the report is delivered.
+        if out.taken()? && self.has_awaited_items {
+            refused.iter().filter_map(|batch| batch.file.as_deref()).try_for_each(spool::remove)?;
+        }
         Ok(items.is_empty())
     }
 

@@ -15,6 +15,8 @@ pub(crate) enum Read {
     Value(Value),
     /// Of something that is absent or switched off.
     Away,
+    /// An entry of a hardware log, for which Zabbix has no item.
+    LogEntry,
     /// A record that is no value.
     Other,
 }
@@ -71,6 +73,7 @@ impl Reading {
                 self.metric(&Part::of_scrape(&serde_json::from_slice::<Scrape>(line).map_err(whole)?))
             }
             None | Some("zabbix-value") => self.value(row).map(Read::Value),
+            Some("hardware-event") => Ok(Read::LogEntry),
             Some(_) => Ok(Read::Other),
         }
     }
