@@ -59,6 +59,10 @@ items() { zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "output": ["name",
 [ "$(items)" = "Check balancer: ok, Check cert-expiry: ok, Check cluster-verify: critical:, Check etcd-check: critical:" ] || fail "Zabbix has: $(items)"
 proved "alarms end with what raised them; all checks are on one page"
 
+expect 3 check --server 127.0.0.1:1 --name late -- true
+expect 0 check --name late -- true
+proved "a new check whose first run reached no server waits for its discovery in the next"
+
 expect 2 check
 complains "the command is missing"
 expect 2 check --name 'a/b' -- true
