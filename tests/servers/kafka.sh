@@ -15,6 +15,7 @@
 # In the folder, of each broker: N.properties, N.log, N.pid and its data in N.
 # KAFKA_OPTIONS adds lines to the properties of brokers that are yet to be made,
 # KAFKA_LISTENERS listeners to those of one broker, each NAME:PROTOCOL:PORT.
+# All clusters have the same ID, unless KAFKA_CLUSTER_ID gives another of 22 characters.
 #
 # Left as they ship: unclean leader election is off, so three brokers with
 # min.insync.replicas=2 lose nothing to a kill -9. One broker flushes to the
@@ -130,6 +131,7 @@ kafka_up() {
     kafka_properties "$dir" "$n" "$n" "$(IFS=,; echo "${voters[*]}")" "${brokers[n - 1]}"
     cp -r "$KAFKA_JARS/formatted" "$dir/$n"
     sed -i "s/^node.id=.*/node.id=$n/; s/^directory.id=.*/directory.id=bareplane-folder-$n-000/" "$dir/$n/meta.properties"
+    [ -z "${KAFKA_CLUSTER_ID:-}" ] || sed -i "s/^cluster.id=.*/cluster.id=$KAFKA_CLUSTER_ID/" "$dir/$n/meta.properties"
     kafka_start "$dir" "$n"
   done
   wait_for 60 kafka_ready "$count" || {

@@ -62,7 +62,8 @@ def delete(broker: str, topics: list[str]) -> None:
         sys.exit("; ".join(failed))
 
 
-if sys.argv[2] == "create":
-    create(sys.argv[1], sys.argv[3], int(sys.argv[4]))
-else:
-    delete(sys.argv[1], sys.argv[3:])
+if __name__ == "__main__":
+    if sys.argv[2] == "create":
+        create(sys.argv[1], sys.argv[3], int(sys.argv[4]))
+    else:
+        delete(sys.argv[1], sys.argv[3:])

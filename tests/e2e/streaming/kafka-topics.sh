@@ -81,9 +81,10 @@ expect 0 topics apply
 proved "drift is found and mended, what others set stays, and undo puts back what nobody has changed since"
 
 document '{V: {partitions: 2, replicas: 2}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
-expect 2 topics plan
+expect 1 topics plan
 says 'map(select(.record == "step" and (.step | endswith(" V"))) | .error) == ["partition_decrease","replicas_change"]'
-expect 2 topics apply
+expect 1 topics apply
+says 'map(select(.record == "finding" and .status == "fail") | .target) == ["V","V"]'
 complains "topic V: it has 4 partitions, and Kafka cannot remove any"
 complains "kafka-reassign-partitions.sh"
 said_by_kafka P "PartitionCount: 1"
@@ -109,7 +110,7 @@ echo row | kcat -P -b "$KAFKA" -t Y
 kafka_topic foreign 1
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 0 topics apply
-says 'length == 0'
+says 'map([.target, .check, .status]) == [["X","left-over","warn"],["Y","left-over","warn"]]'
 expect 1 topics check
 says 'map(select(.check == "left-over") | .target) == ["X","Y"]'
 expect 1 topics apply --prune

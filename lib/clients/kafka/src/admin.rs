@@ -139,6 +139,21 @@ impl Admin {
             .map_err(|error| self.explain(error))
     }
 
+    /// Returns a topic's ID, which differs from that of a deleted topic of the same name; `None` from
+    /// brokers older than 2.8.
+    ///
+    /// # Errors
+    /// Fails if the topic does not exist, or the request times out.
+    pub fn topic_id(&self, name: &str) -> Result<Option<String>> {
+        native::topic_id(self.client.inner().native_client(), name, self.connection.patience())
+            .map_err(|error| self.explain(error))
+    }
+
+    /// Returns the cluster ID; `None` if no broker reports one in time.
+    pub fn cluster_id(&self) -> Option<String> {
+        self.client.inner().fetch_cluster_id(self.connection.patience())
+    }
+
     /// Removes the messages before these offsets.
     ///
     /// # Errors

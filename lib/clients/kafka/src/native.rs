@@ -1,6 +1,6 @@
 //! What the safe wrapper of librdkafka lacks: headers whose names are no UTF-8,
 //! the topic of a partition's end, messages sent without a copy of the topic's
-//! name each, and changing some of a topic's settings and not the others.
+//! name each, changing some of a topic's settings and not the others, and topic IDs.
 
 #![expect(unsafe_code, reason = "librdkafka is C")]
 
@@ -436,6 +436,48 @@ pub(crate) fn alter_topic(
             }
         }
         Ok(())
+    }
+}
+
+/// Requests a topic's ID (KIP-516), in hexadecimal; `None` from brokers older than 2.8.
+pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> Result<Option<String>> {
+    let c_name = CString::new(name).map_err(|_| Error::Invalid("a zero byte in a name".to_owned()))?;
+    let failed = || Error::Other("librdkafka has no memory".to_owned());
+    let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+    // SAFETY: every pointer comes from librdkafka in this function and is freed after its last use;
+    // the description and its ID belong to the event.
+    unsafe {
+        let mut names = [c_name.as_ptr()];
+        let topics = c::rd_kafka_TopicCollection_of_topic_names(names.as_mut_ptr(), names.len());
+        let topics = Owned::new(topics, c::rd_kafka_TopicCollection_destroy).ok_or_else(failed)?;
+        let operation = c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBETOPICS;
+        let options = c::rd_kafka_AdminOptions_new(client.ptr(), operation);
+        let options = Owned::new(options, c::rd_kafka_AdminOptions_destroy).ok_or_else(failed)?;
+        let mut why = [0; 256];
+        c::rd_kafka_AdminOptions_set_request_timeout(options.ptr(), timeout_ms, why.as_mut_ptr(), why.len());
+        let queue =
+            Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy).ok_or_else(failed)?;
+        c::rd_kafka_DescribeTopics(client.ptr(), topics.ptr(), options.ptr(), queue.ptr());
+        let event = c::rd_kafka_queue_poll(queue.ptr(), timeout_ms.saturating_add(1000));
+        let event = Owned::new(event, c::rd_kafka_event_destroy).ok_or(Error::Timeout)?;
+        let code = c::rd_kafka_event_error(event.ptr());
+        if code != FINE {
+            return Err(worded(code, c::rd_kafka_event_error_string(event.ptr()), name));
+        }
+        let result = c::rd_kafka_event_DescribeTopics_result(event.ptr());
+        let mut count = 0;
+        let descriptions = c::rd_kafka_DescribeTopics_result_topics(result, &raw mut count);
+        if count == 0 {
+            return Err(Error::NoSuchTopic(name.to_owned()));
+        }
+        let error = c::rd_kafka_TopicDescription_error(*descriptions);
+        if !error.is_null() && c::rd_kafka_error_code(error) != FINE {
+            return Err(worded(c::rd_kafka_error_code(error), c::rd_kafka_error_string(error), name));
+        }
+        let id = c::rd_kafka_TopicDescription_topic_id(*descriptions);
+        let high = c::rd_kafka_Uuid_most_significant_bits(id);
+        let low = c::rd_kafka_Uuid_least_significant_bits(id);
+        Ok(((high, low) != (0, 0)).then(|| format!("{high:016x}{low:016x}")))
     }
 }
 

@@ -4,7 +4,7 @@
 //! One compacted topic a cluster. Of every pipeline the key `PIPELINE` holds the last
 //! apply, and `PIPELINE/TOPIC` what is the pipeline's own of a topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
@@ -14,7 +14,8 @@ use kafka::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::plan::{Move, Owned};
+use crate::ownership::{self, Claims, Owned};
+use crate::plan::{Found, Move};
 
 /// Where it is kept.
 pub(crate) const TOPIC: &str = "__bareplane-topics";
@@ -30,13 +31,26 @@ pub(crate) struct Apply {
     pub(crate) done: bool,
     /// What it did, or was about to do.
     pub(crate) moves: Vec<Move>,
+    /// The cluster that it changed; absent in the journals of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster_id: Option<String>,
+}
+
+impl Apply {
+    /// False for a journal that was mirrored or restored from another cluster.
+    pub(crate) fn is_for(&self, cluster_id: Option<&str>) -> bool {
+        self.cluster_id.as_deref().is_none_or(|recorded| Some(recorded) == cluster_id)
+    }
 }
 
 /// What is known of a pipeline.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    pub(crate) owned: BTreeMap<String, Owned>,
+    /// The claims as they are stored; [`Ledger::claims`] adds those of an unfinished apply.
+    pub(crate) owned: Claims,
     pub(crate) last: Option<Apply>,
+    /// The ledgers of the other pipelines.
+    others: BTreeMap<String, Ledger>,
 }
 
 impl Ledger {
@@ -75,17 +89,44 @@ impl Ledger {
         }
     }
 
+    /// Returns the pipeline's claims, with those before and after an unfinished apply.
+    pub(crate) fn claims(&self) -> Claims {
+        let mut claims = self.owned.clone();
+        if let Some(last) = self.last.as_ref().filter(|last| !last.done) {
+            ownership::add_pending(&mut claims, &last.moves);
+        }
+        claims
+    }
+
+    /// Returns the claims of the other pipelines on a topic, by pipeline.
+    pub(crate) fn others(&self, name: &str, topic: &Found) -> BTreeMap<String, Owned> {
+        let claims = self.others.iter().filter_map(|(pipeline, ledger)| {
+            Some((pipeline.clone(), ledger.claims().remove(name).filter(|owned| owned.is_for(topic))?))
+        });
+        claims.collect()
+    }
+
     fn take(&mut self, pipeline: &str, key: Option<&[u8]>, value: Option<&[u8]>) -> serde_json::Result<()> {
-        let key = key.and_then(|key| std::str::from_utf8(key).ok()).unwrap_or_default();
-        match key.strip_prefix(pipeline).map(|rest| (rest, rest.strip_prefix('/'))) {
-            Some(("", _)) => self.last = read(value)?,
-            Some((_, Some(topic))) => {
+        let Some(key) = key.and_then(|key| std::str::from_utf8(key).ok()) else { return Ok(()) };
+        let (name, topic) = key.split_once('/').map_or((key, None), |(name, topic)| (name, Some(topic)));
+        if name != pipeline {
+            // An entry that this release cannot read must not stop all other pipelines.
+            let ledger = self.others.entry(name.to_owned()).or_default();
+            if ledger.take(name, Some(key.as_bytes()), value).is_err()
+                && let Some(topic) = topic
+            {
+                ledger.owned.insert(topic.to_owned(), Owned { made: true, ..Owned::default() });
+            }
+            return Ok(());
+        }
+        match topic {
+            None => self.last = read(value)?,
+            Some(topic) => {
                 match read(value)? {
                     Some(owned) => self.owned.insert(topic.to_owned(), owned),
                     None => self.owned.remove(topic),
                 };
             }
-            _ => {}
         }
         Ok(())
     }
@@ -135,22 +176,26 @@ impl<'a> Writer<'a> {
         Ok(Self { pipeline, producer })
     }
 
-    /// Writes an apply and what it makes the pipeline's own; returns when the brokers have it.
-    pub(crate) fn apply(&self, apply: &Apply) -> cli::Result<()> {
-        for made in &apply.moves {
-            let key = format!("{}/{}", self.pipeline, made.topic);
-            self.put(&key, made.owned_after.as_ref())?;
-        }
-        self.put(self.pipeline, Some(apply))?;
+    /// Stores or deletes the journal; returns when the brokers have it.
+    pub(crate) fn journal(&self, apply: Option<&Apply>) -> cli::Result<()> {
+        self.put(self.pipeline, apply)?;
         self.flush()
     }
 
-    /// Forgets the last apply, and writes what is the pipeline's own after it was taken back.
-    pub(crate) fn undone(&self, moves: &[Move]) -> cli::Result<()> {
-        for taken in moves {
-            self.put(&format!("{}/{}", self.pipeline, taken.topic), taken.owned_after.as_ref())?;
+    /// Stores the claims that differ from `stored`, and deletes the `adopted` ones of other pipelines.
+    pub(crate) fn claim(
+        &self,
+        stored: &Claims,
+        claims: &Claims,
+        adopted: &[(String, String)],
+    ) -> cli::Result<()> {
+        let topics: BTreeSet<_> = stored.keys().chain(claims.keys()).collect();
+        for topic in topics.into_iter().filter(|topic| stored.get(*topic) != claims.get(*topic)) {
+            self.put(&format!("{}/{topic}", self.pipeline), claims.get(topic))?;
         }
-        self.put(self.pipeline, None::<&Apply>)?;
+        for (pipeline, topic) in adopted {
+            self.put(&format!("{pipeline}/{topic}"), None::<&Owned>)?;
+        }
         self.flush()
     }
 
@@ -185,7 +230,7 @@ pub(crate) fn merge(last: Option<Apply>, moves: Vec<Move>, began_ms: u128) -> Ap
             None => all.push(new),
         }
     }
-    Apply { began_ms, done: false, moves: all }
+    Apply { began_ms, done: false, moves: all, cluster_id: None }
 }
 
 /// Why there is nothing to take back.
@@ -212,12 +257,27 @@ mod tests {
 
     #[test]
     fn an_apply_that_was_broken_off_and_the_next_are_taken_back_together() {
-        let broken =
-            Apply { began_ms: 1, done: false, moves: vec![update("V", None, 1), update("W", Some(1), 2)] };
+        let broken = Apply {
+            began_ms: 1,
+            done: false,
+            moves: vec![update("V", None, 1), update("W", Some(1), 2)],
+            cluster_id: None,
+        };
         let merged = merge(Some(broken.clone()), vec![update("W", Some(2), 3), update("X", None, 1)], 2);
         assert_eq!(merged.moves, [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]);
         let done = Apply { done: true, ..broken };
         assert_eq!(merge(Some(done), vec![update("X", None, 1)], 2).moves, [update("X", None, 1)]);
+    }
+
+    #[test]
+    fn a_topic_stays_claimed_until_its_deletion_is_finished() {
+        let made = Owned { made: true, ..Owned::default() };
+        let delete =
+            Move { after: None, owned_before: Some(made), owned_after: None, ..update("V", Some(1), 1) };
+        let mut ledger = Ledger { last: Some(merge(None, vec![delete], 1)), ..Ledger::default() };
+        assert!(ledger.claims()["V"].made);
+        ledger.last.as_mut().unwrap().done = true;
+        assert!(ledger.claims().is_empty());
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub(crate) fn look<'a>(
 
 fn found(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result<Found> {
     let topic = cluster.topic(name)?;
-    let mut found = Found::default();
+    let mut found = Found { id: admin.topic_id(name)?, ..Found::default() };
     found.shape.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
     let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
     found.shape.replicas = replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();

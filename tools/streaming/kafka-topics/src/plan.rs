@@ -1,12 +1,14 @@
 //! What has to change, and what must not.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use fault::Kind;
 use pipeline::clean::Decimal;
 use records::{Action, Change, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
+
+use crate::ownership::{self, Claims, Owned};
 
 /// A topic: as it is, or as it shall be. Of its settings those that were made for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,15 +38,8 @@ pub(crate) struct Found {
     pub(crate) effective: BTreeMap<String, String>,
     /// How many messages it holds.
     pub(crate) messages: u64,
-}
-
-/// What the ledger says of a topic.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Owned {
-    /// Whether this pipeline made it.
-    pub(crate) made: bool,
-    /// The settings this pipeline made for it.
-    pub(crate) config: BTreeSet<String>,
+    /// `None` on brokers older than 2.8.
+    pub(crate) id: Option<String>,
 }
 
 /// A topic's change.
@@ -96,24 +91,58 @@ pub(crate) struct Refusal {
     pub(crate) word: &'static str,
     pub(crate) why: String,
     pub(crate) fix: String,
-    /// What the shell should see; a guard's no if `None`.
+    /// `Invalid` if the change is impossible, `Unavailable` if it may work later, `None` for a guard.
     pub(crate) kind: Option<Kind>,
 }
 
-/// What is allowed.
-#[derive(Clone, Copy, Debug, Default)]
+/// The options that permit risky changes.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub(crate) struct Allowed {
+    /// Add partitions, although keys move to other ones
+    #[arg(id = "allow_partition_increase", long = "allow-partition-increase")]
     pub(crate) partition_increase: bool,
+    /// Delete empty topics of this pipeline that the document no longer has
+    #[arg(long)]
     pub(crate) prune: bool,
+    /// Delete such topics even if they contain messages
+    #[arg(long)]
     pub(crate) prune_messages: bool,
+    /// Take over this pipeline's topics from other pipelines
+    #[arg(long)]
+    pub(crate) adopt: bool,
+}
+
+impl Allowed {
+    pub(crate) fn prunes(self) -> bool {
+        self.prune || self.prune_messages
+    }
 }
 
 /// What there is to know before anything is decided.
 #[derive(Debug, Default)]
 pub(crate) struct Known {
     pub(crate) found: BTreeMap<String, Found>,
-    pub(crate) owned: BTreeMap<String, Owned>,
+    pub(crate) owned: Claims,
+    /// The claims of other pipelines, by topic and pipeline.
+    pub(crate) others: BTreeMap<String, BTreeMap<String, Owned>>,
     pub(crate) brokers: usize,
+}
+
+impl Known {
+    /// Takes over the claims of other pipelines on this one's topics; returns each pipeline and topic.
+    pub(crate) fn adopt(&mut self, wanted: &BTreeMap<String, Shape>) -> Vec<(String, String)> {
+        let mut adopted = Vec::new();
+        for (topic, others) in &mut self.others {
+            if wanted.contains_key(topic) || self.owned.contains_key(topic) {
+                for (pipeline, owned) in std::mem::take(others) {
+                    self.owned.entry(topic.clone()).or_default().add(&owned);
+                    adopted.push((pipeline, topic.clone()));
+                }
+            }
+        }
+        adopted
+    }
 }
 
 /// What is decided.
@@ -121,7 +150,7 @@ pub(crate) struct Known {
 pub(crate) struct Plan {
     pub(crate) moves: Vec<Move>,
     pub(crate) refusals: Vec<Refusal>,
-    /// The topics this pipeline made and the document no longer has.
+    /// The topics that this pipeline created or configured, and the document no longer has.
     pub(crate) left_over: Vec<String>,
 }
 
@@ -136,18 +165,35 @@ pub(crate) fn plan(wanted: &BTreeMap<String, Shape>, known: &Known, allowed: All
         }
     }
     for (topic, owned) in &known.owned {
-        let Some(found) = known.found.get(topic).filter(|_| owned.made && !wanted.contains_key(topic)) else {
-            continue;
-        };
+        let is_left_over = (owned.made || !owned.config.is_empty()) && !wanted.contains_key(topic);
+        let Some(found) = known.found.get(topic).filter(|_| is_left_over) else { continue };
         plan.left_over.push(topic.clone());
-        if allowed.prune || allowed.prune_messages {
+        if allowed.prunes() && owned.made {
             plan.prune(topic, found, owned, allowed);
+        } else if allowed.prunes() {
+            let unconfigured = Shape { config: BTreeMap::new(), ..found.shape };
+            plan.change(topic, &unconfigured, found, Some(owned), allowed);
         }
     }
+    plan.refuse_conflicts(known);
     plan
 }
 
 impl Plan {
+    /// Turns the changes that would harm another pipeline into refusals.
+    pub(crate) fn refuse_conflicts(&mut self, known: &Known) {
+        for update in std::mem::take(&mut self.moves) {
+            match known.others.get(&update.topic).and_then(|others| ownership::conflict(&update, others)) {
+                None => self.moves.push(update),
+                Some((pipeline, why)) => {
+                    let fix =
+                        format!("change the document of {pipeline}, or take the topic over with --adopt");
+                    self.refuse(&update.topic, "other_pipeline", why, fix, Some(Kind::Invalid));
+                }
+            }
+        }
+    }
+
     fn create(&mut self, topic: &str, shape: &Shape, owned: Option<&Owned>, brokers: usize) {
         if usize::from(shape.replicas) > brokers {
             return self.refuse(
@@ -159,7 +205,7 @@ impl Plan {
                 Some(Kind::Unavailable),
             );
         }
-        let after = Owned { made: true, config: shape.config.keys().cloned().collect() };
+        let after = Owned { made: true, config: shape.config.keys().cloned().collect(), id: None };
         self.moves.push(Move {
             topic: topic.to_owned(),
             before: None,
@@ -235,7 +281,7 @@ impl Plan {
                 before: Some(now.clone()),
                 after: Some(after),
                 owned_before: owned.cloned(),
-                owned_after: Some(Owned { made, config: ours }),
+                owned_after: Some(Owned { made, config: ours, id: found.id.clone() }),
             });
         }
     }
@@ -259,7 +305,7 @@ impl Plan {
         });
     }
 
-    fn refuse(
+    pub(crate) fn refuse(
         &mut self,
         topic: &str,
         word: &'static str,
@@ -271,11 +317,11 @@ impl Plan {
     }
 }
 
-/// Whether two values of a setting are one: brokers tell `compact, delete` without its blank, and
-/// `0.50` as 0.5.
+/// Whether two values of a setting are one: brokers tell `compact, delete` without its blank, `TRUE`
+/// as true, and `0.50` as 0.5.
 fn is_same(one: Option<&String>, other: Option<&String>) -> bool {
     match (one, other) {
-        (Some(one), Some(other)) => parts(one).eq(parts(other)),
+        (Some(one), Some(other)) => parts(&one.to_lowercase()).eq(parts(&other.to_lowercase())),
         (one, other) => one == other,
     }
 }
@@ -306,6 +352,23 @@ pub(crate) fn back(moves: &[Move], found: &BTreeMap<String, Found>) -> Plan {
                     "not_empty",
                     format!("created for this pipeline, but it has {} messages now", now.messages),
                     "delete it yourself if they are not needed",
+                    None,
+                );
+                continue;
+            }
+            (None, Some(after), Some(now))
+                if !now
+                    .shape
+                    .config
+                    .iter()
+                    .all(|(name, value)| is_same(after.config.get(name), Some(value))) =>
+            {
+                let why = "created for this pipeline, but its settings were changed since";
+                plan.refuse(
+                    &made.topic,
+                    "changed_since",
+                    why,
+                    "delete it yourself if it is not needed",
                     None,
                 );
                 continue;
@@ -456,6 +519,8 @@ pub(crate) fn findings(wanted: &BTreeMap<String, Shape>, known: &Known, plan: &P
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn shape(partitions: u32, replicas: u16, config: &[(&str, &str)]) -> Shape {
@@ -466,7 +531,7 @@ mod tests {
     fn found(shape: &Shape, messages: u64) -> Found {
         let mut effective = shape.config.clone();
         effective.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
-        Found { shape: shape.clone(), effective, messages }
+        Found { shape: shape.clone(), effective, messages, id: None }
     }
 
     fn topics<T: Clone>(topics: &[(&str, T)]) -> BTreeMap<String, T> {
@@ -474,7 +539,7 @@ mod tests {
     }
 
     fn known(now: &[(&str, Found)]) -> Known {
-        Known { found: topics(now), owned: BTreeMap::new(), brokers: 3 }
+        Known { found: topics(now), brokers: 3, ..Known::default() }
     }
 
     fn words(plan: &Plan) -> Vec<&'static str> {
@@ -512,7 +577,7 @@ mod tests {
         let wanted = topics(&[("V", shape(1, 1, &[("cleanup.policy", "delete"), ("retention.ms", "2")]))]);
         let mut now =
             known(&[("V", found(&shape(1, 1, &[("retention.ms", "1"), ("foreign", "x"), ("old", "y")]), 0))]);
-        let owned = Owned { made: false, config: BTreeSet::from(["old".to_owned()]) };
+        let owned = Owned { made: false, config: BTreeSet::from(["old".to_owned()]), id: None };
         now.owned = topics(&[("V", owned)]);
         let plan = plan(&wanted, &now, Allowed::default());
         let settings = plan.moves[0].settings();
@@ -546,7 +611,7 @@ mod tests {
             ("foreign", found(&shape(1, 1, &[]), 0)),
             ("tuned", found(&shape(1, 1, &[]), 0)),
         ]);
-        let made = Owned { made: true, config: BTreeSet::new() };
+        let made = Owned { made: true, ..Owned::default() };
         now.owned = topics(&[
             ("mine", made.clone()),
             ("full", made.clone()),
@@ -588,6 +653,20 @@ mod tests {
         assert_eq!((plan.moves.len(), words(&plan)), (0, vec!["not_empty", "changed_since"]));
         let half_done = back(&moves[..1], &topics(&[("V", found(&old, 0))]));
         assert_eq!(half_done, Plan::default());
+    }
+
+    #[test]
+    fn a_topic_of_another_pipeline_can_be_used_but_only_changed_after_adopting_it() {
+        let theirs = shape(1, 1, &[("retention.ms", "1")]);
+        let mut now = known(&[("V", found(&theirs, 0))]);
+        now.others = topics(&[("V", topics(&[("billing", Owned { made: true, ..Owned::default() })]))]);
+        let allowed = Allowed { partition_increase: true, ..Allowed::default() };
+        assert_eq!(plan(&topics(&[("V", shape(1, 1, &[]))]), &now, allowed), Plan::default());
+        assert_eq!(words(&plan(&topics(&[("V", shape(2, 1, &[]))]), &now, allowed)), ["other_pipeline"]);
+        let wanted = topics(&[("V", shape(1, 1, &[("retention.ms", "2")]))]);
+        assert_eq!(words(&plan(&wanted, &now, allowed)), ["other_pipeline"]);
+        now.adopt(&wanted);
+        assert_eq!(plan(&wanted, &now, allowed).moves.len(), 1);
     }
 
     #[test]

@@ -1,0 +1,13 @@
+#!/bin/bash
+# kafka-topics keeps the laws of changing commands with real brokers.
+# Weight: 1
+# Needs: need_kafka
+. "$(dirname "$0")/../lib.sh"
+uses oracles kafka
+need_kafka || skip "Kafka is missing"
+trap 'status=$?; kafka_down "$WORK/kafka"; kafka_down "$WORK/other"; story_end $status' EXIT
+
+KAFKA_CLUSTER_ID=bareplane-other-one-00 kafka_up "$WORK/other" || fail "Kafka does not start"
+export OTHER_KAFKA=$KAFKA
+kafka_up "$WORK/kafka" || fail "Kafka does not start"
+conformance kafka-topics
