@@ -34,6 +34,36 @@ pub enum Run {
     Stop,
 }
 
+/// A parameter context.
+#[derive(Clone, Debug)]
+pub struct ParameterContext {
+    /// Its identifier.
+    pub id: String,
+    /// Its description.
+    pub description: String,
+    /// Its parameters, by name.
+    pub parameters: BTreeMap<String, Value>,
+    /// The process groups that are bound to it.
+    groups: Vec<Value>,
+}
+
+impl ParameterContext {
+    /// Returns the names of the bound groups, without `group` and the bound groups below it.
+    pub fn users_outside(&self, group: Option<&str>) -> Vec<&str> {
+        let is_inside = |one: &Value| {
+            let ancestors = std::iter::successors(Some(one), |child| {
+                self.groups.iter().find(|it| it["id"] == child["component"]["parentGroupId"])
+            });
+            let mut ancestors = ancestors.take(self.groups.len());
+            group.is_some_and(|id| {
+                ancestors.any(|one| one["id"] == id || one["component"]["parentGroupId"] == id)
+            })
+        };
+        let outside = self.groups.iter().filter(|one| !is_inside(one));
+        outside.map(|one| one["component"]["name"].as_str().unwrap_or_default()).collect()
+    }
+}
+
 impl Api {
     /// The API below a URL such as `https://nifi.lan:8443`.
     pub fn new(http: Client, url: &str, deadline: Instant) -> Self {
@@ -312,17 +342,23 @@ impl Api {
             .collect())
     }
 
-    /// The parameter context of this name: its identifier and parameters; `None` if there is none.
+    /// Returns the parameter context of this name, if there is one.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn parameters(&self, context: &str) -> Result<Option<(String, BTreeMap<String, Value>)>> {
+    pub fn parameter_context(&self, name: &str) -> Result<Option<ParameterContext>> {
         let all = self.get("/flow/parameter-contexts")?;
-        let mut named = list(&all["parameterContexts"]).filter(|one| one["component"]["name"] == context);
+        let mut named = list(&all["parameterContexts"]).filter(|one| one["component"]["name"] == name);
         let Some(one) = named.next() else { return Ok(None) };
-        let parameters = list(&one["component"]["parameters"]).map(|one| one["parameter"].clone());
+        let component = &one["component"];
+        let parameters = list(&component["parameters"]).map(|one| one["parameter"].clone());
         let parameters = parameters.filter_map(|one| Some((one["name"].as_str()?.to_owned(), one)));
-        Ok(Some((text(&one["id"])?, parameters.collect())))
+        Ok(Some(ParameterContext {
+            id: text(&one["id"])?,
+            description: component["description"].as_str().unwrap_or_default().to_owned(),
+            parameters: parameters.collect(),
+            groups: list(&component["boundProcessGroups"]).cloned().collect(),
+        }))
     }
 
     /// Sets parameters; those that are not named stay as they are. What uses them is started anew.

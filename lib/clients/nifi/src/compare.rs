@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::check::{each_group, list};
+use crate::merge::is_rendered;
 
 /// The values properties have by themselves, by type and name.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +55,9 @@ const QUEUE: [&str; 6] = [
     "loadBalanceStrategy",
 ];
 
+/// Stands for a group itself in the names of [`lines`].
+pub const GROUP: &str = "(group)";
+
 /// All a snapshot says, each under the name of who it is about:
 /// `a-orders/Read orders.Table Name`.
 pub fn lines(snapshot: &Value, defaults: &Defaults) -> BTreeMap<String, String> {
@@ -68,6 +72,11 @@ pub fn lines(snapshot: &Value, defaults: &Defaults) -> BTreeMap<String, String> 
     each_group(&snapshot["flowContents"], "", &mut |path, group| {
         let at = path[outermost..].trim_start_matches('/');
         let at = if at.is_empty() { String::new() } else { format!("{at}/") };
+        // The outermost group's comment is left to users.
+        for field in ["parameterContextName", "comments"].into_iter().take(if at.is_empty() { 1 } else { 2 })
+        {
+            all.extend(group[field].as_str().map(|text| (format!("{at}{GROUP}.{field}"), text.to_owned())));
+        }
         let name = |it: &Value| it["name"].as_str().unwrap_or("?").to_owned();
         for it in list(&group["processors"]).chain(list(&group["controllerServices"])) {
             let at = format!("{at}{}", name(it));
@@ -89,7 +98,8 @@ pub fn lines(snapshot: &Value, defaults: &Defaults) -> BTreeMap<String, String> 
             );
         }
         for queue in list(&group["connections"]) {
-            let at = format!("{at}{} > {}", name(&queue["source"]), name(&queue["destination"]));
+            let origin = if is_rendered(queue) { "" } else { " (manual)" };
+            let at = format!("{at}{} > {}{origin}", name(&queue["source"]), name(&queue["destination"]));
             all.extend(QUEUE.iter().map(|field| (format!("{at}.{field}"), said(&queue[*field]))));
         }
     });

@@ -33,16 +33,18 @@ mod compare;
 mod error;
 mod flow;
 pub mod kind;
+mod merge;
 mod name;
 mod text;
 
-pub use api::{Api, Run};
+pub use api::{Api, ParameterContext, Run};
 #[doc(hidden)]
 pub use catalogue::fuzz;
 pub use catalogue::{Catalogue, Extension, Property};
 pub use check::{Flaw, check};
-pub use compare::{Defaults, lines};
+pub use compare::{Defaults, GROUP, lines};
 pub use error::{Error, Result};
 pub use flow::{Group, Node, Parameter, Processor, Schedule, Version};
+pub use merge::{KeepsProperty, added_components, merge, rendered_part};
 pub use name::uuid;
 pub use text::{is_plain, regex};

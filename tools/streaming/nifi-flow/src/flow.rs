@@ -17,6 +17,38 @@ const TIMES: [(&str, &str); 3] = [
     ("Timestamp Format", "yyyy-MM-dd'T'HH:mm:ss.SSSSSSXXX"),
 ];
 
+const POOL_PROPERTIES: [&str; 5] = [
+    "Database Connection URL",
+    "Database Driver Class Name",
+    "Database Driver Location(s)",
+    "Database User",
+    "Password",
+];
+
+/// The comment of the flow's group, and the description of its parameter context.
+pub(crate) const COMMENT: &str = "Rendered by nifi-flow: change the pipeline document, not this.";
+
+/// Whether a live group was rendered for the pipeline of this name. The identifiers of its services say so
+/// even if the comment was edited.
+pub(crate) fn is_rendered_for(snapshot: &Value, pipeline: &str) -> bool {
+    let group = &nifi::rendered_part(snapshot)["flowContents"];
+    let services = group["controllerServices"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let is_ours = |service: &Value| {
+        service["identifier"]
+            == nifi::uuid(&format!("{pipeline}/{}", service["name"].as_str().unwrap_or_default()))
+    };
+    if services.is_empty() { group["comments"] == COMMENT } else { services.iter().any(is_ours) }
+}
+
+/// Whether a property of a service is left to the user: those of a connection that no document sets.
+pub(crate) fn is_manual_property(class: &str, property: &str) -> bool {
+    if class == kind::KAFKA.class {
+        return property != "bootstrap.servers" && !place::SETTINGS.contains(&property);
+    }
+    let was_renamed = kind::DATABASE.renamed.iter().any(|(_, old)| *old == property);
+    class == kind::DATABASE.class && !POOL_PROPERTIES.contains(&property) && !was_renamed
+}
+
 /// Renders it; or all that cannot be done in NiFi.
 pub(crate) fn render(pipeline: &Pipeline, how: &How, version: &Version) -> Result<Value, Vec<String>> {
     let sources = how.sources(pipeline)?;
@@ -28,8 +60,7 @@ pub(crate) fn render(pipeline: &Pipeline, how: &How, version: &Version) -> Resul
             "kafka.config: these are librdkafka settings; set those of the Java client in NiFi".into(),
         ]);
     }
-    let comment = "Rendered by nifi-flow: change the pipeline document, not this.";
-    let mut flow = Group::new(version, &pipeline.name, comment);
+    let mut flow = Group::new(version, &pipeline.name, COMMENT);
     let services = shared(&mut flow, kafka.security.is_some());
     let mut databases = BTreeMap::new();
     let mut wrong = Vec::new();
@@ -83,15 +114,10 @@ fn shared(flow: &mut Group, secure: bool) -> Services {
 }
 
 fn pool(flow: &mut Group, name: &str, maker: Maker, has_password: bool) -> String {
-    let mut properties = vec![
-        ("Database Connection URL", format!("#{{{name}.url}}")),
-        ("Database Driver Class Name", maker.driver().to_owned()),
-        ("Database Driver Location(s)", "#{drivers}".to_owned()),
-        ("Database User", format!("#{{{name}.user}}")),
-    ];
-    if has_password {
-        properties.push(("Password", format!("#{{{name}.password}}")));
-    }
+    let parameter = |what: &str| format!("#{{{name}.{what}}}");
+    let values = [parameter("url"), maker.driver().to_owned(), "#{drivers}".to_owned(), parameter("user")];
+    let values = values.into_iter().chain(has_password.then(|| parameter("password")));
+    let properties = POOL_PROPERTIES.into_iter().zip(values).collect();
     flow.service(&kind::DATABASE, &format!("Database {name}"), properties)
 }
 

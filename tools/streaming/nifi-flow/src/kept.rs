@@ -9,6 +9,8 @@ use nifi::Defaults;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::parameters::{self, Update, Updates};
+
 /// The longest file we keep.
 const KEPT_BYTES: u64 = 512 << 20;
 /// The newest form of what is kept.
@@ -27,10 +29,100 @@ pub(crate) struct Kept {
     /// Whether there were parameters of its name before: then undo leaves them there.
     #[serde(default)]
     pub(crate) had_parameters: bool,
+    /// The changes of parameters that undo can revert.
+    #[serde(default)]
+    pub(crate) parameters: Updates,
+    /// The NiFi that was changed; absent in the journals of earlier releases.
+    #[serde(default)]
+    pub(crate) url: Option<String>,
+}
+
+/// The settings of a flow, by component and name.
+pub(crate) type Lines = BTreeMap<String, String>;
+
+/// The live flow and its parameters.
+pub(crate) struct Observed<'a> {
+    pub(crate) lines: Lines,
+    parameters: Option<&'a BTreeMap<String, Value>>,
+    defaults: &'a Defaults,
+}
+
+impl<'a> Observed<'a> {
+    pub(crate) fn new(
+        flow: Option<&Value>,
+        parameters: Option<&'a BTreeMap<String, Value>>,
+        defaults: &'a Defaults,
+    ) -> Self {
+        let mut observed = Self { lines: Lines::new(), parameters, defaults };
+        observed.lines = observed.lines_of(flow);
+        observed
+    }
+
+    /// Returns the lines of another flow, to be compared with the live ones.
+    pub(crate) fn lines_of(&self, flow: Option<&Value>) -> Lines {
+        flow.map_or_else(Lines::new, |flow| nifi::lines(&nifi::rendered_part(flow), self.defaults))
+    }
+
+    fn is(&self, flow: Option<&Value>) -> bool {
+        self.lines_of(flow) == self.lines
+    }
+
+    fn parameter(&self, name: &str) -> Option<&Value> {
+        self.parameters?.get(name)
+    }
+
+    fn has_parameter(&self, name: &str, parameter: Option<&Value>) -> bool {
+        let live = self.parameter(name);
+        live.is_some() == parameter.is_some() && parameters::value(live) == parameters::value(parameter)
+    }
+}
+
+impl Kept {
+    pub(crate) fn is_for(&self, url: &str) -> bool {
+        self.url.as_deref().is_none_or(|recorded| recorded == url)
+    }
+
+    /// Records the changes of an apply. Those of a resumed one keep their old values.
+    pub(crate) fn add(&mut self, flow: &Value, updates: &Updates) {
+        self.wanted = Some(flow.clone());
+        for (name, update) in updates {
+            if let Some(update) = update.redacted() {
+                let journaled = self.parameters.entry(name.clone()).or_insert_with(|| update.clone());
+                journaled.after = update.after;
+            }
+        }
+    }
+
+    /// Returns the updates that restore the parameters.
+    pub(crate) fn reverts(&self, observed: &Observed) -> Updates {
+        let changed = self
+            .parameters
+            .iter()
+            .filter(|(name, update)| !observed.has_parameter(name, update.before.as_ref()));
+        let reverts = changed.map(|(name, update)| {
+            let live = observed.parameter(name).map(parameters::writable);
+            (name.clone(), Update { before: live, after: update.before.clone() })
+        });
+        reverts.collect()
+    }
+
+    /// Whether the live state is what the apply left, or what a killed undo has made of it.
+    fn explains(&self, observed: &Observed) -> bool {
+        let mut lines = observed.lines.clone();
+        if self.url.is_none() {
+            // Earlier releases recorded nothing of the groups themselves.
+            lines.retain(|name, _| !name.contains(nifi::GROUP) || self.after.contains_key(name));
+        }
+        let is_known = |(name, update): (&String, &Update)| {
+            [&update.before, &update.after].iter().any(|known| observed.has_parameter(name, known.as_ref()))
+        };
+        (lines == self.after || observed.is(self.before.as_ref())) && self.parameters.iter().all(is_known)
+    }
 }
 
 /// The files: a change that is only begun does not take the place of the last that was made.
 pub(crate) struct Place {
+    pipeline: String,
     made: PathBuf,
     begun: PathBuf,
 }
@@ -39,13 +131,32 @@ impl Place {
     /// Of a pipeline in a group: each NiFi's outermost has an identifier of its own.
     pub(crate) fn of(keep: &Path, pipeline: &str, within: &str) -> Self {
         let name = format!("{pipeline}-{}", &files::sha256_hex(within.as_bytes())[..12]);
-        Self { made: keep.join(format!("{name}.json")), begun: keep.join(format!("{name}.begun.json")) }
+        Self {
+            pipeline: pipeline.to_owned(),
+            made: keep.join(format!("{name}.json")),
+            begun: keep.join(format!("{name}.begun.json")),
+        }
     }
 
-    /// What a change finds; if one was cut off before it, what that one found.
-    pub(crate) fn found(&self, now: Kept, there: &BTreeMap<String, String>, defaults: &Defaults) -> Kept {
-        let left = self.last(there, defaults).ok().flatten();
-        left.filter(|left| left.wanted.is_some()).unwrap_or(now)
+    /// Whether the pipeline has a journal, but only for another NiFi or parent group.
+    pub(crate) fn is_only_for_other_parents(&self) -> bool {
+        let is_journal = |name: &str| {
+            let hash =
+                name.strip_prefix(&format!("{}-", self.pipeline)).and_then(|rest| rest.split_once('.'));
+            hash.is_some_and(|(hash, _)| {
+                hash.len() == 12 && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
+            })
+        };
+        let mut files =
+            self.made.parent().and_then(|keep| keep.read_dir().ok()).into_iter().flatten().flatten();
+        !self.made.exists()
+            && !self.begun.exists()
+            && files.any(|file| is_journal(&file.file_name().to_string_lossy()))
+    }
+
+    /// Returns the apply that was killed or failed after it had changed something.
+    pub(crate) fn unfinished(&self, observed: &Observed) -> Option<Kept> {
+        read(&self.begun).ok().flatten().filter(|kept| is_under_way(kept, observed))
     }
 
     /// Keeps what a change is about to replace.
@@ -60,23 +171,16 @@ impl Place {
     }
 
     /// The change that left the flow as it is there; none if somebody else did.
-    pub(crate) fn last(
-        &self,
-        there: &BTreeMap<String, String>,
-        defaults: &Defaults,
-    ) -> cli::Result<Option<Kept>> {
-        let says = |flow: Option<&Value>| {
-            flow.map_or_else(BTreeMap::new, |flow| nifi::lines(flow, defaults)) == *there
-        };
-        // One that came to nothing is none.
-        let begun = read(&self.begun)?.filter(|kept| !says(kept.before.as_ref()));
-        let made = read(&self.made)?;
-        if begun.is_none() && made.is_none() {
+    pub(crate) fn last(&self, observed: &Observed) -> cli::Result<Option<Kept>> {
+        let (begun, made) = (read(&self.begun)?, read(&self.made)?);
+        let has_changed_nothing =
+            |kept: &Kept| observed.is(kept.before.as_ref()) && kept.reverts(observed).is_empty();
+        if made.is_none() && begun.as_ref().is_none_or(has_changed_nothing) {
             let why = format!("nothing to undo: there is no {}", self.made.display());
             return Err(Error::invalid("undoing the last change", why));
         }
-        let begun = begun.filter(|kept| says(kept.wanted.as_ref()));
-        Ok(begun.or_else(|| made.filter(|kept| kept.after == *there)))
+        let begun = begun.filter(|kept| is_under_way(kept, observed));
+        Ok(begun.or_else(|| made.filter(|kept| kept.explains(observed))))
     }
 
     /// A change is undone; the one before it stays, if it is still there.
@@ -85,6 +189,15 @@ impl Place {
             remove(&self.made)?;
         }
         remove(&self.begun)
+    }
+}
+
+/// Whether the live state lies between the start and the goal of an apply, and is not its start.
+fn is_under_way(kept: &Kept, observed: &Observed) -> bool {
+    if observed.is(kept.before.as_ref()) {
+        !kept.reverts(observed).is_empty()
+    } else {
+        observed.is(kept.wanted.as_ref())
     }
 }
 
@@ -121,7 +234,7 @@ mod tests {
     use super::*;
 
     fn flow(processor: &str) -> Value {
-        json!({"flowContents": {"name": "shop", "processors": [{"name": processor, "type": "T"}]}})
+        json!({"flowContents": {"name": "shop", "processors": [{"identifier": nifi::uuid(processor), "name": processor, "type": "T"}]}})
     }
 
     fn said(flow: &Value) -> BTreeMap<String, String> {
@@ -139,8 +252,9 @@ mod tests {
     fn a_change_that_fails_takes_no_undo_away_and_one_that_is_cut_off_has_its_own() {
         let folder = tempfile::tempdir().unwrap();
         let place = Place::of(folder.path(), "shop", "root");
-        let last = |there: &Value| place.last(&said(there), &Defaults::default());
-        let [a, b, c] = ["a", "b", "c"].map(flow);
+        let defaults = Defaults::default();
+        let last = |there: &Value| place.last(&Observed::new(Some(there), None, &defaults));
+        let [a, b, c, d] = ["a", "b", "c", "d"].map(flow);
         assert_eq!(last(&a).unwrap_err().status(), 2);
 
         let good = Kept { before: Some(a.clone()), after: said(&b), ..Kept::default() };
@@ -153,10 +267,12 @@ mod tests {
         // It failed, it was cut off after the change, somebody else was there.
         assert_eq!(last(&b).unwrap().as_ref(), Some(&good));
         assert_eq!(last(&c).unwrap().as_ref(), Some(&begun));
-        assert_eq!(last(&a).unwrap(), None);
+        assert_eq!(last(&d).unwrap(), None);
+        // A killed undo can be finished.
+        assert_eq!(last(&a).unwrap().as_ref(), Some(&good));
         // Whoever goes on after one that was cut off can undo both.
-        let found = |there: &Value| place.found(Kept::default(), &said(there), &Defaults::default());
-        assert_eq!([found(&c), found(&b)], [begun.clone(), Kept::default()]);
+        let found = |there: &Value| place.unfinished(&Observed::new(Some(there), None, &defaults));
+        assert_eq!([found(&c), found(&b)], [Some(begun.clone()), None]);
 
         place.forget(&begun).unwrap();
         assert_eq!(last(&b).unwrap().as_ref(), Some(&good));

@@ -64,8 +64,22 @@
 //!
 //! `plan`, `apply` and `diff` ignore identifiers, positions and whether processors are running. Unchanged
 //! processors keep their queues and their progress. A queue with rows is never removed: run `stop` first,
-//! which waits until all rows are out. `undo` restores the flow from before the last apply, and refuses if
-//! the flow was changed since. Parameters keep their values.
+//! which waits until all rows are out. Changes are read back, and one that is not in effect is a finding.
+//!
+//! Parameters that the document no longer needs are deleted. Those that hold a secret stay, with a warning.
+//!
+//! `undo` restores the flow and the parameters from before the last apply, but not renewed secrets. It
+//! refuses if they were changed since, or if `--url` or `--within` differ from those of the apply.
+//!
+//! # Manual changes
+//!
+//! Components, labels and parameters that you add stay. So do comments, bulletin levels, disabled processors,
+//! and further properties of the Kafka and database connections, such as an SSL context. Removing a source
+//! whose group has such components is refused. Other changes to rendered components, and connections that
+//! lead into them, are reverted; `plan` shows this.
+//!
+//! A process group of the pipeline's name that nifi-flow did not create for it is refused. So is overwriting
+//! the parameters of another flow: NiFi has one parameter context for each name, whatever `--within` is.
 //!
 //! # Checking
 //!
@@ -82,7 +96,9 @@ mod clean;
 mod cron;
 mod flow;
 mod kept;
+mod parameters;
 mod place;
+mod server;
 mod site;
 mod source;
 mod watch;
@@ -96,7 +112,9 @@ use nifi::{Catalogue, Version};
 use pipeline::Pipeline;
 use serde_json::Value;
 
-use crate::site::{Server, Site};
+use crate::parameters::Secrets;
+use crate::server::Server;
+use crate::site::Site;
 
 #[derive(Parser)]
 struct Args {
@@ -237,9 +255,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.findings(watch::flaws(&flaws, components))
         }
         Verb::Diff { how, server } => Site::open(server, how)?.diff(out),
-        Verb::Plan { how, server, renew_secrets } => Site::open(server, how)?.plan(*renew_secrets, out),
+        Verb::Plan { how, server, renew_secrets } => {
+            Site::open(server, how)?.plan(secrets(*renew_secrets), out)
+        }
         Verb::Apply { how, server, renew_secrets, keep } => {
-            Site::open(server, how)?.apply(*renew_secrets, keep, out)
+            Site::open(server, how)?.apply(secrets(*renew_secrets), keep, out)
         }
         Verb::Undo { how, server, keep } => Site::open(server, how)?.undo(keep, out),
         Verb::Start(There { name, server }) => watch::start(server, name, out),
@@ -247,6 +267,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Run(There { name, server }) => watch::run(server, name, out),
         Verb::Status(There { name, server }) => watch::status(server, name, out),
     }
+}
+
+fn secrets(renews: bool) -> Secrets {
+    if renews { Secrets::All } else { Secrets::Missing }
 }
 
 impl How {

@@ -95,7 +95,8 @@ fn jdbc(maker: &str, server: &Server) -> Result<String, String> {
 }
 
 /// The secret settings of the Java client a connection of NiFi has.
-const SETTINGS: [&str; 4] = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
+pub(crate) const SETTINGS: [&str; 4] =
+    ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
 
 /// The parameters in the client's secret settings, lines of `key=value` by librdkafka's names.
 pub(crate) fn settings(text: &str) -> Result<Vec<(String, String)>, String> {

@@ -1,97 +1,63 @@
-//! A running NiFi, and what the document wants of it.
+//! Runs diff, plan, apply and undo against a NiFi.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::path::Path;
 
-use clap::Args as Group;
-use cli::{Answer, Context, Error, Out};
-use http::{Identity, Token, Trust};
-use nifi::{Api, Defaults, Version};
+use cli::{Answer, Context, Error, Out, Steps};
+use nifi::{Api, Defaults, ParameterContext, Version};
 use pipeline::Pipeline;
-use records::{Action, Change, Difference};
-use serde_json::{Value, json};
+use records::{Action, Change, Difference, Finding, Rule, Severity, Status};
+use serde_json::Value;
 
-use crate::kept::{Kept, Place};
-use crate::{How, flow, place};
+use crate::kept::{Kept, Lines, Observed, Place};
+use crate::parameters::{self, Secrets, Update, Updates};
+use crate::server::Server;
+use crate::{How, flow};
 
-/// Where it is, and who we are there.
-#[derive(Group)]
-pub(crate) struct Server {
-    /// URL of NiFi, with scheme and port
-    #[arg(long, value_name = "URL")]
-    url: String,
-    /// File with the token
-    #[arg(long, value_name = "FILE")]
-    token_file: Option<PathBuf>,
-    /// Client certificate
-    #[arg(long, visible_alias = "cert-file", value_name = "FILE", requires = "key")]
-    certificate: Option<PathBuf>,
-    /// Private key of the client certificate
-    #[arg(long, visible_alias = "key-file", value_name = "FILE", requires = "certificate")]
-    key: Option<PathBuf>,
-    /// Trust only the CA certificates in FILE [default: the system's]
-    #[arg(long, value_name = "FILE")]
-    ca_file: Option<PathBuf>,
-    /// Parent process group of the flow [default: the root group]
-    #[arg(long, value_name = "ID", value_parser = id)]
-    within: Option<String>,
-    /// Time limit
-    #[arg(long, value_name = "TIME", default_value = "5m")]
-    timeout: cli::Duration,
-}
+const TOOL: &str = env!("CARGO_PKG_NAME");
+const OTHER_GROUP: Rule =
+    Rule::new(TOOL, "other-owner", Severity::High, "this process group was not created for this pipeline")
+        .fix("rename the group or the pipeline, or choose another parent with --within");
+const OTHER_CONTEXT: Rule = Rule::new(
+    TOOL,
+    "other-owner",
+    Severity::High,
+    "the parameter context of this name belongs to another flow",
+)
+.fix("rename the pipeline: NiFi has one parameter context for each name");
+const ADDED: Rule = Rule::new(
+    TOOL,
+    "added-components",
+    Severity::High,
+    "the change would remove or break what a user has added",
+)
+.fix("move or delete these components in NiFi");
+const INEFFECTIVE: Rule =
+    Rule::new(TOOL, "in-effect", Severity::High, "NiFi accepted the change, but it is not in effect")
+        .fix("diff shows the difference");
+const LEFT_OVER: Rule = Rule::new(TOOL, "left-over", Severity::Low, "the flow no longer uses this secret")
+    .fix("delete the parameter in NiFi");
 
-fn id(text: &str) -> Result<String, &'static str> {
-    let is_id = text.len() == 36 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
-    if is_id { Ok(text.to_owned()) } else { Err("not an identifier of NiFi, 36 digits and hyphens") }
-}
-
-impl Server {
-    pub(crate) fn api(&self) -> cli::Result<Api> {
-        let url = cli::url(&self.url)?;
-        let trust = self.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
-        let identity = match (&self.certificate, &self.key) {
-            (Some(certificate), Some(key)) => {
-                Some(Identity::files(certificate, key).doing("reading the client certificate")?)
-            }
-            _ => None,
-        };
-        let options = http::Options {
-            trust: trust.unwrap_or_default(),
-            identity,
-            token: self.token_file.clone().map(Token::File),
-            ..http::Options::default()
-        };
-        let client = http::Client::new(&options).doing("using the certificates")?;
-        Ok(Api::new(client, &url, Instant::now() + *self.timeout))
-    }
-
-    /// The API, and the group of this name.
-    pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
-        let api = self.api()?;
-        let (_, group) = api.find(self.within.as_deref(), name).doing(self.asking())?;
-        let missing = || {
-            Error::invalid(self.asking(), format!("it has no group {name}"))
-                .hint("nifi-flow apply creates it")
-        };
-        Ok((api, group.ok_or_else(missing)?))
-    }
-
-    pub(crate) fn asking(&self) -> String {
-        format!("asking {}", self.url)
-    }
-}
-
-/// What there is and what there should be.
+/// A NiFi, and the flow that the document wants in it.
 pub(crate) struct Site<'a> {
     server: &'a Server,
     api: Api,
     pipeline: Pipeline,
     within: String,
-    /// The group, if there is one, and what is in it.
+    /// The ID and the snapshot of the pipeline's group.
     group: Option<(String, Value)>,
+    context: Option<ParameterContext>,
     defaults: Defaults,
     wanted: Value,
+}
+
+/// What apply would do.
+struct Plan {
+    /// The rendered flow, with what users have added.
+    flow: Value,
+    parameters: Updates,
+    /// If one of them fails, nothing is changed.
+    findings: Vec<Finding>,
 }
 
 impl<'a> Site<'a> {
@@ -102,161 +68,151 @@ impl<'a> Site<'a> {
         let wanted = flow::render(&pipeline, how, &version)
             .map_err(|wrong| Error::invalid_all(format!("rendering {}", pipeline.name), wrong))?;
         let (within, group) = api.find(server.within.as_deref(), &pipeline.name).doing(server.asking())?;
-        let mut site =
-            Self { server, api, pipeline, within, group: None, defaults: Defaults::default(), wanted };
-        if let Some(group) = group {
-            site.look(group)?;
-        }
+        let defaults = Defaults::default();
+        let mut site = Self { server, api, pipeline, within, group: None, context: None, defaults, wanted };
+        site.refresh(group)?;
         Ok(site)
     }
 
-    fn look(&mut self, group: String) -> cli::Result<()> {
+    fn refresh(&mut self, group: Option<String>) -> cli::Result<()> {
         let asking = self.server.asking();
-        let processors = self.api.processors(&group).doing(&asking)?;
-        let services = self.api.services(&group).doing(&asking)?;
-        self.defaults = Defaults::of(&processors, &services);
-        let there = self.api.snapshot(&group).doing(&asking)?;
-        self.group = Some((group, there));
+        self.context = self.api.parameter_context(&self.pipeline.name).doing(&asking)?;
+        self.group = None;
+        if let Some(group) = group {
+            let processors = self.api.processors(&group).doing(&asking)?;
+            let services = self.api.services(&group).doing(&asking)?;
+            self.defaults = Defaults::of(&processors, &services);
+            let snapshot = self.api.snapshot(&group).doing(&asking)?;
+            self.group = Some((group, snapshot));
+        }
         Ok(())
     }
 
-    /// What the flow there says.
-    fn there(&self) -> BTreeMap<String, String> {
-        self.group.as_ref().map_or_else(BTreeMap::new, |(_, there)| nifi::lines(there, &self.defaults))
+    fn group_id(&self) -> Option<String> {
+        self.group.as_ref().map(|(id, _)| id.clone())
     }
 
-    /// Parameters that are to be set: what the document says, and secrets that have no value yet.
-    fn parameters(&self, renew: bool) -> cli::Result<(Option<String>, Vec<Value>)> {
-        let (context, there) = self
-            .api
-            .parameters(&self.pipeline.name)
-            .doing(self.server.asking())?
-            .map_or((None, BTreeMap::new()), |(id, there)| (Some(id), there));
-        let known = self.known(&there, renew)?;
-        let contexts = self.wanted["parameterContexts"].as_object();
-        let wanted = contexts.into_iter().flat_map(|all| all.values());
-        let wanted = wanted.flat_map(|context| context["parameters"].as_array().into_iter().flatten());
-        let mut set = Vec::new();
-        for one in wanted {
-            let name = one["name"].as_str().unwrap_or_default();
-            let now = there.get(name).map_or(&Value::Null, |now| &now["value"]);
-            let value = known.get(name).map(|value| Value::from(value.as_str()));
-            let value = value.unwrap_or_else(|| one["value"].clone());
-            let is_so = if one["sensitive"] == true { !now.is_null() && !renew } else { *now == value };
-            if !value.is_null() && !is_so {
-                set.push(json!({"name": name, "description": one["description"], "sensitive": one["sensitive"], "value": value}));
-            }
+    fn observed(&self) -> Observed<'_> {
+        let parameters = self.context.as_ref().map(|context| &context.parameters);
+        Observed::new(self.group.as_ref().map(|(_, snapshot)| snapshot), parameters, &self.defaults)
+    }
+
+    /// Adds the live flow's manual components and settings to `flow`.
+    fn merged(&self, flow: &Value) -> Result<Value, Box<Finding>> {
+        let Some((_, live)) = &self.group else { return Ok(flow.clone()) };
+        nifi::merge(flow, live, &flow::is_manual_property)
+            .map_err(|lost| ADDED.holds(&self.pipeline.name, false).is(lost.join(", ")).into())
+    }
+
+    /// Returns the names of the groups outside the pipeline's that use its parameter context.
+    fn other_users_of_context(&self) -> Vec<&str> {
+        let group = self.group.as_ref().map(|(id, _)| id.as_str());
+        self.context.as_ref().map(|context| context.users_outside(group)).unwrap_or_default()
+    }
+
+    fn decide(&self, secrets: Secrets) -> cli::Result<Plan> {
+        let name = &self.pipeline.name;
+        let mut parameters =
+            parameters::updates(&self.pipeline, &self.wanted, self.context.as_ref(), secrets)?;
+        let mut findings = Vec::new();
+        if self.group.as_ref().is_some_and(|(_, live)| !flow::is_rendered_for(live, name)) {
+            findings.push(OTHER_GROUP.holds(name, false));
         }
-        Ok((context, set))
-    }
+        let flow = self.merged(&self.wanted).unwrap_or_else(|finding| {
+            findings.push(*finding);
+            self.wanted.clone()
+        });
+        let Some(context) = &self.context else { return Ok(Plan { flow, parameters, findings }) };
 
-    /// What this machine alone knows: addresses and secrets the document only names.
-    fn known(&self, there: &BTreeMap<String, Value>, renew: bool) -> cli::Result<BTreeMap<String, String>> {
-        let mut known = BTreeMap::new();
-        let has = |name: &str| !renew && there.get(name).is_some_and(|one| !one["value"].is_null());
-        let contexts = self.wanted["parameterContexts"][&self.pipeline.name]["parameters"].to_string();
-        let used = |name: &str| contexts.contains(&format!("\"name\":{}", Value::from(name)));
-        for (name, database) in &self.pipeline.databases {
-            if !used(&format!("{name}.url")) {
+        // Users may create the context beforehand to hold the secrets, and may use ours in their own groups.
+        let others = self.other_users_of_context();
+        let is_foreign = match self.group {
+            Some(_) => others.contains(&name.as_str()),
+            None => !others.is_empty() || context.description != flow::COMMENT,
+        };
+        let overwritten =
+            parameters.iter().filter(|(_, update)| !parameters::value(update.before.as_ref()).is_null());
+        let overwritten: Vec<_> = overwritten.map(|(name, _)| name.as_str()).collect();
+        if is_foreign && !overwritten.is_empty() {
+            findings.push(
+                OTHER_CONTEXT.holds(name, false).is(format!("other values of {}", overwritten.join(", "))),
+            );
+        }
+
+        let (rendered, text) =
+            (parameters::rendered(&self.wanted, &self.pipeline), flow["flowContents"].to_string());
+        for (parameter, live) in context.parameters.iter().filter(|(_, live)| parameters::is_rendered(live)) {
+            let is_referenced =
+                ["#{", "#{'"].iter().any(|start| text.contains(&format!("{start}{parameter}")));
+            if rendered.contains_key(parameter.as_str()) || is_referenced || !others.is_empty() {
                 continue;
             }
-            if let Some(place) = place::elsewhere(&database.url) {
-                let wrong = |why| Error::invalid(format!("reading databases.{name}.url"), why);
-                let values = place::address(&cli::secret(&place)?).map_err(wrong)?;
-                known.extend(place::ADDRESS.into_iter().map(|what| format!("{name}.{what}")).zip(values));
-            }
-            let password = format!("{name}.password");
-            if let Some(place) = database.password.as_ref().filter(|_| !has(&password)) {
-                known.insert(password, cli::secret(place)?);
+            if parameters::holds_secret(live) {
+                findings.push(LEFT_OVER.found(&format!("parameter {parameter} of {name}"), Status::Warn));
+            } else {
+                parameters.insert(
+                    parameter.clone(),
+                    Update { before: Some(parameters::writable(live)), after: None },
+                );
             }
         }
-        let security = self.pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
-        if let Some(place) = security.filter(|_| !has("kafka.security.protocol")) {
-            let wrong = |why| Error::invalid(format!("reading the settings {place}"), why);
-            known.extend(place::settings(&cli::secret(place)?).map_err(wrong)?);
-        }
-        Ok(known)
+        Ok(Plan { flow, parameters, findings })
     }
 
-    /// What is to be changed: one record for each source, what they share, and the parameters.
-    fn changes(&self, parameters: &[Value]) -> Vec<Change> {
-        let (before, after) = (self.there(), nifi::lines(&self.wanted, &self.defaults));
+    /// Returns one record for each source, one for what they share, and one for the parameters.
+    fn changes(&self, plan: &Plan) -> Vec<Change> {
+        let observed = self.observed();
         let part = |line: &str| line.split_once('/').map_or(String::new(), |(group, _)| format!("/{group}"));
         let mut parts: BTreeMap<String, [String; 2]> = BTreeMap::new();
-        for (at, lines) in [before, after].into_iter().enumerate() {
+        for (at, lines) in [&observed.lines, &observed.lines_of(Some(&plan.flow))].into_iter().enumerate() {
             for (name, value) in lines {
-                parts.entry(part(&name)).or_default()[at] += &format!("{name}: {value}\n");
+                parts.entry(part(name)).or_default()[at] += &format!("{name}: {value}\n");
             }
         }
         let name = &self.pipeline.name;
-        let mut changes: Vec<_> = parts
-            .into_iter()
-            .filter_map(|(part, [old, new])| change(format!("{name}{part}"), &old, &new))
-            .collect();
-        let shown = |one: &Value| {
-            let secret = one["sensitive"] == true;
-            let value = if secret { "(secret)" } else { one["value"].as_str().unwrap_or_default() };
-            format!("{}: {value}\n", one["name"].as_str().unwrap_or_default())
-        };
-        let set: String = parameters.iter().map(shown).collect();
-        changes.extend(change(format!("parameters of {name}"), "", &set));
-        changes
+        let flow =
+            parts.into_iter().filter_map(|(part, [old, new])| change(format!("{name}{part}"), &old, &new));
+        flow.chain(self.parameter_change(&plan.parameters)).collect()
     }
 
-    pub(crate) fn plan(&self, renew: bool, out: &mut Out) -> cli::Result {
-        let changes = self.changes(&self.parameters(renew)?.1);
+    fn parameter_change(&self, updates: &Updates) -> Option<Change> {
+        let mut texts = [Lines::new(), Lines::new()];
+        for (name, update) in updates {
+            let (before, after) =
+                (parameters::shown(update.before.as_ref()), parameters::shown(update.after.as_ref()));
+            // A renewed secret looks the same before and after.
+            texts[0].extend(
+                before.filter(|before| Some(before) != after.as_ref()).map(|text| (name.clone(), text)),
+            );
+            texts[1].extend(after.map(|text| (name.clone(), text)));
+        }
+        change(format!("parameters of {}", self.pipeline.name), &text(&texts[0]), &text(&texts[1]))
+    }
+
+    pub(crate) fn plan(&self, secrets: Secrets, out: &mut Out) -> cli::Result {
+        let plan = self.decide(secrets)?;
+        if out.findings(&plan.findings)? == Answer::No {
+            return Ok(Answer::No);
+        }
+        let changes = self.changes(&plan);
         changes.iter().try_for_each(|change| out.emit(change))?;
         Ok(Answer::from(changes.is_empty()))
     }
 
-    pub(crate) fn apply(&mut self, renew: bool, keep: &Path, out: &mut Out) -> cli::Result {
-        let (context, parameters) = self.parameters(renew)?;
-        let changes = self.changes(&parameters);
-        if changes.is_empty() {
-            return Ok(Answer::Yes);
-        }
-        let doing = format!("changing {}", self.pipeline.name);
-        let place = Place::of(keep, &self.pipeline.name, &self.within);
-        let before = self.group.as_ref().map(|(_, there)| there.clone());
-        let found = Kept { before, had_parameters: context.is_some(), ..Kept::default() };
-        let found = place.found(found, &self.there(), &self.defaults);
-        let mut kept = Kept { wanted: Some(self.wanted.clone()), ..found };
-        place.begin(&kept)?;
-        if let Some(context) = &context {
-            // The flow that comes may name them.
-            self.set(context, &parameters).doing(&doing)?;
-        }
-        let group = match &self.group {
-            Some((group, _)) => {
-                if nifi::lines(&self.wanted, &self.defaults) != self.there() {
-                    self.api.replace(group, &self.wanted).doing(&doing)?;
-                }
-                group.clone()
-            }
-            None => self.api.create(&self.within, &self.pipeline.name, &self.wanted).doing(&doing)?,
-        };
-        if context.is_none() {
-            let made = self.api.parameters(&self.pipeline.name).doing(&doing)?;
-            let (context, _) = made.ok_or_else(|| Error::unavailable(&doing, "its parameters are gone"))?;
-            self.set(&context, &parameters).doing(&doing)?;
-        }
-        self.look(group)?;
-        (kept.after, kept.wanted) = (self.there(), None);
-        place.finish(&kept)?;
-        changes.iter().try_for_each(|change| out.emit(change))?;
-        Ok(Answer::Yes)
-    }
-
-    fn set(&self, context: &str, parameters: &[Value]) -> nifi::Result<()> {
-        if parameters.is_empty() { Ok(()) } else { self.api.set_parameters(context, parameters) }
-    }
-
     pub(crate) fn diff(&self, out: &mut Out) -> cli::Result {
-        let (ours, there) = (nifi::lines(&self.wanted, &self.defaults), self.there());
+        let (plan, observed) = (self.decide(Secrets::None)?, self.observed());
+        let (mut ours, mut there) = (observed.lines_of(Some(&plan.flow)), observed.lines);
+        for (name, update) in &plan.parameters {
+            let line = |parameter: Option<&Value>| {
+                parameters::shown(parameter).map(|text| (format!("parameters.{name}"), text))
+            };
+            ours.extend(line(update.after.as_ref()));
+            there.extend(line(update.before.as_ref()));
+        }
         let mut paths: Vec<_> = ours.keys().chain(there.keys()).collect();
         paths.sort();
         paths.dedup();
-        let mut same = true;
+        let mut same = out.findings(plan.findings.iter().filter(|finding| finding.is_bad()))? == Answer::Yes;
         for path in paths.into_iter().filter(|path| ours.get(*path) != there.get(*path)) {
             same = false;
             let (before, after) = (ours.get(path).cloned(), there.get(path).cloned());
@@ -265,40 +221,155 @@ impl<'a> Site<'a> {
         Ok(Answer::from(same))
     }
 
-    /// Puts back what the last apply found.
-    pub(crate) fn undo(&mut self, keep: &Path, out: &mut Out) -> cli::Result {
+    pub(crate) fn apply(&mut self, secrets: Secrets, keep: &Path, out: &mut Out) -> cli::Result {
+        let plan = self.decide(secrets)?;
+        if out.findings(&plan.findings)? == Answer::No {
+            return Ok(Answer::No);
+        }
+        let changes = self.changes(&plan);
         let place = Place::of(keep, &self.pipeline.name, &self.within);
-        let doing = format!("undoing the change of {}", self.pipeline.name);
-        let there = self.there();
-        let Some(kept) = place.last(&there, &self.defaults)? else {
-            cli::warn_hint(
-                format!("{doing}: changed_since: the flow was changed by another user"),
+        let url = self.server.url()?;
+        let unfinished = place.unfinished(&self.observed()).filter(|kept| kept.is_for(&url));
+        if changes.is_empty() && unfinished.is_none() {
+            return Ok(Answer::Yes);
+        }
+        let mut kept = unfinished.unwrap_or_else(|| Kept {
+            before: self.group.as_ref().map(|(_, live)| nifi::rendered_part(live)),
+            had_parameters: self.context.is_some(),
+            url: Some(url),
+            ..Kept::default()
+        });
+        if !changes.is_empty() {
+            kept.add(&plan.flow, &plan.parameters);
+            place.begin(&kept)?;
+            let wanted = self.wanted.clone();
+            self.converge(&wanted, &plan.parameters)?;
+        }
+        (kept.after, kept.wanted) = (self.observed().lines, None);
+        place.finish(&kept)?;
+        changes.iter().try_for_each(|change| out.emit(change))?;
+        let left = self.changes(&self.decide(Secrets::Missing)?);
+        out.findings(left.iter().map(|change| INEFFECTIVE.holds(&change.target, false)))
+    }
+
+    /// Writes a flow and its parameters, and reads them back. Parameters exist before the flow that uses
+    /// them, and are deleted after it.
+    fn converge(&mut self, flow: &Value, updates: &Updates) -> cli::Result<()> {
+        let doing = format!("changing {}", self.pipeline.name);
+        let had_context = self.context.is_some();
+        self.write_parameters(updates, |update| update.after.is_some())?;
+        let group = if let Some(group) = self.group_id() {
+            let merged = self.merged(flow).map_err(|finding| Error::invalid(&doing, finding.why))?;
+            let observed = self.observed();
+            if observed.lines_of(Some(&merged)) != observed.lines {
+                self.api.replace(&group, &merged).doing(&doing)?;
+            }
+            group
+        } else {
+            self.api.create(&self.within, &self.pipeline.name, flow).doing(&doing)?
+        };
+        self.refresh(Some(group))?;
+        self.write_parameters(updates, |update| !had_context || update.after.is_none())
+    }
+
+    fn write_parameters(&mut self, updates: &Updates, is_due: impl Fn(&Update) -> bool) -> cli::Result<()> {
+        let due = updates.iter().filter(|(_, update)| is_due(update));
+        let requests: Vec<_> =
+            due.map(|(name, update)| parameters::request(name, update.after.as_ref())).collect();
+        let Some(context) = self.context.as_ref().filter(|_| !requests.is_empty()) else { return Ok(()) };
+        self.api.set_parameters(&context.id, &requests).doing(format!("changing {}", self.pipeline.name))?;
+        self.refresh(self.group_id())
+    }
+
+    /// Restores what the last apply found.
+    pub(crate) fn undo(&mut self, keep: &Path, out: &mut Out) -> cli::Result {
+        let name = self.pipeline.name.clone();
+        let place = Place::of(keep, &name, &self.within);
+        let mut refuse = |error: &str, why: &str, hint: &str| -> cli::Result {
+            cli::warn_hint(format!("undoing the change of {name}: {error}: {why}"), hint);
+            Steps::new(out).failed("undo", error)?;
+            Ok(Answer::No)
+        };
+        let same_options = "give undo the same --url and --within as apply";
+        if place.is_only_for_other_parents() {
+            return refuse(
+                "other-target",
+                "the last apply changed another NiFi or parent group",
+                same_options,
+            );
+        }
+        let Some(kept) = place.last(&self.observed())? else {
+            return refuse(
+                "changed_since",
+                "the flow was changed by another user",
                 "nifi-flow diff shows the change",
             );
-            return Ok(Answer::No);
         };
-        let (group, _) = self.group.clone().ok_or_else(|| Error::invalid(&doing, "it no longer exists"))?;
-        let lines = |lines: &BTreeMap<String, String>| -> String {
-            lines.iter().map(|(name, value)| format!("{name}: {value}\n")).collect()
-        };
-        let after = if let Some(before) = &kept.before {
-            self.api.replace(&group, before).doing(&doing)?;
-            self.look(group)?;
-            self.there()
-        } else {
-            self.api.delete(&group).doing(&doing)?;
-            let context = self.api.parameters(&self.pipeline.name).doing(&doing)?;
-            if let Some((context, _)) = context.filter(|_| !kept.had_parameters) {
-                self.api.delete_parameters(&context).doing(&doing)?;
-            }
-            BTreeMap::new()
-        };
-        place.forget(&kept)?;
-        if let Some(change) = change(self.pipeline.name.clone(), &lines(&there), &lines(&after)) {
-            out.emit(&change)?;
+        if !kept.is_for(&self.server.url()?) {
+            let why = format!("the last apply changed {}", kept.url.unwrap_or_default());
+            return refuse("other-target", &why, same_options);
         }
+        let added = match (&kept.before, &self.group) {
+            (Some(before), _) => self.merged(before).err().and_then(|finding| finding.current),
+            (None, Some((_, live))) => Some(nifi::added_components(&live["flowContents"]).join(", ")),
+            (None, None) => None,
+        };
+        if let Some(added) = added.filter(|added| !added.is_empty()) {
+            return refuse(
+                "changed_since",
+                &format!("a user has added {added}"),
+                "move or delete that in NiFi",
+            );
+        }
+
+        let there = self.observed().lines;
+        // Parameters that another group has begun to use stay when their flow is deleted.
+        let is_shared = kept.before.is_none() && !self.other_users_of_context().is_empty();
+        let reverts = if is_shared { Updates::new() } else { kept.reverts(&self.observed()) };
+        match kept.before.clone() {
+            Some(mut before) => {
+                if kept.url.is_some() {
+                    // NiFi would add the snapshot's parameters, also those that users have deleted since.
+                    before["parameterContexts"] = serde_json::json!({});
+                }
+                self.converge(&before, &reverts)?;
+            }
+            None => self.remove(kept.had_parameters, &reverts)?,
+        }
+        let observed = self.observed();
+        let flow = change(name.clone(), &text(&there), &text(&observed.lines));
+        flow.into_iter().chain(self.parameter_change(&reverts)).try_for_each(|change| out.emit(&change))?;
+        let restored =
+            kept.before.as_ref().map(|before| self.merged(before).unwrap_or_else(|_| before.clone()));
+        if observed.lines_of(restored.as_ref()) != observed.lines
+            || !is_shared && !kept.reverts(&observed).is_empty()
+        {
+            return out.findings([INEFFECTIVE.holds(&name, false)]);
+        }
+        place.forget(&kept)?;
         Ok(Answer::Yes)
     }
+
+    /// Deletes the group, and its parameter context unless that was there before or holds more now.
+    fn remove(&mut self, had_context: bool, reverts: &Updates) -> cli::Result<()> {
+        let doing = format!("undoing the change of {}", self.pipeline.name);
+        if let Some(group) = self.group_id() {
+            self.api.delete(&group).doing(&doing)?;
+            self.refresh(None)?;
+        }
+        let Some(context) = self.context.as_ref().filter(|_| self.other_users_of_context().is_empty()) else {
+            return Ok(());
+        };
+        if had_context || !context.parameters.values().all(parameters::is_rendered) {
+            return self.write_parameters(reverts, |_| true);
+        }
+        self.api.delete_parameters(&context.id).doing(&doing)?;
+        self.refresh(None)
+    }
+}
+
+fn text(lines: &Lines) -> String {
+    lines.iter().flat_map(|(name, value)| [name, ": ", value, "\n"]).collect()
 }
 
 fn change(target: String, old: &str, new: &str) -> Option<Change> {

@@ -9,7 +9,7 @@ use process::Stop;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
-use crate::site::Server;
+use crate::server::Server;
 
 /// How much of the time for a run is for stopping it. Who is told to end has ten seconds.
 const STOPPING: Duration = Duration::from_secs(8);

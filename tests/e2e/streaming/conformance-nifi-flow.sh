@@ -1,0 +1,11 @@
+#!/bin/bash
+# nifi-flow keeps the laws of changing commands with a real NiFi.
+# Weight: 1.25
+# Needs: need_nifi
+. "$(dirname "$0")/../lib.sh"
+uses oracles nifi
+need_nifi || skip "NiFi is missing"
+trap 'status=$?; nifi_down "$WORK/nifi"; story_end $status' EXIT
+
+nifi_up "$WORK/nifi" || fail "NiFi does not start"
+conformance nifi-flow

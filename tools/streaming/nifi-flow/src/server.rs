@@ -1,0 +1,80 @@
+//! The options that locate a NiFi.
+
+use std::path::PathBuf;
+use std::time::Instant;
+
+use clap::Args as Group;
+use cli::{Context, Error};
+use http::{Identity, Token, Trust};
+use nifi::Api;
+
+/// Where it is, and who we are there.
+#[derive(Group)]
+pub(crate) struct Server {
+    /// URL of NiFi, with scheme and port
+    #[arg(long, value_name = "URL")]
+    url: String,
+    /// File with the token
+    #[arg(long, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// Client certificate
+    #[arg(long, visible_alias = "cert-file", value_name = "FILE", requires = "key")]
+    certificate: Option<PathBuf>,
+    /// Private key of the client certificate
+    #[arg(long, visible_alias = "key-file", value_name = "FILE", requires = "certificate")]
+    key: Option<PathBuf>,
+    /// Trust only the CA certificates in FILE [default: the system's]
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// Parent process group of the flow [default: the root group]
+    #[arg(long, value_name = "ID", value_parser = id)]
+    pub(crate) within: Option<String>,
+    /// Time limit
+    #[arg(long, value_name = "TIME", default_value = "5m")]
+    timeout: cli::Duration,
+}
+
+fn id(text: &str) -> Result<String, &'static str> {
+    let is_id = text.len() == 36 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+    if is_id { Ok(text.to_owned()) } else { Err("not an identifier of NiFi, 36 digits and hyphens") }
+}
+
+impl Server {
+    pub(crate) fn url(&self) -> cli::Result<String> {
+        Ok(cli::url(&self.url)?.trim_end_matches('/').to_owned())
+    }
+
+    pub(crate) fn api(&self) -> cli::Result<Api> {
+        let url = self.url()?;
+        let trust = self.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
+        let identity = match (&self.certificate, &self.key) {
+            (Some(certificate), Some(key)) => {
+                Some(Identity::files(certificate, key).doing("reading the client certificate")?)
+            }
+            _ => None,
+        };
+        let options = http::Options {
+            trust: trust.unwrap_or_default(),
+            identity,
+            token: self.token_file.clone().map(Token::File),
+            ..http::Options::default()
+        };
+        let client = http::Client::new(&options).doing("using the certificates")?;
+        Ok(Api::new(client, &url, Instant::now() + *self.timeout))
+    }
+
+    /// The API, and the group of this name.
+    pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
+        let api = self.api()?;
+        let (_, group) = api.find(self.within.as_deref(), name).doing(self.asking())?;
+        let missing = || {
+            Error::invalid(self.asking(), format!("it has no group {name}"))
+                .hint("nifi-flow apply creates it")
+        };
+        Ok((api, group.ok_or_else(missing)?))
+    }
+
+    pub(crate) fn asking(&self) -> String {
+        format!("asking {}", self.url)
+    }
+}
