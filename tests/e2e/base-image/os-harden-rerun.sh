@@ -88,6 +88,13 @@ put ./rules.yaml 'version: 1' 'rules:' '- {id: low, why: a, sysctl: {key: vm.a, 
 audit late low,high --rules rules.yaml
 expect 1 os-harden apply --root late found
 says 'map(select(.record == "finding").check) == ["low"]'
+put late/usr/sbin/sshd OpenSSH_8.4p1
+put late/etc/ssh/sshd_config 'ChallengeResponseAuthentication yes' 'AllowUsers kim'
+put ./rules.yaml 'version: 1' 'rules: [{id: users, why: a, sshd: {keyword: AllowUsers, is: lee}}]'
+audit late sshd-keyboard,users --rules rules.yaml
+expect 1 os-harden apply --root late found
+says 'map(select(.record == "finding").check) == ["users"]'
+[ "$(head -1 late/etc/ssh/sshd_config)" = 'ChallengeResponseAuthentication no' ] || fail "$(cat late/etc/ssh/sshd_config)"
 proved "status 0 means that the fixes are in effect, and what is left is named"
 
 for tree in one two; do system $tree && put $tree/etc/login.defs 'UMASK 022' && put $tree/usr/bin/crontab ''; done

@@ -100,8 +100,9 @@ pub fn first<'a>(lines: &'a [Line], keyword: &str) -> Option<&'a Line> {
         "strictmodes",
         "usepam",
     ];
+    let keyword = today(keyword);
     let mut all = lines.iter().filter(|line| line.is_for_all() && line.keyword == keyword);
-    let matched = all.clone().find(|line| line.only.is_some() && !FIXED.contains(&keyword));
+    let matched = all.clone().find(|line| line.only.is_some() && !FIXED.contains(&keyword.as_str()));
     matched.or_else(|| all.next())
 }
 

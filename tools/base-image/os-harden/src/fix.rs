@@ -137,7 +137,11 @@ fn set_parameter(tree: &mut Staged, key: &str, requirement: &Requirement) -> Res
 
 /// Writes to a file that is read first; where none is included, to the top of the daemon's own.
 fn set_keyword(tree: &mut Staged, keyword: &str, value: &str, requirement: &Requirement) -> Result<()> {
-    if !requirement.accepts(value) {
+    // The lines of these lists add up, so another one would admit more users.
+    let lower = keyword.to_lowercase();
+    let is_extension = ["allowusers", "allowgroups"].contains(&lower.as_str())
+        && sshd::first(&hardening::sshd::read(tree)?, &lower).is_some();
+    if is_extension || !requirement.accepts(value) {
         return Ok(());
     }
     let mut with_drop_in = tree.clone();
@@ -149,7 +153,7 @@ fn set_keyword(tree: &mut Staged, keyword: &str, value: &str, requirement: &Requ
         tree.edit(sshd::CONFIG[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
     }
     loop {
-        match sshd::first(&hardening::sshd::read(tree)?, &keyword.to_lowercase()) {
+        match sshd::first(&hardening::sshd::read(tree)?, &lower) {
             Some(line) if !requirement.accepts(&line.value) => {
                 tree.edit(&line.file, 0o600, |text| edit::comment(text, line.number))?;
             }

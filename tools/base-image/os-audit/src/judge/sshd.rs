@@ -26,6 +26,10 @@ pub(super) fn look(keyword: &str, expected: &Expected, facts: &Facts) -> Result<
     };
     // What is compiled in has none of the ciphers anybody forbids, or the rule names a default.
     let default = default.or_else(|| (!expected.without.is_empty()).then_some(""));
+    // Before OpenSSH 8.7, the older keyword switches the method on again.
+    let is_overridden =
+        lower == "kbdinteractiveauthentication" && daemon.version.is_some_and(|version| version < (8, 7));
+    let keyword = if is_overridden { "ChallengeResponseAuthentication" } else { keyword };
     let accepted = Some(expected.accepted());
     let remedy = expected.target().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value, accepted });
     let mut found = value(expected, line.map(|line| line.value.as_str()), default).mended_by(remedy);

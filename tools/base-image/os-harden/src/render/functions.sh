@@ -192,9 +192,9 @@ sshd_lines() (
   KEY=$2 awk -v scope="$3" '
     { sub(/^[ \t]+/, ""); sub(/([ \t]+#.*|[ \t\r]+)$/, ""); gsub(/"/, ""); name = $0; sub(/[ \t=].*/, "", name) }
     { value = substr($0, length(name) + 1); sub(/^[ \t]*=?[ \t]*/, "", value); name = tolower(name) }
-    name == "challengeresponseauthentication" { name = "kbdinteractiveauthentication" }
+    { key = tolower(ENVIRON["KEY"]); sub(/^challengeresponse/, "kbdinteractive", key); sub(/^challengeresponse/, "kbdinteractive", name) }
     name == "match" { scope = tolower(value) == "all" }
-    scope && (name == "include" || name == tolower(ENVIRON["KEY"])) { print scope, NR, name, value }' <"$1" |
+    scope && (name == "include" || name == key) { print scope, NR, name, value }' <"$1" |
     while read -r scope number name value; do
       if [ "$name" != include ]; then printf '%s\t%s\t%s\t%s\n' "$scope" "$number" "$1" "$value"; continue; fi
       printf '%s\n' "$value" | tr -s ' \t' '\n' | while read -r pattern; do
