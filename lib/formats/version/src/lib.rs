@@ -31,6 +31,7 @@ mod composer;
 mod constraint;
 mod deb;
 mod gem;
+mod incomplete;
 mod maven;
 mod number;
 mod pypi;
@@ -45,6 +46,7 @@ use records::PackageType;
 use semver::Semver;
 
 pub use constraint::Constraint;
+pub use incomplete::is_incomplete;
 pub use triple::Triple;
 
 /// No package's version is longer, in bytes; what is longer is hostile.
