@@ -7,11 +7,36 @@ use yaml_edit::{Edits, Node, Stream, Style, Value};
 
 use crate::image::{self, At, Kind, Part};
 use crate::path::{Lost, Path, Step, escaped};
+use crate::{readers, unset};
+
+/// A value of `--set` or `--set-literal`.
+#[derive(Clone, Debug)]
+pub(crate) struct Assignment {
+    pub(crate) path: Path,
+    pub(crate) text: String,
+    /// Whether the text is meant as it is, however incomplete it looks.
+    pub(crate) is_literal: bool,
+}
+
+impl Assignment {
+    /// Refuses a text that is the likely result of an unset variable. `old` is the value that it replaces.
+    pub(crate) fn check(&self, old: Option<&str>) -> cli::Result<()> {
+        let Self { path, text, is_literal } = self;
+        let why = match text.trim() {
+            _ if *is_literal => return Ok(()),
+            "" => "the value is empty".to_owned(),
+            _ if unset::lacks_part(path, old, text) => format!("`{text}` is incomplete"),
+            _ => return Ok(()),
+        };
+        Err(Error::invalid(format!("reading --set {path}"), format!("{why}: is a variable unset?"))
+            .hint(format!("if you mean it, use --set-literal {path}={text}")))
+    }
+}
 
 /// All that is wanted of files that hold values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Wishes {
-    pub(crate) sets: Vec<(Path, String)>,
+    pub(crate) sets: Vec<Assignment>,
     pub(crate) images: Vec<Reference>,
     /// Policies of Flux, and the image each of them has chosen.
     pub(crate) policies: Vec<(String, Reference)>,
@@ -35,11 +60,13 @@ pub(crate) struct Editor<'s, 't> {
     stream: &'s Stream<'t>,
     edits: Edits<'s, 't>,
     values: Vec<ChartValue>,
+    /// The offsets of the values that this run empties.
+    cleared: Vec<usize>,
 }
 
 impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn new(file: &'s str, stream: &'s Stream<'t>) -> Self {
-        Self { file, stream, edits: Edits::of(stream), values: Vec::new() }
+        Self { file, stream, edits: Edits::of(stream), values: Vec::new(), cleared: Vec::new() }
     }
 
     fn doing(&self) -> String {
@@ -49,9 +76,19 @@ impl<'s, 't> Editor<'s, 't> {
     /// Gives a version another text. What every reader takes for this text already stays.
     pub(crate) fn put(&mut self, path: &Path, node: &Node, text: &str) -> cli::Result<()> {
         let before = self.edits.len();
-        self.edits.set_text(node, text).doing(self.doing())?;
+        if self.is_json_literal(node) {
+            self.edits.replace(node.range.clone(), yaml_edit::quoted(text));
+        } else {
+            self.edits.set_text(node, text).doing(self.doing())?;
+        }
         self.note(path, node, text, before);
         Ok(())
+    }
+
+    /// Whether this is a number, boolean or null of a JSON file, where a text always needs quotes.
+    fn is_json_literal(&self, node: &Node) -> bool {
+        matches!(node.value, Value::Scalar(_, Style::Plain))
+            && serde_json::from_str::<serde_json::Value>(self.stream.text).is_ok()
     }
 
     fn note(&mut self, path: &Path, node: &Node, text: &str, before: usize) {
@@ -68,8 +105,8 @@ impl<'s, 't> Editor<'s, 't> {
 
     /// Fulfils what this file can, and notes it.
     pub(crate) fn fulfil(&mut self, wishes: &Wishes, found: &mut Found) -> cli::Result<()> {
-        for (number, (path, text)) in wishes.sets.iter().enumerate() {
-            found.sets[number] |= self.set(path, text)?;
+        for (number, assignment) in wishes.sets.iter().enumerate() {
+            found.sets[number] |= self.set(assignment)?;
         }
         for (number, image) in wishes.images.iter().enumerate() {
             found.images[number] |= self.image(image, wishes.all)?;
@@ -80,7 +117,10 @@ impl<'s, 't> Editor<'s, 't> {
         Ok(())
     }
 
-    fn set(&mut self, path: &Path, text: &str) -> cli::Result<bool> {
+    fn set(&mut self, assignment: &Assignment) -> cli::Result<bool> {
+        let Assignment { path, text, .. } = assignment;
+        // Helm reads numbers as floats, and renders 20260131 as 2.0260131e+07.
+        let is_long_version = unset::is_version_key(path) && text.len() > 6 && text.parse::<u64>().is_ok();
         let mut there = false;
         for document in &self.stream.documents {
             let node = match parameter(&document.root, path) {
@@ -89,9 +129,18 @@ impl<'s, 't> Editor<'s, 't> {
             };
             match node {
                 Ok(node) => {
-                    let before = self.edits.len();
-                    self.edits.set_alike(node, text).doing(format!("editing {}: {path}", self.file))?;
-                    self.note(path, node, text, before);
+                    assignment.check(node.text())?;
+                    if text.is_empty() {
+                        self.cleared.push(node.range.start);
+                    }
+                    let is_text = || serde_json::from_str::<serde_json::Value>(text).is_err();
+                    if is_long_version || self.is_json_literal(node) && is_text() {
+                        self.put(path, node, text)?;
+                    } else {
+                        let before = self.edits.len();
+                        self.edits.set_alike(node, text).doing(format!("editing {}: {path}", self.file))?;
+                        self.note(path, node, text, before);
+                    }
                     there = true;
                 }
                 Err(Lost::Missing(..)) => {}
@@ -110,6 +159,9 @@ impl<'s, 't> Editor<'s, 't> {
         };
         if let Some(last) = parameters(&document.root).flat_map(Node::items).last() {
             return self.create_parameter(last, path, text);
+        }
+        if let Some(kind) = readers::rejects_top_level_key(&document.root, path) {
+            return refuse(&format!("the kind {kind} has no such key: give the full path, from spec on"));
         }
         let Err(Lost::Missing(depth, parent)) = path.find(&document.root) else { return Ok(()) };
         let Some(keys) = keys(&path.0[depth..]) else { return refuse("list items cannot be created") };
@@ -220,15 +272,17 @@ impl<'s, 't> Editor<'s, 't> {
     }
 
     fn parts(&mut self, tag: Option<&At>, digest: Option<&At>, image: &Reference) -> cli::Result<()> {
-        let pinned = |node: &Node| node.text().is_some_and(|text| !text.is_empty());
+        let is_pinned = digest.is_some_and(|(_, node)| {
+            node.text().is_some_and(|text| !text.is_empty()) && !self.cleared.contains(&node.range.start)
+        });
         match (digest, image.digest.as_ref().map(ToString::to_string)) {
             (Some((path, node)), Some(digest)) => self.put(path, node, &digest)?,
             // A digest wins over the tag: the old image would run on.
-            (Some((path, node)), None) if pinned(node) => {
+            (Some((path, node)), None) if is_pinned => {
                 let why =
                     format!("line {}: {path} pins the old image, so a new tag has no effect", node.line);
                 return Err(Error::invalid(self.doing(), why).hint(format!(
-                    "give the new digest with --image {image}@sha256:…, or clear it with --set {path}="
+                    "give the new digest with --image {image}@sha256:…, or clear it with --set-literal {path}="
                 )));
             }
             (None, Some(digest)) => {
@@ -252,7 +306,9 @@ impl<'s, 't> Editor<'s, 't> {
                 let text = match part {
                     Part::Whole => image.to_string(),
                     Part::Name => name(image),
-                    Part::Tag => image.tag.clone().unwrap_or_else(|| image.version().to_owned()),
+                    Part::Tag => image.tag.clone().ok_or_else(|| {
+                        Error::invalid(self.doing(), format!("{path} needs a tag, and {image} has none"))
+                    })?,
                     Part::Digest => image.digest.as_ref().map(ToString::to_string).unwrap_or_default(),
                 };
                 self.put(&path, node, &text)?;

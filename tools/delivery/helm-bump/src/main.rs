@@ -39,18 +39,31 @@
 //!
 //! Setting a value with an anchor changes all its aliases. You cannot set a value through an alias.
 //!
+//! # Unset variables
+//! An empty value is refused. So is a version or image with a missing part, such as `v`, `main-`, `null`,
+//! `shop/api:` or `shop/api@`. To set such a value on purpose, use `--set-literal`: `--set-literal image.digest=`.
+//!
+//! # Refused edits
+//! A file that SOPS has encrypted is never changed, since SOPS could no longer decrypt it. Neither is a pod
+//! label that the workload's selector needs. `--create` adds no key beside the `spec` of an `Application`,
+//! `ApplicationSet` or `HelmRelease`.
+//!
 //! # Charts
 //! `--app-version` sets the `appVersion` of `Chart.yaml`. `--bump` raises its `version` once, and only if
 //! something else changes.
 //!
 //! # Exit status
-//! 0 done, or nothing to change; 1 `plan` found changes; 2 invalid argument or file, no such place, or
-//! several such images (`ambiguous`). If a run is killed between two files, run it again to complete it.
+//! 0 done, or nothing to change; 1 `plan` found changes; 2 invalid argument or file, a refused edit, no such
+//! place, or several such images (`ambiguous`). If a run is killed between two files, run it again to
+//! complete it; until then, the file `.Chart.yaml.helm-bump` records that the version has to be raised.
 
 mod chart;
 mod edit;
 mod image;
 mod path;
+mod pending;
+mod readers;
+mod unset;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -62,7 +75,7 @@ use oci::Reference;
 use yaml_edit::Stream;
 
 use crate::chart::Bump;
-use crate::edit::{Editor, Found, Wishes};
+use crate::edit::{Assignment, Editor, Found, Wishes};
 use crate::path::{Lost, Path, Step};
 
 #[derive(Parser)]
@@ -106,6 +119,9 @@ struct Wanted {
     /// Set the value at PLACE; may be repeated
     #[arg(long = "set", value_name = "PLACE=TEXT", value_parser = set)]
     sets: Vec<(Path, String)>,
+    /// Like --set, but TEXT may be empty or look incomplete; may be repeated
+    #[arg(long = "set-literal", value_name = "PLACE=TEXT", value_parser = set)]
+    literals: Vec<(Path, String)>,
     /// Set the tag or digest of this image; may be repeated
     #[arg(long = "image", value_name = "NAME:TAG[@DIGEST]", value_parser = image_of)]
     images: Vec<Reference>,
@@ -119,7 +135,7 @@ struct Wanted {
     #[arg(long)]
     create: bool,
     /// New `appVersion` of the chart
-    #[arg(long, value_name = "VERSION")]
+    #[arg(long, value_name = "VERSION", value_parser = complete_version)]
     app_version: Option<String>,
     /// Raise this part of the chart's own version if anything changes
     #[arg(long, value_name = "PART")]
@@ -134,15 +150,25 @@ fn set(text: &str) -> Result<(Path, String), String> {
     Ok((text[..at].parse()?, text[at + 1..].to_owned()))
 }
 
+const INCOMPLETE: &str = "it is incomplete: is a variable unset?";
+
+fn complete_version(text: &str) -> Result<String, &'static str> {
+    if version::is_incomplete(text) { Err(INCOMPLETE) } else { Ok(text.to_owned()) }
+}
+
 fn image_of(text: &str) -> Result<Reference, String> {
     match Reference::split(text) {
         (_, None, None) => Err(format!("`{text}` has neither a tag nor a digest")),
+        _ if unset::is_incomplete_image(text) => Err(INCOMPLETE.to_owned()),
         _ => text.parse().map_err(|error: oci::Error| error.to_string()),
     }
 }
 
 fn policy(text: &str) -> Result<(String, Reference), String> {
     let (name, image) = text.split_once('=').ok_or("use NAMESPACE:NAME=IMAGE")?;
+    if name.split(':').any(str::is_empty) {
+        return Err(INCOMPLETE.to_owned());
+    }
     Ok((name.to_owned(), image_of(image)?))
 }
 
@@ -159,18 +185,29 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Verb::Plan { wanted, files } => {
-            let edited = changed(wanted, files)?;
+            let mut edited = edit_files(wanted, files)?;
+            edited.retain(Edited::is_changed);
             edited.iter().try_for_each(|file| file.tell(out))?;
             Ok(Answer::from(edited.is_empty()))
         }
         Verb::Apply { wanted, files } => {
-            for file in changed(wanted, files)? {
-                file.write()?;
-                file.tell(out)?;
-            }
+            let edited = edit_files(wanted, files)?;
+            write_all(&edited, wanted.bump.is_some())?;
+            edited.iter().filter(|file| file.is_changed()).try_for_each(|file| file.tell(out))?;
             Ok(Answer::Yes)
         }
     }
+}
+
+/// Writes the files that change, the charts last.
+fn write_all(edited: &[Edited], is_bump: bool) -> cli::Result<()> {
+    let (charts, values): (Vec<_>, Vec<_>) = edited.iter().partition(|file| file.is_chart);
+    if is_bump {
+        let mut raised = charts.iter().filter(|chart| chart.is_changed());
+        raised.try_for_each(|chart| pending::record(&chart.name, &chart.before))?;
+    }
+    values.iter().chain(&charts).filter(|file| file.is_changed()).try_for_each(|file| file.write())?;
+    if is_bump { charts.iter().try_for_each(|chart| pending::clear(&chart.name)) } else { Ok(()) }
 }
 
 const LIMIT_BYTES: u64 = yaml_edit::LIMIT_BYTES as u64;
@@ -182,15 +219,14 @@ fn text_of(file: &Input) -> cli::Result<String> {
         .map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))
 }
 
-/// The files that change; the chart comes first: once the values are so, its version stays.
-fn changed(wanted: &Wanted, files: &[PathBuf]) -> cli::Result<Vec<Edited>> {
+/// Reads and edits the files; the charts come first.
+fn edit_files(wanted: &Wanted, files: &[PathBuf]) -> cli::Result<Vec<Edited>> {
     let read = |path: &PathBuf| {
         let text = text_of(&Input::File(path.clone()))?;
         Ok((path.display().to_string(), text))
     };
     let files = files.iter().map(read).collect::<cli::Result<Vec<_>>>()?;
     let mut edited = wanted.edit(&files)?;
-    edited.retain(|file| file.before != file.after);
     edited.sort_by_key(|file| !file.is_chart);
     Ok(edited)
 }
@@ -206,8 +242,18 @@ struct Edited {
 
 impl Wanted {
     fn edit(&self, files: &[(String, String)]) -> cli::Result<Vec<Edited>> {
+        let given =
+            self.sets.iter().map(|set| (set, false)).chain(self.literals.iter().map(|set| (set, true)));
+        let sets: Vec<_> = given
+            .map(|((path, text), is_literal)| Assignment {
+                path: path.clone(),
+                text: text.clone(),
+                is_literal,
+            })
+            .collect();
+        sets.iter().try_for_each(|assignment| assignment.check(None))?;
         let wishes = Wishes {
-            sets: self.sets.clone(),
+            sets,
             images: self.images.clone(),
             policies: self.policies.clone(),
             all: self.all,
@@ -229,6 +275,9 @@ impl Wanted {
         }
         rest(files, &wishes, &found, &mut edited)?;
         self.charts(&charts, &mut edited)?;
+        for file in edited.iter().filter(|file| file.is_changed()) {
+            readers::check(&file.name, &file.before[file.mark().len()..], file.body())?;
+        }
         Ok(edited)
     }
 
@@ -237,14 +286,14 @@ impl Wanted {
             let why = "--bump and --app-version need the chart's Chart.yaml among the files";
             return Err(Error::invalid("reading arguments", why));
         }
-        let something = edited.iter().any(|file| file.before != file.after);
+        let something = edited.iter().any(Edited::is_changed);
         for (name, text, mark) in charts {
             let stream = Stream::parse(&text[*mark..]).doing(format!("reading {name}"))?;
             let Some(document) = stream.documents.first() else { continue };
             let old = document.root.get("appVersion").and_then(yaml_edit::Node::text);
             let newer = self.app_version.as_deref().is_some_and(|version| old != Some(version));
             let mut editor = Editor::new(name, &stream);
-            let bump = self.bump.filter(|_| something || newer);
+            let bump = self.bump.filter(|_| something || newer || pending::is_recorded(name, text));
             chart::edit(&mut editor, &document.root, self.app_version.as_deref(), bump)?;
             edited.push(Edited::of(name, text, *mark, editor, true)?);
         }
@@ -278,7 +327,7 @@ fn rest(
         return Err(Error::invalid(doing, why));
     }
     let missing = found.sets.iter().zip(&wishes.sets).filter(|(found, _)| !**found);
-    for (_, (path, text)) in missing {
+    for (_, Assignment { path, text, .. }) in missing {
         let Some(file) = edited.first_mut() else {
             return Err(Error::invalid(doing, format!("no file has values for {path}")));
         };
@@ -315,6 +364,10 @@ impl Edited {
         let (after, values) = editor.finish()?;
         let after = format!("{}{after}", &text[..mark]);
         Ok(Self { name: name.to_owned(), before: text.to_owned(), after, values, is_chart })
+    }
+
+    fn is_changed(&self) -> bool {
+        self.before != self.after
     }
 
     /// Where it names an image without a tag.

@@ -1,0 +1,52 @@
+//! Refuses edits that are valid YAML, but that the file's real reader would reject or ignore.
+
+use cli::Error;
+use yaml_edit::{Node, Stream};
+
+use crate::path::{Path, Step};
+
+/// Checks a changed file.
+pub(crate) fn check(name: &str, before: &str, after: &str) -> cli::Result<()> {
+    let doing = format!("editing {name}");
+    if yaml_edit::is_sops_encrypted(before) {
+        return Err(Error::invalid(doing, "it is encrypted by SOPS, which cannot decrypt it after any edit")
+            .hint("use `sops set`, or keep the value in a plain values file"));
+    }
+    if let Some(label) = unmatched_selectors(after).into_iter().next()
+        && unmatched_selectors(before).is_empty()
+    {
+        return Err(Error::invalid(doing, format!("the selector would not match the pod label {label}"))
+            .hint("a workload's selector cannot be changed: use a label that it does not select"));
+    }
+    Ok(())
+}
+
+/// Returns the labels in which a workload's selector and pod template differ.
+fn unmatched_selectors(text: &str) -> Vec<String> {
+    if !text.contains("matchLabels") {
+        return Vec::new();
+    }
+    let Ok(stream) = Stream::parse(text) else { return Vec::new() };
+    let mut unmatched = Vec::new();
+    for root in stream.documents.iter().map(|document| &document.root) {
+        let selector = root.at(&["spec", "selector", "matchLabels"]);
+        let (Some(selector), Some(labels)) = (selector, root.at(&["spec", "template", "metadata", "labels"]))
+        else {
+            continue;
+        };
+        for (key, value) in selector.entries() {
+            let label = key.text().and_then(|key| labels.get(key)?.text());
+            if label.zip(value.text()).is_some_and(|(label, value)| label != value) {
+                unmatched.extend(key.text().map(str::to_owned));
+            }
+        }
+    }
+    unmatched
+}
+
+/// Returns the kind of a document that keeps Helm values below `spec`, if `path` would add a key beside it.
+pub(crate) fn rejects_top_level_key<'n>(root: &'n Node, path: &Path) -> Option<&'n str> {
+    let kind = root.get("apiVersion").and(root.get("kind")).and_then(Node::text)?;
+    let is_known = matches!(path.0.first(), Some(Step::Key(key)) if key == "spec" || key == "metadata");
+    (["Application", "ApplicationSet", "HelmRelease"].contains(&kind) && !is_known).then_some(kind)
+}
