@@ -3,6 +3,7 @@
 FOLDER/GROUP/NAME.git is at /GROUP/NAME.git, served by `git http-backend`; whoever does not say who he is gets 401.
 Each FAULT answers one push before the repository sees it, or after: a status, `late` (the push is taken, and
 the connection cut before the answer), or `race`, by which a merge request is opened while somebody asks for it.
+A PUT of {"state_event": "close"} or "merge" ends a merge request, and leaves the repository as it is.
 """
 
 import base64
@@ -23,6 +24,14 @@ def open_request(project: str, wanted: dict) -> dict:
     url = f"http://127.0.0.1:{PORT}/{project}/-/merge_requests/{number}"
     REQUESTS.append({**wanted, "iid": number, "project": project, "state": "opened", "web_url": url})
     return REQUESTS[-1]
+
+
+def shown(request: dict) -> dict:
+    """The `sha` of a merge request follows its branch only while it is open."""
+    if request["state"] == "opened":
+        words = ["git", "-C", f"{FOLDER}/{request['project']}.git", "rev-parse", "-q", "--verify", f"refs/heads/{request['source_branch']}"]
+        request["sha"] = subprocess.run(words, check=False, capture_output=True, text=True).stdout.strip()
+    return request
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -95,22 +104,29 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.give(401, {"message": "401 Unauthorized"})
         project, _, what = url.path.removeprefix("/api/v4/projects/").partition("/")
         project = urllib.parse.unquote(project)
+        what, _, number = what.partition("/")
         if what != "merge_requests" or not os.path.isdir(f"{FOLDER}/{project}.git"):
             return self.give(404, {"message": "404 Project Not Found"})
         wanted = json.loads(content) if content else dict(urllib.parse.parse_qsl(url.query))
+        if self.command == "PUT":
+            request = shown(REQUESTS[int(number) - 1])
+            request["state"] = {"close": "closed", "merge": "merged"}[wanted["state_event"]]
+            return self.give(200, request)
         if self.command == "POST" and FAULTS == ["race"]:
             FAULTS.clear()
             open_request(project, wanted)
-        names = ("source_branch", "target_branch")
-        there = [request for request in REQUESTS if request["project"] == project and all(request[name] == wanted[name] for name in names)]
+        filters = {name: wanted[name] for name in ("source_branch", "target_branch") if name in wanted} | {"project": project}
+        if (state := wanted.get("state", "opened" if self.command == "POST" else "all")) != "all":
+            filters["state"] = state
+        there = [request for request in reversed(REQUESTS) if filters.items() <= request.items()]
         if self.command == "GET":
-            return self.give(200, there)
+            return self.give(200, [shown(request) for request in there])
         if there:
             why = f"Another open merge request already exists for this source branch: !{there[0]['iid']}"
             return self.give(409, {"message": [why]})
         self.give(201, open_request(project, wanted))
 
-    do_GET = do_POST = answer
+    do_GET = do_POST = do_PUT = answer
 
 
 class Server(http.server.ThreadingHTTPServer):

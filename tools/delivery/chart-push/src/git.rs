@@ -33,6 +33,14 @@ const ELSEWHERE: [&str; 8] = [
 /// Tells git who we are. The variable is git's alone.
 const HELPER: &str = "credential.helper=!tell() { test \"$1\" = get && printf 'username=%s\\npassword=%s\\n' \"$CHART_PUSH_USER\" \"$CHART_PUSH_TOKEN\"; }; tell";
 
+/// The commits to fetch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum History {
+    /// The newest one, and all that lead to it from an earlier fetch.
+    Tip,
+    Full,
+}
+
 /// A clone, and the repository it is of.
 pub(crate) struct Git<'a> {
     pub(crate) folder: PathBuf,
@@ -47,20 +55,51 @@ impl Git<'_> {
         self.ask(&["init", "--quiet"]).map(drop)
     }
 
-    /// Makes the clone what a branch of the repository is now; the commit that is there.
-    pub(crate) fn take(&self, branch: &str) -> Result<String, Reason> {
+    /// Fails if Git accepts no branch of this name.
+    pub(crate) fn check_branch_name(&self, branch: &str) -> Result<(), Reason> {
+        match self.ask(&["check-ref-format", &format!("refs/heads/{branch}")]) {
+            Err(reason) if reason.word == "git" => {
+                Err(Reason::invalid("git", format!("`{branch}` is not a valid branch name")))
+            }
+            checked => checked.map(drop),
+        }
+    }
+
+    /// Lists the branches of the repository that match a pattern.
+    pub(crate) fn branches(&self, pattern: &str) -> Result<Vec<String>, Reason> {
+        let listed =
+            self.there(&["ls-remote", "--heads", "--", &self.address, &format!("refs/heads/{pattern}")])?;
+        let names = listed.lines().filter_map(|line| line.split_once("\trefs/heads/"));
+        Ok(names.map(|(_, name)| name.to_owned()).collect())
+    }
+
+    /// Fetches a branch, and returns its tip.
+    pub(crate) fn fetch(&self, branch: &str, history: History) -> Result<String, Reason> {
         let reference = format!("refs/heads/{branch}");
-        // The first time the newest commit will do; from then on all that came behind it.
-        let depth: &[&str] = if self.ask(&["rev-parse", "--verify", "--quiet", "HEAD"]).is_ok() {
-            &[]
-        } else {
-            &["--depth=1"]
+        let depth: &[&str] = match history {
+            // Unlike --unshallow, this also works in a complete clone.
+            History::Full => &["--depth=2147483647"],
+            History::Tip if self.head().is_ok() => &[],
+            History::Tip => &["--depth=1"],
         };
         let words = [&["fetch", "--quiet", "--no-tags"], depth, &["--", &self.address, &reference]].concat();
         self.there(&words)?;
-        self.ask(&["reset", "--hard", "--quiet", "FETCH_HEAD"])?;
-        self.ask(&["clean", "-ffdxq"])?;
-        self.head()
+        self.text(&["rev-parse", "FETCH_HEAD"])
+    }
+
+    /// Makes the clone an exact copy of a commit.
+    pub(crate) fn checkout(&self, commit: &str) -> Result<(), Reason> {
+        self.ask(&["reset", "--hard", "--quiet", commit])?;
+        self.ask(&["clean", "-ffdxq"]).map(drop)
+    }
+
+    /// Merges a commit into the clone, and returns the files that conflict.
+    pub(crate) fn merge(&self, commit: &str, options: &[&str], sign: bool) -> Result<Vec<String>, Reason> {
+        let words =
+            [&["merge", "--quiet", "--ff", "--no-edit", "--no-verify-signatures"], options, &[commit]];
+        let Err(reason) = self.authored(&words.concat(), sign, b"") else { return Ok(Vec::new()) };
+        let conflicts = self.changed_files("--diff-filter=U")?;
+        if conflicts.is_empty() { Err(reason) } else { Ok(conflicts) }
     }
 
     /// The commit the clone is at.
@@ -68,48 +107,45 @@ impl Git<'_> {
         self.text(&["rev-parse", "HEAD"])
     }
 
-    /// Whether a commit is part of what the clone is at.
-    pub(crate) fn has(&self, commit: &str) -> bool {
-        self.ask(&["merge-base", "--is-ancestor", commit, "HEAD"]).is_ok()
+    /// Whether a commit is in the history of `tip`.
+    pub(crate) fn contains(&self, tip: &str, commit: &str) -> bool {
+        self.ask(&["merge-base", "--is-ancestor", "--", commit, tip]).is_ok()
     }
 
-    /// Whether a branch of the repository holds other files than the clone.
-    pub(crate) fn differs(&self, branch: &str) -> Result<bool, Reason> {
-        self.there(&[
-            "fetch",
-            "--quiet",
-            "--no-tags",
-            "--depth=1",
-            "--",
-            &self.address,
-            &format!("refs/heads/{branch}"),
-        ])?;
-        Ok(self.ask(&["diff", "--quiet", "HEAD", "FETCH_HEAD"]).is_err())
-    }
-
-    /// Notes all that is other than in the commit; the names of these files.
-    pub(crate) fn stage(&self) -> Result<Vec<String>, Reason> {
+    /// Stages all that differs from `base`, also if it was committed since; returns the names of the files.
+    pub(crate) fn stage(&self, base: &str) -> Result<Vec<String>, Reason> {
+        self.ask(&["reset", "--soft", base])?;
         self.ask(&["add", "--all"])?;
-        let names = self.ask(&["diff", "--cached", "--name-only", "--no-renames", "-z"])?;
+        self.changed_files("--cached")
+    }
+
+    fn changed_files(&self, option: &str) -> Result<Vec<String>, Reason> {
+        let names = self.ask(&["diff", option, "--name-only", "--no-renames", "-z"])?;
         let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
         Ok(names.map(|name| String::from_utf8_lossy(name).into_owned()).collect())
     }
 
-    /// Makes a commit of what is noted.
-    pub(crate) fn commit(&self, message: &str, trailer: &str, sign: bool) -> Result<String, Reason> {
-        let message = format!("{message}\n");
-        let message = self.given(&["interpret-trailers", "--trailer", trailer], message.as_bytes())?;
-        let mut words = vec!["commit", "--quiet", "--file=-"];
+    /// Commits what is staged.
+    pub(crate) fn commit(&self, message: &str, trailers: &[String], sign: bool) -> Result<String, Reason> {
+        let mut words = vec!["interpret-trailers", "--if-exists=add"];
+        words.extend(trailers.iter().flat_map(|trailer| ["--trailer", trailer]));
+        let message = self.given(&words, format!("{message}\n").as_bytes())?;
+        self.authored(&["commit", "--quiet", "--file=-"], sign, &message)?;
+        self.head()
+    }
+
+    /// Runs a subcommand that creates a commit.
+    fn authored(&self, words: &[&str], sign: bool, input: &[u8]) -> Result<(), Reason> {
+        let mut words = words.to_vec();
         if sign {
-            words.push("--gpg-sign");
+            words.insert(1, "--gpg-sign");
         }
         // A machine that builds often has no name.
         let email = format!("user.email=chart-push@{}", cli::host_name(None).unwrap_or_default());
         if self.ask(&["var", "GIT_COMMITTER_IDENT"]).is_err() {
             words.splice(0..0, ["-c", "user.name=chart-push", "-c", &email]);
         }
-        self.given(&words, &message)?;
-        self.head()
+        self.given(&words, input).map(drop)
     }
 
     /// Gives the repository the commit the clone is at.
@@ -140,9 +176,13 @@ impl Git<'_> {
     }
 
     /// Asks the server.
-    fn there(&self, words: &[&str]) -> Result<(), Reason> {
+    fn there(&self, words: &[&str]) -> Result<String, Reason> {
         let done = self.run(self.remote(words)?, b"")?;
-        if done.end == Some(End::Code(0)) { Ok(()) } else { Err(said::trouble(&text(done.stderr))) }
+        if done.end == Some(End::Code(0)) {
+            Ok(text(done.stdout))
+        } else {
+            Err(said::trouble(&text(done.stderr)))
+        }
     }
 
     fn git(&self, words: &[&str]) -> Command {

@@ -25,13 +25,22 @@
 //!
 //! # Loops
 //! The commit may start a pipeline that runs chart-push again. `--skip-ci` prevents that: it adds `[skip ci]`
-//! to the message, which GitLab, GitHub and most others respect. Without it, chart-push pushes nothing if one
+//! to the message, which GitLab, GitHub and most others respect. Otherwise, chart-push pushes nothing if one
 //! of its own commits started the pipeline and the same files would change again. It knows its commits by the
-//! line `Chart-Push:` in the message.
+//! line `Chart-Push:` in the message. Scheduled, manual, triggered and tag pipelines always push.
+//!
+//! Jenkins, unless it sets `BUILD_CAUSE`, and GitLab's child pipelines do not report what started them. There,
+//! a commit counts as the cause for three hours, until Jenkins has built it once. In that time, the same
+//! command without `--skip-ci` pushes nothing. Other commands push, up to ten times in a row (`loop`).
 //!
 //! # Merge requests
 //! With `--merge-request`, the edit goes to a separate branch, such as `chart-push-main` for `main`, with a
-//! GitLab merge request. Later edits are added until someone merges it. No branch is ever force-pushed.
+//! GitLab merge request. Later edits are added while it is open. Before each, the target branch is merged in,
+//! so the command sees the current files, and commits that people have added stay. If the branches conflict
+//! in lines that the command does not overwrite, nothing is pushed (`conflict`).
+//!
+//! The branch of a request that was closed, or squashed and not deleted, is left as it is. The next request
+//! starts from the target, on a new branch: `chart-push-main--2`. No branch is ever force-pushed.
 //!
 //! # Credentials
 //! For HTTP, use `--token` and `--user`. Otherwise, Git's own credential helpers and SSH keys apply. The
@@ -39,19 +48,21 @@
 //! `GIT_AUTHOR_NAME` and `GIT_AUTHOR_EMAIL`. `--sign` uses the signing key in Git's configuration.
 //!
 //! # Exit status
-//! 0 pushed, or nothing to change; 1 the server refused the push (`refused`: a hook, a protected branch), or
-//! `--plan` found changes; 2 invalid argument, login refused (`auth`), or no such repository or branch
-//! (`not_found`); 3 the server is unavailable, or others were faster each time (`race_lost`): try again. If
-//! your command fails, its status.
+//! 0 pushed, or nothing to change; 1 the server refused the push (`refused`: a hook, a protected branch),
+//! `conflict`, `loop`, or `--plan` found changes; 2 invalid argument, login refused (`auth`), or no such
+//! repository or branch (`not_found`); 3 the server is unavailable, or others were faster each time
+//! (`race_lost`): try again. If your command fails, its status.
 
 mod changes;
 mod clone;
 mod git;
+mod loop_guard;
 mod merge_request;
 mod message;
 mod push;
 mod said;
 mod server;
+mod source_branch;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -86,8 +97,9 @@ struct Args {
     #[arg(long)]
     skip_ci: bool,
     /// Push to a separate branch and open a merge request [default: chart-push-NAME]
-    #[arg(long, value_name = "BRANCH", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "token")]
-    merge_request: Option<String>,
+    #[arg(long, value_name = "BRANCH", num_args = 0..=1, require_equals = true, requires = "token")]
+    #[expect(clippy::option_option, reason = "clap's type for an option whose value is optional")]
+    merge_request: Option<Option<String>>,
     /// Time limit
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: Duration,

@@ -1,7 +1,7 @@
 //! Merge requests of GitLab (<https://docs.gitlab.com/api/merge_requests/>).
 
 use cli::{Backoff, Context, Error, Look};
-use fault::{Fault, Kind, Secret};
+use fault::{Fault, Kind, Reason, Secret};
 use http::{Client, Options, Request, Token, Trust, url_part};
 use serde::Deserialize;
 use serde_json::json;
@@ -20,8 +20,20 @@ pub(crate) struct MergeRequests<'a> {
 
 /// One of them.
 #[derive(Deserialize)]
-struct MergeRequest {
-    web_url: String,
+pub(crate) struct MergeRequest {
+    pub(crate) web_url: String,
+    state: String,
+    /// The tip of the source branch; it no longer follows the branch once the request has ended.
+    pub(crate) sha: Option<String>,
+    source_project_id: Option<u64>,
+    target_project_id: Option<u64>,
+}
+
+impl MergeRequest {
+    /// A request is `locked` while it is being merged.
+    pub(crate) fn is_open(&self) -> bool {
+        matches!(self.state.as_str(), "opened" | "locked")
+    }
 }
 
 impl<'a> MergeRequests<'a> {
@@ -44,14 +56,32 @@ impl<'a> MergeRequests<'a> {
         Ok(Self { client: client.stopped_by(&look.stop), url, look })
     }
 
+    /// Lists the newest requests for a branch, in any state.
+    pub(crate) fn list(&self, source: &str, target: Option<&str>) -> Result<Vec<MergeRequest>, Reason> {
+        let listed = self.query("all", source, target);
+        listed
+            .map_err(|error| Reason::new(error.word(), error.kind(), format!("asking {}: {error}", self.url)))
+    }
+
+    fn query(
+        &self,
+        state: &str,
+        source: &str,
+        target: Option<&str>,
+    ) -> Result<Vec<MergeRequest>, http::Error> {
+        let target = target.map(|name| format!("&target_branch={}", url_part(name, ""))).unwrap_or_default();
+        let url = format!("{}?state={state}&source_branch={}{target}", self.url, url_part(source, ""));
+        let response = self.client.send(&Request::get(&url), self.look.deadline)?;
+        let mut requests: Vec<MergeRequest> = response.success()?.json(LIMIT_BYTES)?;
+        // A fork may have a branch of the same name.
+        requests.retain(|request| request.source_project_id == request.target_project_id);
+        Ok(requests)
+    }
+
     /// The page of the one that brings `source` to `target`, and whether it had to be opened.
     pub(crate) fn ensure(&self, source: &str, target: &str, message: &str) -> cli::Result<(String, bool)> {
         let doing = format!("asking {}", self.url);
         let (title, description) = message.split_once('\n').unwrap_or((message, ""));
-        let branches = [("source_branch", source), ("target_branch", target)];
-        let query: String =
-            branches.iter().map(|(name, branch)| format!("&{name}={}", url_part(branch, ""))).collect();
-        let find = Request::get(&format!("{}?state=opened{query}", self.url));
         let wanted = json!({
             "source_branch": source, "target_branch": target, "title": title,
             "description": description.trim(), "remove_source_branch": true,
@@ -59,9 +89,7 @@ impl<'a> MergeRequests<'a> {
         let open = Request::post_json(&self.url, wanted.to_string());
         let mut backoff = Backoff::new(&self.look.stop);
         loop {
-            let asked = self.client.send(&find, self.look.deadline);
-            let asked = asked.and_then(|answer| answer.success()?.json::<Vec<MergeRequest>>(LIMIT_BYTES));
-            let done = match asked {
+            let done = match self.query("opened", source, Some(target)) {
                 Ok(there) => match there.into_iter().next() {
                     Some(there) => return Ok((there.web_url, false)),
                     None => self

@@ -1,7 +1,7 @@
 //! The edit, made and pushed until the branch has it.
 
 use std::io::Write;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Error, Look, Out};
 use delivery_records::ChartPush;
@@ -10,16 +10,14 @@ use process::End;
 
 use crate::Args;
 use crate::clone::Clone;
-use crate::git::Git;
-use crate::merge_request::MergeRequests;
+use crate::git::{Git, History};
+use crate::loop_guard::{self, Fingerprint, MAX_REPEATS, Pipeline, Verdict};
+use crate::merge_request::{MergeRequest, MergeRequests};
 use crate::message;
 use crate::said::Pushed;
 use crate::server::Repository;
+use crate::source_branch::{self, Start};
 
-/// What marks our commits; behind it stands which files they changed.
-const TRAILER: &str = "Chart-Push";
-/// Where a pipeline learns which commit has started it: GitLab, Jenkins.
-const STARTED_BY: [&str; 2] = ["CI_COMMIT_SHA", "GIT_COMMIT"];
 /// Between tries while the server does not answer: the first pause, and the longest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
@@ -33,8 +31,15 @@ enum Done {
     Nothing,
     /// The command failed with this status.
     Failed(u8),
-    /// The server says no.
-    Refused(String),
+    /// The server or a guard refuses it.
+    Refused { error: &'static str, why: String, hint: Option<&'static str> },
+}
+
+/// The staged result of the command.
+struct Edit {
+    base: String,
+    files: Vec<String>,
+    stdout: Vec<u8>,
 }
 
 /// Why a try has come to nothing.
@@ -62,9 +67,11 @@ struct Commit {
 struct Push<'a> {
     args: &'a Args,
     git: Git<'a>,
-    /// The branch the edit goes to, and whether it is there already.
-    branch: String,
-    is_there: bool,
+    requests: Option<MergeRequests<'a>>,
+    /// The branch that the arguments name for the edit.
+    name: String,
+    /// Where the last try started.
+    start: Option<Start>,
     /// What was sent last: the server may have it, although its answer was lost.
     sent: Option<Commit>,
     /// What the command complained of last.
@@ -79,23 +86,31 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some(_) => Some(MergeRequests::of(&repository, &args.server, &look)?),
         None => None,
     };
-    let branch = match args.merge_request.as_deref() {
+    let name = match &args.merge_request {
         None => args.branch.clone(),
-        Some("") => format!("chart-push-{}", args.branch),
-        Some(name) => name.to_owned(),
+        Some(None) => source_branch::default_name(&args.branch),
+        Some(Some(name)) if *name == args.branch => {
+            return Err(Error::invalid(
+                "reading --merge-request",
+                "it must name another branch than --branch",
+            ));
+        }
+        Some(Some(name)) => name.clone(),
     };
     let clone = Clone::new()?;
     let git = Git { folder: clone.path(), address: repository.address(), server: &args.server, look: &look };
-    let mut push = Push { args, git, branch, is_there: false, sent: None, complaints: Vec::new() };
+    let mut push = Push { args, git, requests, name, start: None, sent: None, complaints: Vec::new() };
     let (done, tries) = push.patiently();
     let _ = std::io::stderr().write_all(&push.complaints);
-    push.tell(done, tries, requests.as_ref(), out)
+    push.tell(done, tries, out)
 }
 
 impl Push<'_> {
     /// Tries until it is done, or no other try would help; and how often that was.
     fn patiently(&mut self) -> (Result<Done, Reason>, u32) {
-        if let Err(reason) = self.git.init() {
+        let names = [&self.args.branch, &self.name];
+        let checked = names.into_iter().try_for_each(|name| self.git.check_branch_name(name));
+        if let Err(reason) = checked.and_then(|()| self.git.init()) {
             return (Err(reason), 0);
         }
         let Look { stop, deadline } = self.git.look;
@@ -124,56 +139,109 @@ impl Push<'_> {
 
     /// The edit, made on what is there now, and pushed.
     fn once(&mut self) -> Result<Done, Missed> {
-        let base = self.take()?;
-        if let Some(sent) = self.sent.take().filter(|sent| self.git.has(&sent.id)) {
+        let start = self.fetch()?;
+        self.start = Some(start.clone());
+        let tip = start.pending.as_ref().unwrap_or(&start.target);
+        if let Some(sent) = self.sent.take().filter(|sent| self.git.contains(tip, &sent.id)) {
             return Ok(Done::Pushed(sent));
         }
-        let printed = match self.edit()? {
-            Ok(printed) => printed,
-            Err(status) => return Ok(Done::Failed(status)),
+        let Edit { base, files, stdout } = match self.edit_from(&start)? {
+            Ok(edit) => edit,
+            Err(done) => return Ok(done),
         };
-        let files = self.git.stage()?;
         if files.is_empty() {
             return Ok(Done::Nothing);
         }
-        let mark = files::sha256_hex(files.join("\n").as_bytes())[..12].to_owned();
-        if self.is_loop(&base, &mark)? {
-            cli::warn(format!(
-                "this pipeline was started by a commit of chart-push and would repeat the same change: {}",
-                files.join(", ")
-            ));
-            return Ok(Done::Nothing);
-        }
-        let message = self.args.message.fill(&files, &message::values(&printed), self.args.skip_ci);
-        let id = self.git.commit(&message, &format!("{TRAILER}: {mark}"), self.args.sign)?;
+        let fingerprint = Fingerprint::new(&files, &self.args.command);
+        let repeats = match self.loop_verdict(&start, &fingerprint)? {
+            Verdict::Push { repeats } => repeats,
+            Verdict::Repeat => {
+                cli::warn(format!(
+                    "this pipeline was started by a commit of chart-push and would repeat the same change: {}",
+                    files.join(", ")
+                ));
+                return Ok(Done::Nothing);
+            }
+            Verdict::Runaway => {
+                let why = format!(
+                    "{MAX_REPEATS} pipelines in a row ran on a commit of chart-push and pushed again"
+                );
+                let hint = Some("start no pipeline for the commits of chart-push");
+                return Ok(Done::Refused { error: "loop", why, hint });
+            }
+        };
+        let message = self.args.message.fill(&files, &message::values(&stdout), self.args.skip_ci);
+        let id = self.git.commit(&message, &fingerprint.trailers(repeats), self.args.sign)?;
         let commit = Commit { id, base, files, message };
         if self.args.plan {
             return Ok(Done::Planned(commit));
         }
         self.sent = Some(commit.clone());
-        match self.git.push(&self.branch)? {
+        match self.git.push(&start.branch)? {
             Pushed::Taken => Ok(Done::Pushed(commit)),
             Pushed::Lost(why) => Err(Missed::Race(why)),
-            Pushed::Refused(why) => Ok(Done::Refused(why)),
+            Pushed::Refused(why) => Ok(Done::Refused { error: "refused", why, hint: None }),
         }
     }
 
-    /// The newest state of the branch; of the one it will come from if it is new.
-    fn take(&mut self) -> Result<String, Reason> {
-        if self.args.merge_request.is_some() {
-            match self.git.take(&self.branch) {
-                Err(reason) if reason.word == "not_found" => self.is_there = false,
-                taken => {
-                    self.is_there = true;
-                    return taken;
-                }
-            }
+    fn fetch(&self) -> Result<Start, Reason> {
+        if let Some(requests) = &self.requests {
+            return source_branch::choose(&self.git, requests, &self.name, &self.args.branch);
         }
-        self.git.take(&self.args.branch)
+        let target = self.git.fetch(&self.args.branch, History::Tip)?;
+        Ok(Start { branch: self.name.clone(), target, pending: None })
+    }
+
+    /// The branch that the edit goes to.
+    fn branch(&self) -> &str {
+        self.start.as_ref().map_or(&self.name, |start| &start.branch)
+    }
+
+    /// Edits the target's current files, merged with the pending changes of the source branch.
+    fn edit_from(&mut self, start: &Start) -> Result<Result<Edit, Done>, Reason> {
+        let Some(pending) = &start.pending else {
+            self.git.checkout(&start.target)?;
+            return self.edit();
+        };
+        let message = format!("--message=Merge branch '{}' into {}", self.args.branch, start.branch);
+        let sign = self.args.sign;
+        let merge = |git: &Git, options: &[&str]| {
+            git.checkout(pending)?;
+            git.merge(&start.target, options, sign)
+        };
+        let conflicts = merge(&self.git, &[&message])?;
+        if conflicts.is_empty() {
+            return self.edit();
+        }
+        // A conflict loses nobody's change if the command gives the same files whichever side wins.
+        let mut first_tree = None;
+        for side in ["--strategy-option=ours", "--strategy-option=theirs"] {
+            if !merge(&self.git, &[&message, side])?.is_empty() {
+                break;
+            }
+            let edit = self.edit()?;
+            let tree = Some(self.git.text(&["write-tree"])?);
+            if edit.is_err() || tree == first_tree {
+                return Ok(edit);
+            }
+            first_tree = tree;
+        }
+        let why = format!("it conflicts with {} in {}", self.args.branch, conflicts.join(", "));
+        let hint = Some("resolve the conflict in the merge request, or close it");
+        Ok(Err(Done::Refused { error: "conflict", why, hint }))
+    }
+
+    /// Runs the command in the clone, and stages its changes.
+    fn edit(&mut self) -> Result<Result<Edit, Done>, Reason> {
+        let base = self.git.head()?;
+        Ok(match self.run_command()? {
+            Ok(stdout) => Ok(Edit { files: self.git.stage(&base)?, base, stdout }),
+            Err(status) => Err(Done::Failed(status)),
+        })
     }
 
     /// Runs the command; what it printed, or the status it failed with.
-    fn edit(&mut self) -> Result<Result<Vec<u8>, u8>, Reason> {
+    fn run_command(&mut self) -> Result<Result<Vec<u8>, u8>, Reason> {
         let [name, words @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
         let mut program = self.git.program(name);
         program.args(words);
@@ -194,27 +262,23 @@ impl Push<'_> {
         Ok(Err(u8::try_from(status).unwrap_or(1)))
     }
 
-    /// Whether the pipeline we are in was started by a commit of ours that changed the same files.
-    fn is_loop(&self, base: &str, mark: &str) -> Result<bool, Reason> {
-        if !STARTED_BY.iter().any(|name| std::env::var(name).is_ok_and(|commit| commit == base)) {
-            return Ok(false);
-        }
-        let trailer = format!("--format=%(trailers:key={TRAILER},valueonly)");
-        Ok(self.git.text(&["log", "-1", &trailer, base])? == mark)
+    fn loop_verdict(&self, start: &Start, edit: &Fingerprint) -> Result<Verdict, Reason> {
+        let pipeline = Pipeline::detect(|name| std::env::var(name).ok(), [&self.args.branch, &start.branch]);
+        let is_tip = |commit: &String| *commit == start.target || start.pending.as_ref() == Some(commit);
+        let Some(pipeline) = pipeline.filter(|pipeline| is_tip(&pipeline.commit)) else {
+            return Ok(Verdict::Push { repeats: 0 });
+        };
+        let format = loop_guard::log_format();
+        let log = self.git.text(&["log", "-1", "--no-show-signature", &format, &pipeline.commit])?;
+        Ok(pipeline.verdict(&log, edit, self.args.skip_ci, SystemTime::now()))
     }
 
     /// Prints what has become of it, and answers.
-    fn tell(
-        &self,
-        done: Result<Done, Reason>,
-        tries: u32,
-        requests: Option<&MergeRequests>,
-        out: &mut Out,
-    ) -> cli::Result {
-        let doing = format!("pushing to {} of {}", self.branch, self.args.repo);
+    fn tell(&self, done: Result<Done, Reason>, tries: u32, out: &mut Out) -> cli::Result {
+        let doing = format!("pushing to {} of {}", self.branch(), self.args.repo);
         let mut record = ChartPush {
             repository: self.args.repo.clone(),
-            branch: self.branch.clone(),
+            branch: self.branch().to_owned(),
             commit: None,
             tries,
             merge_request: None,
@@ -222,10 +286,11 @@ impl Push<'_> {
         };
         match done {
             Ok(Done::Pushed(commit)) => {
+                let requests = self.requests.as_ref();
+                let request =
+                    requests.map(|all| all.ensure(self.branch(), &self.args.branch, &commit.message));
                 self.changes(&commit, out)?;
                 record.commit = Some(commit.id);
-                let request =
-                    requests.map(|all| all.ensure(&self.branch, &self.args.branch, &commit.message));
                 // The commit is there, whatever becomes of the request.
                 let failed = match request.transpose() {
                     Ok(page) => {
@@ -241,18 +306,21 @@ impl Push<'_> {
                 self.changes(&commit, out)?;
                 Ok(Answer::No)
             }
-            Ok(Done::Nothing) => {
-                self.complete(record, requests, out)?;
-                Ok(Answer::Yes)
-            }
+            Ok(Done::Nothing) => self.complete(record, out),
             Ok(Done::Failed(status)) => {
                 cli::warn(format!("nothing pushed: {} answered {status}", self.args.command[0].display()));
                 Ok(Answer::Passed(status))
             }
-            Ok(Done::Refused(why)) => {
-                cli::warn(format!("{doing}: refused: {why}"));
-                record.error = Some("refused".to_owned());
-                out.emit(&record)?;
+            Ok(Done::Refused { error, why, hint }) => {
+                let message = format!("{doing}: refused: {why}");
+                match hint {
+                    Some(hint) => cli::warn_hint(message, hint),
+                    None => cli::warn(message),
+                }
+                if !self.args.plan {
+                    record.error = Some(error.to_owned());
+                    out.emit(&record)?;
+                }
                 Ok(Answer::No)
             }
             Err(reason) => {
@@ -274,23 +342,32 @@ impl Push<'_> {
     }
 
     /// Opens the merge request that a run before us was killed over.
-    fn complete(
-        &self,
-        record: ChartPush,
-        requests: Option<&MergeRequests>,
-        out: &mut Out,
-    ) -> cli::Result<()> {
-        let Some(requests) = requests.filter(|_| self.is_there && !self.args.plan) else { return Ok(()) };
-        let told = |reason: Reason| Error::unavailable(format!("looking at {}", self.args.branch), reason);
-        if !self.git.differs(&self.args.branch).map_err(told)? {
-            return Ok(());
+    fn complete(&self, record: ChartPush, out: &mut Out) -> cli::Result {
+        let (Some(requests), Some(Start { branch, target, pending: Some(tip) })) =
+            (&self.requests, &self.start)
+        else {
+            return Ok(Answer::Yes);
+        };
+        let failed =
+            |reason: Reason| Error::unavailable(format!("checking the merge request of {branch}"), reason);
+        if self.git.ask(&["diff", "--quiet", "HEAD", target]).is_ok() {
+            return Ok(Answer::Yes);
         }
-        let message = self.git.text(&["log", "-1", "--format=%s"]).map_err(told)?;
-        let (page, is_new) = requests.ensure(&self.branch, &self.args.branch, &message)?;
+        if self.args.plan {
+            let known = requests.list(branch, Some(&self.args.branch)).map_err(failed)?;
+            let is_open = known.iter().any(MergeRequest::is_open);
+            if !is_open {
+                cli::warn(format!("{branch} has the edit; its merge request would be opened"));
+            }
+            return Ok(Answer::from(is_open));
+        }
+        let subject = ["log", "-1", "--no-show-signature", "--no-merges", "--format=%s", tip];
+        let (page, is_new) =
+            requests.ensure(branch, &self.args.branch, &self.git.text(&subject).map_err(failed)?)?;
         if is_new {
-            out.emit(&ChartPush { commit: self.git.head().ok(), merge_request: Some(page), ..record })?;
+            out.emit(&ChartPush { commit: Some(tip.clone()), merge_request: Some(page), ..record })?;
         }
-        Ok(())
+        Ok(Answer::Yes)
     }
 
     fn changes(&self, commit: &Commit, out: &mut Out) -> cli::Result<()> {

@@ -1,0 +1,15 @@
+#!/bin/bash
+# chart-push keeps the laws of changing and of scheduled commands, with real Git.
+# Weight: 0.75
+# Needs: need_yaml, need git=git
+. "$(dirname "$0")/../lib.sh"
+requires git
+python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
+port=$(free_port)
+export GIT_SERVER=http://127.0.0.1:$port GIT_ROOT=$WORK/repos TOKEN=token-of-the-tests
+mkdir -p "$GIT_ROOT/shop/charts.git"
+job python3 "$ROOT/tests/oracles/git_server.py" "$port" "$GIT_ROOT" oauth2 "$TOKEN" >"$WORK/server.log" 2>&1
+trap 'status=$?; end_job "$JOB"; story_end $status' EXIT
+within 20 listens "$port"
+
+conformance chart-push

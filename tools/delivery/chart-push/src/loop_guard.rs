@@ -1,0 +1,175 @@
+//! Detects a pipeline that a commit of chart-push has started, and that would push again.
+//!
+//! CI systems name the commit that a pipeline runs on. That is the tip of the branch in scheduled and
+//! manual pipelines too, so it does not show that the commit started the pipeline.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Holds a hash of the names of the changed files.
+const FILES_TRAILER: &str = "Chart-Push";
+/// Holds a hash of the command, and the number of suspected repeats.
+const RUN_TRAILER: &str = "Chart-Push-Run";
+/// An older commit has not started a pipeline whose trigger is unknown.
+const MAX_TRIGGER_AGE: Duration = Duration::from_hours(3);
+/// A longer series of commits, each made by a pipeline on the one before, is a loop.
+pub(crate) const MAX_REPEATS: u32 = 10;
+
+/// The cause of a pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Trigger {
+    Push,
+    /// A schedule, a person, an API call, a tag.
+    Other,
+    /// Jenkins and GitLab's child pipelines have no variable for it.
+    Unknown,
+}
+
+/// The CI pipeline that runs this command.
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    pub(crate) commit: String,
+    trigger: Trigger,
+}
+
+/// Identifies an edit in the trailers of its commit.
+#[derive(Debug)]
+pub(crate) struct Fingerprint {
+    files: String,
+    command: String,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Push; this is the nth commit in a series that may be a loop.
+    Push { repeats: u32 },
+    /// The pipeline would repeat the change that started it.
+    Repeat,
+    /// The series is longer than [`MAX_REPEATS`].
+    Runaway,
+}
+
+impl Fingerprint {
+    pub(crate) fn new(files: &[String], command: &[std::ffi::OsString]) -> Self {
+        let hash = |bytes: &[u8]| files::sha256_hex(bytes)[..12].to_owned();
+        let words: Vec<_> = command.iter().map(|word| word.as_encoded_bytes()).collect();
+        Self { files: hash(files.join("\n").as_bytes()), command: hash(&words.join(&0)) }
+    }
+
+    pub(crate) fn trailers(&self, repeats: u32) -> [String; 2] {
+        [format!("{FILES_TRAILER}: {}", self.files), format!("{RUN_TRAILER}: {} {repeats}", self.command)]
+    }
+}
+
+/// The option of `git log` whose output [`Pipeline::verdict`] reads.
+pub(crate) fn log_format() -> String {
+    let trailer = |key| format!("%(trailers:key={key},valueonly,separator=%x20)");
+    format!("--format=%ct {} {}", trailer(FILES_TRAILER), trailer(RUN_TRAILER))
+}
+
+impl Pipeline {
+    /// Reads the variables of GitLab or Jenkins. `branches` are those that get the commits of chart-push.
+    pub(crate) fn detect(variable: impl Fn(&str) -> Option<String>, branches: [&str; 2]) -> Option<Self> {
+        let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
+        if let Some(commit) = variable("CI_COMMIT_SHA") {
+            let is_other_ref = variable("CI_COMMIT_TAG").is_some()
+                || variable("CI_COMMIT_BRANCH").is_some_and(|branch| !branches.contains(&branch.as_str()));
+            let trigger = match variable("CI_PIPELINE_SOURCE").as_deref() {
+                _ if is_other_ref => Trigger::Other,
+                Some("push" | "merge_request_event" | "external_pull_request_event") => Trigger::Push,
+                None | Some("parent_pipeline") => Trigger::Unknown,
+                Some(_) => Trigger::Other,
+            };
+            // A merged results pipeline runs on a temporary merge commit.
+            let commit = variable("CI_MERGE_REQUEST_SOURCE_BRANCH_SHA").unwrap_or(commit);
+            return Some(Self { commit, trigger });
+        }
+        let commit = variable("GIT_COMMIT")?;
+        let is_rebuild = variable("GIT_PREVIOUS_COMMIT").is_some_and(|previous| previous == commit);
+        // The EnvInject plugin sets this variable.
+        let trigger = match variable("BUILD_CAUSE").as_deref() {
+            _ if is_rebuild || variable("TAG_NAME").is_some() => Trigger::Other,
+            Some("SCMTRIGGER") => Trigger::Push,
+            Some("TIMERTRIGGER" | "MANUALTRIGGER") => Trigger::Other,
+            _ => Trigger::Unknown,
+        };
+        Some(Self { commit, trigger })
+    }
+
+    /// Decides on an edit; `log` describes the pipeline's commit, in [`log_format`].
+    pub(crate) fn verdict(&self, log: &str, edit: &Fingerprint, skip_ci: bool, now: SystemTime) -> Verdict {
+        let mut fields = log.split_whitespace();
+        let seconds = fields.next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
+        let age =
+            now.duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(Duration::from_secs(seconds));
+        let has_same_files = fields.next() == Some(&edit.files);
+        // Early releases did not record the command.
+        let has_same_command = fields.next().is_none_or(|command| command == edit.command);
+        let repeats: u32 = fields.next().and_then(|repeats| repeats.parse().ok()).unwrap_or_default();
+        match self.trigger {
+            Trigger::Push if has_same_files => Verdict::Repeat,
+            Trigger::Unknown if has_same_files && age <= MAX_TRIGGER_AGE => {
+                if has_same_command && !skip_ci {
+                    Verdict::Repeat
+                } else if repeats >= MAX_REPEATS {
+                    Verdict::Runaway
+                } else {
+                    Verdict::Push { repeats: repeats + 1 }
+                }
+            }
+            _ => Verdict::Push { repeats: 0 },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn verdict(variables: &str, log: &str, skip_ci: bool) -> Verdict {
+        let variable = |name: &str| {
+            let mut pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
+        };
+        let edit = Fingerprint { files: "files".into(), command: "command".into() };
+        let pipeline = Pipeline::detect(variable, ["main", "chart-push-main"]).unwrap();
+        pipeline.verdict(log, &edit, skip_ci, UNIX_EPOCH + Duration::from_secs(100_000))
+    }
+
+    const PUSH: Verdict = Verdict::Push { repeats: 0 };
+    const RECENT: &str = "99900 files command 0";
+
+    #[test]
+    fn only_a_push_of_the_commit_is_a_loop_on_gitlab() {
+        let gitlab = |more: &str| verdict(&format!("CI_COMMIT_SHA=a1 {more}"), RECENT, false);
+        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=main CI_COMMIT_TAG="), Verdict::Repeat);
+        assert_eq!(gitlab("CI_PIPELINE_SOURCE=merge_request_event"), Verdict::Repeat);
+        for source in ["schedule", "web", "api", "trigger", "pipeline", "chat"] {
+            assert_eq!(gitlab(&format!("CI_PIPELINE_SOURCE={source}")), PUSH, "{source}");
+        }
+        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_TAG=v2"), PUSH);
+        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=release"), PUSH);
+    }
+
+    #[test]
+    fn a_commit_of_a_person_or_of_other_files_is_no_loop() {
+        for log in ["99900", "99900 other command 0"] {
+            assert_eq!(verdict("CI_COMMIT_SHA=a1 CI_PIPELINE_SOURCE=push", log, false), PUSH);
+        }
+    }
+
+    #[test]
+    fn jenkins_repeats_only_a_recent_commit_that_it_has_not_built() {
+        assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a0", RECENT, false), Verdict::Repeat);
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files", false), Verdict::Repeat);
+        assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a1", RECENT, false), PUSH);
+        assert_eq!(verdict("GIT_COMMIT=a1 BUILD_CAUSE=TIMERTRIGGER", RECENT, false), PUSH);
+        assert_eq!(verdict("GIT_COMMIT=a1", "13600 files command 0", false), PUSH);
+    }
+
+    #[test]
+    fn other_edits_are_pushed_until_the_series_is_too_long() {
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 3", false), Verdict::Push { repeats: 4 });
+        assert_eq!(verdict("GIT_COMMIT=a1", RECENT, true), Verdict::Push { repeats: 1 });
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 10", true), Verdict::Runaway);
+    }
+}
