@@ -12,8 +12,8 @@ pub struct Hook {
     pub project: Option<String>,
     /// What Git can fetch there, such as `refs/heads/main`.
     pub place: Option<String>,
-    /// The branch or tag that matters: of a merge request the one it goes to.
-    pub name: Option<String>,
+    /// The target branch of a merge request. The commit is not on that branch.
+    pub target_branch: Option<String>,
     /// The commit.
     pub sha: Option<String>,
     /// The commit that was there before; `None` if there was none.
@@ -93,6 +93,7 @@ struct User {
 struct Attributes {
     iid: u64,
     action: Option<String>,
+    state: Option<String>,
     /// There only if commits came or went.
     oldrev: Option<String>,
     target_branch: Option<String>,
@@ -133,7 +134,7 @@ fn nothing(event: String, news: News) -> Hook {
         event,
         project: None,
         place: None,
-        name: None,
+        target_branch: None,
         sha: None,
         before: None,
         merge_request: None,
@@ -143,7 +144,7 @@ fn nothing(event: String, news: News) -> Hook {
 }
 
 fn of_push(event: String, push: Push) -> Hook {
-    let sha = push.checkout_sha.clone().or_else(|| there(&push.after));
+    let sha = there(&push.after).map(|after| push.checkout_sha.as_deref().and_then(there).unwrap_or(after));
     let commits = push.commits.unwrap_or_default();
     let head = commits.iter().find(|commit| commit.id == sha).or(commits.last());
     // Who releases marks the commit with the new version so, and wants its tag to be built.
@@ -153,10 +154,8 @@ fn of_push(event: String, push: Push) -> Hook {
         Some(_) if !is_tag && head.is_some_and(is_skipped) => News::Nothing("skip_ci"),
         Some(_) => News::Commit,
     };
-    let name = push.place.strip_prefix("refs/heads/").or(push.place.strip_prefix("refs/tags/"));
     Hook {
         project: path(push.project),
-        name: Some(name.unwrap_or(&push.place).to_owned()),
         before: push.before.as_deref().and_then(there),
         user: push.user_username.or(push.user_name),
         sha,
@@ -171,6 +170,7 @@ fn of_merge_request(event: String, request: MergeRequest) -> Hook {
         about.oldrev.is_some() || request.changes.is_some_and(|changes| changes.target_branch.is_some());
     let news = match about.action.as_deref() {
         Some("close" | "merge") => News::Gone("closed"),
+        _ if matches!(about.state.as_deref(), Some("closed" | "merged")) => News::Gone("closed"),
         // A label, a title, an approval: the same commits as before.
         Some("update") if !has_moved => News::Nothing("no_commit"),
         None | Some("open" | "reopen" | "update") if about.last_commit.as_ref().is_some_and(is_skipped) => {
@@ -182,7 +182,7 @@ fn of_merge_request(event: String, request: MergeRequest) -> Hook {
     Hook {
         project: path(request.project),
         place: Some(format!("refs/merge-requests/{}/head", about.iid)),
-        name: about.target_branch,
+        target_branch: about.target_branch,
         sha: about.last_commit.and_then(|commit| commit.id),
         before: about.oldrev,
         merge_request: Some(about.iid),
@@ -244,8 +244,8 @@ mod tests {
     fn a_push_is_built_unless_its_newest_commit_says_no_or_the_branch_is_gone() {
         let hook = read(&push("a1", "fix"));
         assert_eq!(
-            (hook.name.as_deref(), hook.sha.as_deref(), hook.before),
-            (Some("feature/a"), Some("a1"), None)
+            (hook.place.as_deref(), hook.sha.as_deref(), hook.before),
+            (Some("refs/heads/feature/a"), Some("a1"), None)
         );
         assert_eq!((hook.news, hook.user.as_deref()), (News::Commit, Some("dev")));
         assert_eq!(read(&push("a1", "docs\n\n[CI-Skip]")).news, News::Nothing("skip_ci"));
@@ -276,8 +276,8 @@ mod tests {
             "checkout_sha": "c0ffee", "project": {"path_with_namespace": "shop/api"}, "commits": []}),
         );
         assert_eq!(
-            (hook.sha.as_deref(), hook.name.as_deref(), hook.news),
-            (Some("c0ffee"), Some("v1.0"), News::Commit)
+            (hook.sha.as_deref(), hook.place.as_deref(), hook.news),
+            (Some("c0ffee"), Some("refs/tags/v1.0"), News::Commit)
         );
     }
 
@@ -290,6 +290,23 @@ mod tests {
         assert_eq!(merge_request("update", &json!({"changes": {"target_branch": {}}})), News::Commit);
         assert_eq!(merge_request("approved", &none), News::Nothing("no_commit"));
         assert_eq!(merge_request("merge", &none), News::Gone("closed"));
+        let after_the_end = json!({"object_attributes": {"oldrev": "a0", "state": "closed"}});
+        assert_eq!(merge_request("update", &after_the_end), News::Gone("closed"));
+    }
+
+    #[test]
+    fn a_deletion_is_no_commit_whatever_else_the_event_names() {
+        let mut deletion = push(ZEROS, "fix");
+        deletion["checkout_sha"] = json!("a1");
+        assert_eq!((read(&deletion).news, read(&deletion).sha), (News::Gone("deleted"), None));
+    }
+
+    #[test]
+    fn pipelines_jobs_and_deployments_name_a_ref_without_being_a_push() {
+        for kind in ["pipeline", "build", "deployment", "release"] {
+            let hook = read(&json!({"object_kind": kind, "ref": "main", "sha": "a1", "after": "a1"}));
+            assert_eq!((hook.news, hook.place, hook.sha), (News::Nothing("event"), None, None));
+        }
     }
 
     #[test]

@@ -1,9 +1,8 @@
-//! Who may deliver, and of what.
+//! Who may deliver.
 
 use cli::{Error, secret};
 use fault::Secret;
-use gitlab_hook::{Hook, Key, News, Signed};
-use glob::Pattern;
+use gitlab_hook::{Key, Signed};
 use hyper::header::{HeaderMap, HeaderValue};
 
 use crate::spool::now;
@@ -20,18 +19,16 @@ pub(crate) enum Entry {
 
 pub(crate) struct Door {
     keys: Vec<Key>,
-    projects: Vec<Pattern>,
-    refs: Vec<Pattern>,
 }
 
 impl Door {
-    pub(crate) fn new(tokens: &[Secret], projects: &[Pattern], refs: &[Pattern]) -> cli::Result<Self> {
+    pub(crate) fn new(tokens: &[Secret]) -> cli::Result<Self> {
         let key = |place: &Secret| {
             Key::new(&secret(place)?)
                 .map_err(|why| Error::invalid(format!("reading the secret {place}"), why))
         };
         let keys = tokens.iter().map(key).collect::<cli::Result<_>>()?;
-        Ok(Self { keys, projects: projects.to_vec(), refs: refs.to_vec() })
+        Ok(Self { keys })
     }
 
     pub(crate) fn judge(&self, headers: &HeaderMap) -> Entry {
@@ -55,43 +52,5 @@ impl Door {
             signatures: header("webhook-signature"),
         };
         self.keys.iter().any(|key| key.has_signed(&signed, body, now()))
-    }
-
-    /// The same event; there is nothing to build in it if nobody wants to hear of its project or branch.
-    pub(crate) fn allow(&self, hook: Hook) -> Hook {
-        let matches = |patterns: &[Pattern], name: &Option<String>| {
-            patterns.is_empty()
-                || name.as_ref().is_some_and(|name| patterns.iter().any(|one| one.matches(name)))
-        };
-        let why = match hook.news {
-            News::Nothing(_) => return hook,
-            _ if !matches(&self.projects, &hook.project) => "project",
-            _ if !matches(&self.refs, &hook.name) => "ref",
-            _ => return hook,
-        };
-        Hook { news: News::Nothing(why), ..hook }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn of_projects_and_branches_that_nobody_wants_nothing_is_built() {
-        let hook = Hook::read(
-            br#"{"object_kind": "push", "ref": "refs/heads/release/1.4", "after": "a1", "project": {"path_with_namespace": "shop/api"}}"#,
-        );
-        let hook = hook.unwrap();
-        let news = |project: &str, name: &str| {
-            let patterns = |text: &str| {
-                text.split_whitespace().map(|one| Pattern::new(one).unwrap()).collect::<Vec<_>>()
-            };
-            Door::new(&[], &patterns(project), &patterns(name)).unwrap().allow(hook.clone()).news
-        };
-        assert_eq!(news("", ""), News::Commit);
-        assert_eq!(news("blog/* shop/*", "main release/*"), News::Commit);
-        assert_eq!(news("blog/*", "release/*"), News::Nothing("project"));
-        assert_eq!(news("shop/*", "main"), News::Nothing("ref"));
     }
 }

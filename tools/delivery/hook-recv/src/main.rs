@@ -6,7 +6,7 @@
 //! To run the server, list failed events, and run one of them again:
 //!
 //! ```sh
-//! $ hook-recv --listen 0.0.0.0:8080 --token file:/etc/bareplane/hook-token --allow-project 'shop/*' -- /usr/local/bin/build
+//! $ hook-recv --listen 0.0.0.0:8080 --token file:/etc/bareplane/hook-token --allow-project 'shop/*' --allow-ref main -- /usr/local/bin/build
 //! $ hook-recv list | jq -r 'select(.state == "failed") | "\(.id) \(.project) \(.ref)"'
 //! $ hook-recv replay 17
 //! ```
@@ -26,15 +26,22 @@
 //! request (`closed`), `[skip ci]` in the newest commit's message (`skip_ci`), new labels, titles or
 //! approvals (`no_commit`), anything else (`event`).
 //!
-//! `--allow-project` and `--allow-ref` limit what is built; `*` matches anything. The ref is the name of the
-//! branch or tag; for a merge request, it is the target branch. So `--allow-ref main` builds a commit of a
-//! merge request only once, although GitLab also reports its push.
+//! # Filters
+//! `--allow-project`, `--allow-ref` and `--allow-merge-request` limit what is built; `*` matches anything.
+//! With either of the last two, only the pushes and merge requests that they name are built.
+//!
+//! `--allow-ref` matches pushes, never merge requests. A plain name, `main`, is a branch. A pattern with a
+//! wildcard, `v*`, matches branches and tags. To tell them apart, give the full ref: `refs/heads/release/*`,
+//! `refs/tags/stable`.
+//!
+//! `--allow-merge-request` matches the target branch. The commit of such an event is not reviewed, and may
+//! come from a fork. Its `ref` is `refs/merge-requests/N/head`: check `ref` before you deploy.
 //!
 //! # Duplicates
 //! Repeated deliveries are ignored for as long as events are kept (`--keep`).
 //!
 //! Each ref runs one command at a time, and only the newest event waits. Events it replaces are marked
-//! `joined`.
+//! `joined`. So is an event that arrives after that of a later push (`late`).
 //!
 //! If the command exits with status 3, it is tried again after 10 s, 20 s, … up to 5 min, `--tries` times in
 //! all. Any other status but 0 is a failure, reported on standard error.
@@ -58,6 +65,7 @@
 //! running; 2 invalid argument, token, certificate or spool; 3 the address is in use, or the disk is full.
 
 mod door;
+mod filter;
 mod keeper;
 mod receiver;
 mod runner;
@@ -76,12 +84,12 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Duration, Error, Out};
 use delivery_records::HookState;
 use fault::Secret;
-use glob::Pattern;
 use process::Stop;
 use tokio::runtime::Builder;
 use units::Size;
 
 use crate::door::Door;
+use crate::filter::Filter;
 use crate::keeper::Keeper;
 use crate::receiver::{Counts, Receiver};
 use crate::spool::Spool;
@@ -101,12 +109,8 @@ struct Args {
     /// Token that GitLab sends: a variable or a file; may be repeated
     #[arg(long = "token", value_name = "env:NAME|file:PATH", required = true)]
     tokens: Vec<Secret>,
-    /// Build only matching projects, such as 'shop/*'; may be repeated
-    #[arg(long = "allow-project", value_name = "PATTERN")]
-    projects: Vec<Pattern>,
-    /// Build only matching branches and tags, such as 'release/*'; may be repeated
-    #[arg(long = "allow-ref", value_name = "PATTERN")]
-    refs: Vec<Pattern>,
+    #[command(flatten)]
+    filter: Filter,
     /// Largest delivery to accept
     #[arg(long, value_name = "SIZE", default_value = "25MiB")]
     max_body: Size,
@@ -192,7 +196,7 @@ fn replay(args: &Args, ids: &[u64], out: &mut Out) -> cli::Result {
 
 fn listen(args: &Args) -> cli::Result {
     let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
-    let door = Door::new(&args.tokens, &args.projects, &args.refs)?;
+    let door = Door::new(&args.tokens)?;
     let tls = args.tls.config()?.map(Into::into);
     let spool = Spool::open(&args.spool)?;
     let doing = format!("listening on {}", args.listen);
@@ -205,7 +209,7 @@ fn listen(args: &Args) -> cli::Result {
     let starter = Starter::new(args, wake.clone())?;
     let (keeper, kept) = Keeper::begin(spool, wake);
     let limit_bytes = usize::try_from(args.max_body.bytes).unwrap_or(usize::MAX);
-    let receiver = Receiver::new(door, keeper, limit_bytes, Arc::clone(&counts));
+    let receiver = Receiver::new(door, args.filter.clone(), keeper, limit_bytes, Arc::clone(&counts));
     let connections = usize::try_from(args.connections).unwrap_or(usize::MAX);
     let listens = {
         let stop = Arc::clone(&stop);

@@ -25,8 +25,9 @@ use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use crate::door::{Door, Entry};
+use crate::filter::Filter;
 use crate::keeper::{Asked, Keeper};
-use crate::spool::{Delivery, Taken, word};
+use crate::spool::{BODY_KEY, Delivery, Taken, word};
 
 /// Who has not said all by then is not listened to any longer: GitLab itself gives up after ten seconds.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -67,6 +68,7 @@ impl Counts {
 /// What all conversations share.
 pub(crate) struct Receiver {
     pub(crate) door: Door,
+    pub(crate) filter: Filter,
     pub(crate) keeper: Keeper,
     pub(crate) limit_bytes: usize,
     pub(crate) counts: Arc<Counts>,
@@ -85,10 +87,17 @@ fn refusal(status: StatusCode, why: impl Into<String>) -> Refusal {
 }
 
 impl Receiver {
-    pub(crate) fn new(door: Door, keeper: Keeper, limit_bytes: usize, counts: Arc<Counts>) -> Self {
+    pub(crate) fn new(
+        door: Door,
+        filter: Filter,
+        keeper: Keeper,
+        limit_bytes: usize,
+        counts: Arc<Counts>,
+    ) -> Self {
         let room = SHARED_KIB.max(kib(limit_bytes) as usize);
         Self {
             door,
+            filter,
             keeper,
             limit_bytes,
             counts,
@@ -236,7 +245,7 @@ impl Receiver {
             .await
             .map_err(|why| refusal(StatusCode::BAD_REQUEST, format!("not an event: {why}")))?;
         let delivery =
-            Delivery { key: key(&head.headers, &body), hook: self.door.allow(hook), payload: body.into() };
+            Delivery { key: key(&head.headers, &body), hook: self.filter.apply(hook), payload: body.into() };
         let (tell, told) = oneshot::channel();
         self.keeper.keep(Asked { delivery, tell });
         match told.await {
@@ -286,7 +295,7 @@ fn key(headers: &HeaderMap, body: &[u8]) -> String {
     match header("x-gitlab-event-uuid") {
         // Events that follow from one another have the same.
         Some(event) => format!("event {event} {body}"),
-        None => format!("body {body}"),
+        None => format!("{BODY_KEY}{body}"),
     }
 }
 

@@ -38,6 +38,14 @@ const FORM: &str = "
     create index due on events (due_ms);
     pragma user_version = 1;";
 
+/// Added to spools of any age: releases that do not know this index still maintain it.
+const HISTORY_INDEX: &str = "create index if not exists history on events (project, ref)";
+/// The number of a ref's events with which a new one is compared.
+const HISTORY_LENGTH: u32 = 50;
+
+/// Starts the key of a delivery that has no ID, and is known only by its body.
+pub(crate) const BODY_KEY: &str = "body ";
+
 const FIELDS: &str =
     "id, event, project, ref, sha, before, mr_iid, user, received_ms, state, why, tries, exit_status";
 
@@ -111,7 +119,10 @@ impl Spool {
             _ => Error::unavailable(&doing, error),
         })?;
         match spool.version().unavailable(&doing)? {
-            VERSION => Ok(spool),
+            VERSION => {
+                spool.database.execute_batch(HISTORY_INDEX).unavailable(&doing)?;
+                Ok(spool)
+            }
             version => Err(files::Error::Newer {
                 path: path.to_owned(),
                 version: version.into(),
@@ -298,10 +309,14 @@ fn take(spool: &Transaction, delivery: &Delivery, now: i64) -> rusqlite::Result<
     let mut known = spool.prepare_cached("select id, state from events where key = ?")?;
     let found = known.query_row([key], |row| Ok((row.get(0)?, row.get::<_, Word>(1)?.0))).optional()?;
     if let Some((id, state)) = found {
-        return Ok(Taken { id, state, is_again: true });
+        // The same push after a rollback has the same body.
+        if !(key.starts_with(BODY_KEY) && History::load(spool, hook)?.is_continued_by(hook, id)) {
+            return Ok(Taken { id, state, is_again: true });
+        }
+        spool.execute("update events set key = key || ' ' || id where id = ?", [id])?;
     }
     let (state, why) = match hook.news {
-        News::Commit if is_late(spool, hook)? => (HookState::Joined, Some("late")),
+        News::Commit if History::load(spool, hook)?.is_ahead_of(hook) => (HookState::Joined, Some("late")),
         News::Commit => (HookState::Pending, None),
         News::Nothing(why) | News::Gone(why) => (HookState::Skipped, Some(why)),
     };
@@ -336,21 +351,54 @@ fn take(spool: &Transaction, delivery: &Delivery, now: i64) -> rusqlite::Result<
     Ok(Taken { id, state, is_again: false })
 }
 
-/// Whether a later push of this place is there already: GitLab sends side by side. That one begins where
-/// this one ends. If this one begins where that one ends as well, somebody went back, and came in order.
-fn is_late(spool: &Transaction, hook: &Hook) -> rusqlite::Result<bool> {
-    let query = |state| {
-        format!(
-            "select 1 from events where state = '{state}' and project is ?1 and ref is ?2 and before = ?3 and sha is not ?4"
-        )
-    };
-    for state in ["pending", "running"] {
-        let mut query = spool.prepare_cached(&query(state))?;
-        if query.exists(params![hook.project, hook.place, hook.sha, hook.before])? {
-            return Ok(true);
-        }
+/// The latest moves of a ref, newest first. GitLab sends webhooks in parallel and repeats failed ones, so
+/// they arrive in any order.
+struct History(Vec<Move>);
+
+struct Move {
+    id: u64,
+    before: Option<String>,
+    sha: Option<String>,
+    is_skipped: bool,
+    is_late: bool,
+}
+
+impl History {
+    fn load(spool: &Transaction, hook: &Hook) -> rusqlite::Result<Self> {
+        let mut query = spool.prepare_cached(
+            "select id, before, sha, state = 'skipped', why is 'late' from events
+                where project is ? and ref is ? order by id desc limit ?",
+        )?;
+        let moves = query.query_map(params![hook.project, hook.place, HISTORY_LENGTH], |row| {
+            Ok(Move {
+                id: row.get(0)?,
+                before: row.get(1)?,
+                sha: row.get(2)?,
+                is_skipped: row.get(3)?,
+                is_late: row.get(4)?,
+            })
+        })?;
+        moves.collect::<rusqlite::Result<_>>().map(Self)
     }
-    Ok(false)
+
+    fn tip(&self) -> Option<&Move> {
+        self.0.iter().find(|one| !one.is_late)
+    }
+
+    /// Whether the event starts at a commit to which the ref has moved since event `id`.
+    fn is_continued_by(&self, hook: &Hook, id: u64) -> bool {
+        self.tip().is_some_and(|tip| tip.id > id && tip.sha == hook.before && hook.sha != hook.before)
+    }
+
+    /// Whether a push that followed this event was accepted before it. A rollback is not late: it starts at
+    /// the tip, or returns to a commit that another push had brought.
+    fn is_ahead_of(&self, hook: &Hook) -> bool {
+        let has_successor =
+            hook.sha.is_some() && self.0.iter().any(|one| !one.is_skipped && one.before == hook.sha);
+        let is_rollback = self.tip().is_some_and(|tip| tip.sha == hook.before)
+            || self.0.iter().any(|one| one.sha == hook.sha && one.before != hook.before);
+        has_successor && !is_rollback
+    }
 }
 
 fn event(row: &Row) -> rusqlite::Result<HookEvent> {
@@ -414,7 +462,7 @@ mod tests {
             event: "push".to_owned(),
             project: some("shop/api"),
             place: some("refs/heads/main"),
-            name: some("main"),
+            target_branch: None,
             sha: some(sha),
             before: some(before),
             merge_request: None,
@@ -468,6 +516,45 @@ mod tests {
         assert_eq!(states(&spool), ["joined", "joined", "joined", "pending"]);
         spool.take(&[push("e", "1", "0", News::Gone("deleted"))]).unwrap();
         assert_eq!(states(&spool)[3..], ["joined", "skipped"]);
+    }
+
+    /// Delivers a push, and completes its command; returns whether there was one.
+    fn is_built(spool: &mut Spool, key: &str, before: &str, sha: &str) -> bool {
+        let id = spool.take(&[push(key, before, sha, News::Commit)]).unwrap()[0].id;
+        let is_started = spool.begin(id, 1).unwrap().is_some();
+        spool.end(id, &DONE).unwrap();
+        is_started
+    }
+
+    #[test]
+    fn a_push_that_arrives_after_its_successor_has_finished_is_not_built() {
+        let (_folder, mut spool) = spool();
+        assert!(is_built(&mut spool, "c", "2", "3"));
+        assert!(!is_built(&mut spool, "b", "1", "2"));
+        assert!(!is_built(&mut spool, "a", "0", "1"));
+        assert!(is_built(&mut spool, "d", "3", "4"));
+    }
+
+    #[test]
+    fn a_rollback_over_several_pushes_is_built() {
+        let (_folder, mut spool) = spool();
+        assert!(is_built(&mut spool, "a", "0", "1"));
+        spool.take(&[push("b", "1", "2", News::Commit)]).unwrap();
+        spool.begin(2, 1).unwrap().unwrap();
+        spool.take(&[push("c", "2", "3", News::Commit), push("d", "3", "1", News::Commit)]).unwrap();
+        assert_eq!(states(&spool), ["done", "running", "joined", "pending"]);
+        // The event of the push to 9 was lost.
+        assert_eq!(spool.take(&[push("e", "9", "2", News::Commit)]).unwrap()[0].state, HookState::Pending);
+    }
+
+    #[test]
+    fn the_same_body_after_a_rollback_is_a_new_push() {
+        let (_folder, mut spool) = spool();
+        assert!(is_built(&mut spool, "body a", "1", "2"));
+        assert!(!is_built(&mut spool, "body a", "1", "2"));
+        assert!(is_built(&mut spool, "body b", "2", "1"));
+        assert!(is_built(&mut spool, "body a", "1", "2"));
+        assert!(!is_built(&mut spool, "body a", "1", "2"));
     }
 
     #[test]

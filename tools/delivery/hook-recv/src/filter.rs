@@ -1,0 +1,118 @@
+//! The projects and refs whose events are built.
+
+use gitlab_hook::{Hook, News};
+use glob::Pattern;
+
+/// The `--allow-…` options.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Filter {
+    /// Build only matching projects, such as 'shop/*'; may be repeated
+    #[arg(long = "allow-project", value_name = "PATTERN")]
+    projects: Vec<Pattern>,
+    /// Build pushes of matching branches and tags, such as 'release/*'; may be repeated
+    #[arg(long = "allow-ref", value_name = "PATTERN")]
+    refs: Vec<Pattern>,
+    /// Build merge requests whose target branch matches; may be repeated
+    #[arg(long = "allow-merge-request", value_name = "PATTERN")]
+    targets: Vec<Pattern>,
+}
+
+impl Filter {
+    /// Marks an event that the options do not allow as nothing to build.
+    pub(crate) fn apply(&self, hook: Hook) -> Hook {
+        let why = match hook.news {
+            News::Nothing(_) => return hook,
+            _ if !self.projects.is_empty() && !matches_any(&self.projects, hook.project.as_deref()) => {
+                "project"
+            }
+            _ if !self.allows_ref(&hook) => "ref",
+            _ => return hook,
+        };
+        Hook { news: News::Nothing(why), ..hook }
+    }
+
+    fn allows_ref(&self, hook: &Hook) -> bool {
+        if self.refs.is_empty() && self.targets.is_empty() {
+            return true;
+        }
+        if hook.merge_request.is_some() {
+            return matches_any(&self.targets, hook.target_branch.as_deref());
+        }
+        hook.place.as_deref().is_some_and(|full| self.refs.iter().any(|pattern| matches_ref(pattern, full)))
+    }
+}
+
+fn matches_any(patterns: &[Pattern], name: Option<&str>) -> bool {
+    name.is_some_and(|name| patterns.iter().any(|pattern| pattern.matches(name)))
+}
+
+fn matches_ref(pattern: &Pattern, full: &str) -> bool {
+    if pattern.as_str().starts_with("refs/") {
+        return pattern.matches(full);
+    }
+    // Protecting the branch `main` does not stop anyone from pushing a tag `main`.
+    let has_wildcard = pattern.as_str().contains(['*', '?', '[']);
+    let tag = full.strip_prefix("refs/tags/").filter(|_| has_wildcard);
+    full.strip_prefix("refs/heads/").or(tag).is_some_and(|name| pattern.matches(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+    use serde_json::{Value, json};
+
+    #[derive(Parser)]
+    struct Args {
+        #[command(flatten)]
+        filter: Filter,
+    }
+
+    fn news(options: &str, mut body: Value) -> News {
+        body["project"] = json!({"path_with_namespace": "shop/api"});
+        let args = Args::parse_from(["hook-recv"].into_iter().chain(options.split_whitespace()));
+        args.filter.apply(Hook::read(body.to_string().as_bytes()).unwrap()).news
+    }
+
+    fn push(options: &str, reference: &str) -> News {
+        news(options, json!({"object_kind": "push", "ref": reference, "after": "a1"}))
+    }
+
+    const SKIPPED: News = News::Nothing("ref");
+
+    #[test]
+    fn only_allowed_projects_and_branches_are_built() {
+        let release = |options| push(options, "refs/heads/release/1.4");
+        assert_eq!(release(""), News::Commit);
+        assert_eq!(
+            release("--allow-project blog/* --allow-project shop/* --allow-ref main --allow-ref release/*"),
+            News::Commit
+        );
+        assert_eq!(release("--allow-project blog/* --allow-ref release/*"), News::Nothing("project"));
+        assert_eq!(release("--allow-project shop/* --allow-ref main"), SKIPPED);
+    }
+
+    #[test]
+    fn a_merge_request_is_no_push_to_its_target() {
+        let attributes =
+            json!({"iid": 3, "action": "open", "target_branch": "main", "last_commit": {"id": "a1"}});
+        let opened =
+            |options| news(options, json!({"object_kind": "merge_request", "object_attributes": attributes}));
+        for options in ["--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
+            assert_eq!(opened(options), SKIPPED, "{options}");
+        }
+        for options in ["", "--allow-ref main --allow-merge-request main"] {
+            assert_eq!(opened(options), News::Commit, "{options}");
+        }
+        assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED);
+    }
+
+    #[test]
+    fn a_tag_does_not_pass_for_the_branch_of_its_name() {
+        assert_eq!(push("--allow-ref main", "refs/tags/main"), SKIPPED);
+        assert_eq!(push("--allow-ref refs/heads/release/*", "refs/tags/release/1"), SKIPPED);
+        assert_eq!(push("--allow-ref refs/tags/v*", "refs/heads/refs/tags/v1"), SKIPPED);
+        assert_eq!(push("--allow-ref v*", "refs/tags/v1.4"), News::Commit);
+        assert_eq!(push("--allow-ref refs/tags/stable", "refs/tags/stable"), News::Commit);
+    }
+}
