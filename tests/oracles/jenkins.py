@@ -4,7 +4,7 @@ The jobs are shop/api, whose parameters RUN and END say how a build ends, shop/o
 none. Requests that change something need a crumb, and the session it was made for. A place in the queue is held for
 a second and forgotten two seconds after its build began (Jenkins takes minutes). A log grows for some seconds; now and then its answer is 503, or
 breaks off, or its connection is closed without a word; what is asked for behind its end is the whole log. STATE/log has the whole log of
-the last build, STATE/asked each request that was made.
+the last build, STATE/asked each request that was made, STATE/built the parameters of each build.
 """
 
 import http.server
@@ -127,6 +127,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         number, what = found.groups()
         if what == "buildWithParameters":
             given = dict(urllib.parse.parse_qsl(body))
+            with (STATE / "built").open("a") as built:
+                print(body, file=built)
             end = given.get("END", "SUCCESS")
             build = {"number": len(BUILDS) + 1, "queue": len(BUILDS) + 101, "asked": time.monotonic(), "parameters": given}
             BUILDS.append(build | {"end": "SUCCESS" if end == "LOST" else end})

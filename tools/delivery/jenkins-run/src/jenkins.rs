@@ -139,6 +139,29 @@ pub(crate) enum Place {
     Build(u64),
 }
 
+/// A build that `--once` has found.
+#[derive(Debug)]
+pub(crate) struct Known {
+    pub(crate) place: Place,
+    actions: Vec<Option<Action>>,
+}
+
+impl Known {
+    /// Returns the name of a parameter for which the build has another value. Passwords and files have none.
+    pub(crate) fn differing<'p>(&self, given: &'p [(String, String)]) -> Option<&'p str> {
+        let differs = |(name, given): &&(String, String)| {
+            let mut same_name = parameters(&self.actions).filter(|parameter| parameter.name == *name);
+            same_name.any(|parameter| match &parameter.value {
+                // Jenkins may trim a text.
+                Some(Value::String(text)) => text.trim() != given.trim(),
+                Some(Value::Bool(value)) => *value != given.eq_ignore_ascii_case("true"),
+                _ => false,
+            })
+        };
+        given.iter().find(differs).map(|(name, _)| name.as_str())
+    }
+}
+
 #[derive(Debug, Deserialize)]
 struct Crumb {
     crumb: String,
@@ -279,24 +302,22 @@ impl Jenkins<'_> {
         &self,
         parameter: &(String, String),
         is_good: impl Fn(BuildResult) -> bool,
-    ) -> Result<Option<Place>> {
+    ) -> Result<Option<Known>> {
         // The queue first: what leaves it meanwhile is among the builds.
         let path = "/queue/api/json?tree=items[id,task[url],actions[parameters[name,value]]]";
         let queue: Queue = self.get(path)?;
-        let is_ours = |task: &Task| {
-            task.url.as_ref().is_some_and(|url| url.trim_end_matches('/').ends_with(&self.path))
-        };
-        let waits = queue
-            .items
-            .iter()
-            .find(|item| item.task.as_ref().is_some_and(is_ours) && has(&item.actions, parameter));
-        if let Some(waits) = waits {
-            return Ok(Some(Place::Queue(waits.id)));
+        let own_url = self.site.at(&self.path);
+        let is_ours = |task: &Task| task.url.as_ref().is_some_and(|url| job_path(url) == job_path(&own_url));
+        let mut items = queue.items.into_iter();
+        if let Some(item) =
+            items.find(|item| item.task.as_ref().is_some_and(is_ours) && has(&item.actions, parameter))
+        {
+            return Ok(Some(Known { place: Place::Queue(item.id), actions: item.actions }));
         }
-        let builds = self.builds()?;
+        let mut builds = self.builds()?.into_iter();
         let known =
-            builds.iter().find(|build| has(&build.actions, parameter) && build.result().is_none_or(&is_good));
-        Ok(known.map(|build| Place::Build(build.number)))
+            builds.find(|build| has(&build.actions, parameter) && build.result().is_none_or(&is_good));
+        Ok(known.map(|build| Known { place: Place::Build(build.number), actions: build.actions }))
     }
 
     /// How a build is.
@@ -328,10 +349,18 @@ impl Jenkins<'_> {
     }
 }
 
+/// The part of a job's URL that names it with all its folders, whatever the server calls itself.
+fn job_path(url: &str) -> &str {
+    url.find("/job/").map_or(url, |at| &url[at..]).trim_end_matches('/')
+}
+
+fn parameters(actions: &[Option<Action>]) -> impl Iterator<Item = &Parameter> {
+    actions.iter().flatten().filter_map(|action| action.parameters.as_ref()).flatten()
+}
+
 /// Whether this is among the parameters.
 fn has(actions: &[Option<Action>], (name, value): &(String, String)) -> bool {
-    let parameters = actions.iter().flatten().filter_map(|action| action.parameters.as_ref()).flatten();
-    parameters.filter(|parameter| parameter.name == *name).any(|parameter| match &parameter.value {
+    parameters(actions).filter(|parameter| parameter.name == *name).any(|parameter| match &parameter.value {
         Some(Value::String(text)) => text == value,
         Some(other) => *value == format!("{other}"),
         None => false,
@@ -377,6 +406,22 @@ mod tests {
         let has = |name: &str, value: &str| has(&build.actions, &(name.to_owned(), value.to_owned()));
         assert!(has("RUN", "7") && has("N", "5") && !has("RUN", "5") && !has("WHO", "7"));
         assert_eq!(build.result(), Some(BuildResult::Success));
+    }
+
+    #[test]
+    fn a_job_of_the_same_name_in_a_folder_is_another_job() {
+        assert_eq!(job_path("http://ci.lan/jenkins/job/api/"), job_path("https://proxy/job/api"));
+        assert_ne!(job_path("http://ci.lan/job/shop/job/api/"), job_path("http://ci.lan/job/api"));
+    }
+
+    #[test]
+    fn a_build_with_the_key_may_differ_in_other_parameters() {
+        let actions = r#"[{"parameters": [{"name": "SHA", "value": "a1"}, {"name": "DRY", "value": true}, {"name": "PASSWORD"}]}]"#;
+        let known = Known { place: Place::Build(1), actions: serde_json::from_str(actions).unwrap() };
+        let differs =
+            |name: &str, value: &str| known.differing(&[(name.to_owned(), value.to_owned())]).is_some();
+        assert!(differs("SHA", "b2") && differs("DRY", "false"));
+        assert!(!differs("SHA", "a1") && !differs("DRY", "True") && !differs("PASSWORD", "x"));
     }
 
     #[test]

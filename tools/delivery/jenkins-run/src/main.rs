@@ -19,14 +19,15 @@
 //! Running the command again starts a second build. To prevent that, give the job a text parameter that
 //! identifies the run, and name it with `--once`. If one of the last 100 builds has the same value and is
 //! waiting, running or successful, jenkins-run follows that build. After a failed build it starts a new one.
-//! With `--once`, you can safely try again after status 3.
+//! With `--once`, you can safely try again after status 3. If that build had another value for one of the
+//! other parameters, it is not the build you asked for: the run ends with status 2.
 //!
 //! Two runs that start at the same moment do not see each other, and may start a build each.
 //!
 //! # Jobs
 //! Name a job with its folders, `shop/api`, and a branch of a multibranch job as Jenkins writes it,
 //! `shop/api/feature%2Fcart`. `--param` accepts only parameters that the job has; Jenkins would silently drop
-//! others.
+//! others. An empty value, which mostly comes from an unset variable, is refused: use `--empty-param`.
 //!
 //! # Exit status
 //! 0 the build succeeded, or, without `--follow`, is queued; 1 the build failed, was aborted, cancelled or
@@ -48,11 +49,14 @@ use http_options::Server;
 #[derive(Parser)]
 struct Args {
     /// Job to run, with its folders, such as shop/api
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = job)]
     job: String,
     /// Parameter of the build; may be repeated
     #[arg(long = "param", value_name = "NAME=TEXT", value_parser = parameter)]
     parameters: Vec<(String, String)>,
+    /// Parameter to set to an empty text; may be repeated
+    #[arg(long = "empty-param", value_name = "NAME")]
+    empty_parameters: Vec<String>,
     /// Parameter that identifies the run; start no second build with its value
     #[arg(long, value_name = "NAME")]
     once: Option<String>,
@@ -81,8 +85,27 @@ struct Args {
     server: Server,
 }
 
+impl Args {
+    /// The parameters of `--param` and `--empty-param`.
+    fn all_parameters(&self) -> Vec<(String, String)> {
+        let empty = self.empty_parameters.iter().map(|name| (name.clone(), String::new()));
+        self.parameters.iter().cloned().chain(empty).collect()
+    }
+}
+
+/// `$FOLDER/api` without its folder is another job.
+fn job(text: &str) -> Result<String, &'static str> {
+    if text.split('/').any(str::is_empty) {
+        return Err("a part of the name is empty: is a variable unset?");
+    }
+    Ok(text.to_owned())
+}
+
 fn parameter(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() && value.trim().is_empty() => {
+            Err(format!("the value is empty: is a variable unset? If you mean it, use --empty-param {name}"))
+        }
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("use NAME=TEXT".to_owned()),
     }

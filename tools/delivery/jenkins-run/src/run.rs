@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let (place, attached) = begin(&jenkins, args, once, !job.parameters().is_empty())?;
     let queue_id = if let Some(Place::Queue(id)) = place { Some(id) } else { None };
     let number = if let Some(Place::Build(number)) = place { Some(number) } else { None };
-    let job = args.job.trim_matches('/').to_owned();
+    let job = args.job.clone();
     let mut build = Build { job, queue_id, number, url: None, attached, result: None, duration_ms: None };
     let Some(place) = place.filter(|_| args.follow) else {
         out.emit(&build)?;
@@ -56,6 +56,13 @@ fn reach<'a>(args: &Args, look: &'a Look) -> Result<Jenkins<'a>> {
 fn once(args: &Args) -> Result<Option<&(String, String)>> {
     let Some(name) = &args.once else { return Ok(None) };
     let found = args.parameters.iter().find(|(given, _)| given == name);
+    // Every later run would take the first build for its own.
+    if let Some((_, value)) =
+        found.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
+    {
+        let why = format!("--once {name}: `{value}` identifies no run: is a variable unset?");
+        return Err(Error::invalid("reading arguments", why));
+    }
     found.map(Some).ok_or_else(|| {
         Error::invalid("reading arguments", format!("--once {name}: no --param sets it"))
             .hint(format!("add --param {name}=TEXT, with a text that stays the same when this runs again"))
@@ -68,7 +75,8 @@ fn check(args: &Args, job: &Job) -> Result<()> {
         return Err(Error::invalid(doing, "the job is disabled, or a folder"));
     }
     let known = job.parameters();
-    let unknown = args.parameters.iter().filter(|(name, _)| !known.contains(name.as_str()));
+    let given = args.all_parameters();
+    let unknown = given.iter().filter(|(name, _)| !known.contains(name.as_str()));
     let unknown: Vec<_> = unknown.map(|(name, _)| format!("the job has no parameter {name}")).collect();
     if unknown.is_empty() {
         return Ok(());
@@ -94,15 +102,20 @@ fn begin(
     is_parameterized: bool,
 ) -> Result<(Option<Place>, bool)> {
     let doing = format!("starting {}", args.job);
+    let parameters = args.all_parameters();
     let (since, mut crumb, mut has_asked, mut is_taken) = (Instant::now(), Vec::new(), false, false);
     loop {
         if let Some(once) = once
-            && let Some(place) = jenkins.known(once, |result| is_good(result, args.allow_unstable))?
+            && let Some(known) = jenkins.known(once, |result| is_good(result, args.allow_unstable))?
         {
-            return Ok((Some(place), !has_asked));
+            if let Some(other) = known.differing(&parameters).filter(|_| !has_asked) {
+                let why = format!("a build with {}={} exists, but has another {other}", once.0, once.1);
+                return Err(Error::invalid(doing, why).hint(format!("give each run its own {}", once.0)));
+            }
+            return Ok((Some(known.place), !has_asked));
         }
         if !is_taken {
-            let asked = jenkins.ask(&args.parameters, is_parameterized, &crumb);
+            let asked = jenkins.ask(&parameters, is_parameterized, &crumb);
             has_asked = true;
             match asked {
                 Ok(Asked::Queued(id)) => return Ok((Some(Place::Queue(id)), false)),
@@ -217,7 +230,7 @@ fn begun(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<u64>> {
     }
     let Some(parameter) = once(args)? else { return Ok(None) };
     let known = jenkins.known(parameter, |_| true)?;
-    Ok(known.and_then(|place| if let Place::Build(number) = place { Some(number) } else { None }))
+    Ok(known.and_then(|known| if let Place::Build(number) = known.place { Some(number) } else { None }))
 }
 
 /// A build that has ended still writes its last lines; after so many looks without any there are none.

@@ -1,0 +1,21 @@
+#!/bin/bash
+# hook-recv and jenkins-run start one build for each commit, however often they run or fail.
+# Weight: 0.5
+. "$(dirname "$0")/../lib.sh"
+port=$(free_port)
+export JENKINS_URL=http://127.0.0.1:$port JENKINS_STATE=$WORK/jenkins
+mkdir "$JENKINS_STATE"
+job python3 "$ROOT/tests/oracles/jenkins.py" "$port" "$JENKINS_STATE"
+trap 'status=$?; end_job "$JOB"; story_end $status' EXIT
+within 20 listens "$port"
+
+conformance hook-recv jenkins-run
+
+build() { "$BAREPLANE_BIN/jenkins-run" --url "$JENKINS_URL" --user timer --password env:PASSWORD --job shop/api --once RUN "$@"; }
+export PASSWORD=secret
+expect 0 build --param RUN=7 --param END=SUCCESS
+expect 2 build --param RUN=7 --param END=FAILURE
+complains 'has another END'
+expect 0 build --param RUN=8 --empty-param END
+grep -qx 'RUN=8&END=' "$JENKINS_STATE/built" || fail "the empty parameter is not sent"
+proved "a build with the key but other parameters does not pass for the requested one"
