@@ -14,6 +14,21 @@ pub(crate) struct Known {
     pub(crate) images: BTreeMap<String, Kept>,
 }
 
+impl Known {
+    /// Returns the entry of an image. `--strategy digest` passes the tag that it watches: the entry of the
+    /// bare name belongs to the first such tag, and each further tag has its own.
+    pub(crate) fn entry(&mut self, name: &str, watched: Option<&str>) -> &mut Kept {
+        let first = self.images.get(name).and_then(|kept| kept.selected.as_deref());
+        let key = match watched.map(|tag| (tag, format!("{name}:{tag}"))) {
+            Some((tag, key)) if self.images.contains_key(&key) || first.is_some_and(|first| first != tag) => {
+                key
+            }
+            _ => name.to_owned(),
+        };
+        self.images.entry(key).or_default()
+    }
+}
+
 /// What is kept of one image.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Kept {

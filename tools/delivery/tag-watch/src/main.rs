@@ -39,7 +39,10 @@
 //! # Running version
 //! The running tag is the one given with the image, or else `--current`, or else the result of the previous
 //! run (`--state`). It is kept if the best tag is the same version or an older one. If the registry does not
-//! answer, `selected` is the running tag.
+//! answer, `selected` is the running tag. A tag with a missing part, such as `v`, `main-` or `null`, is refused.
+//!
+//! The state is saved once the output has been read, so a new tag is reported again after a failed output.
+//! It cannot know whether the reader then succeeds: to retry a failed deployment, give the running tag.
 //!
 //! # Exit status
 //! 0 a tag was found for each image; 1 no tag fits, the best one is older than the running one, one of
@@ -114,6 +117,9 @@ struct Args {
     registries: registry_options::Registries,
 }
 
+/// Such a tag cannot be compared, so any other would pass for newer.
+const INCOMPLETE: &str = "the tag is incomplete: is a variable unset?";
+
 /// An image, and whether somebody said which tag.
 #[derive(Clone, Debug)]
 struct Named {
@@ -122,11 +128,15 @@ struct Named {
 }
 
 impl FromStr for Named {
-    type Err = oci::Error;
+    type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, oci::Error> {
+    fn from_str(text: &str) -> Result<Self, String> {
+        let reference = text.parse().map_err(|error: oci::Error| error.to_string())?;
         let (_, tag, _) = Reference::split(text);
-        Ok(Self { reference: text.parse()?, has_tag: tag.is_some() })
+        if tag.is_some_and(version::is_incomplete) {
+            return Err(INCOMPLETE.to_owned());
+        }
+        Ok(Self { reference, has_tag: tag.is_some() })
     }
 }
 
@@ -183,7 +193,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (mut answer, mut failed, mut silent) = (Answer::Yes, Vec::new(), BTreeSet::new());
     for image in &args.images {
         let (name, registry) = (image.name(), &image.reference.registry);
-        let kept = known.images.entry(name.clone()).or_default();
+        let is_digest = args.strategy == Strategy::Digest;
+        let kept = known.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
         let mut choice = image.undecided(args, kept);
         let found = if silent.contains(registry) {
             Err(Trouble::Silent)
@@ -210,7 +221,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             failed.push(error);
         }
     }
-    args.state.save(VERSION, &known)?;
+    args.state.commit(out, VERSION, &known)?;
     if failed.len() == args.images.len() {
         // Where another try may help for one, it makes sense.
         let first = failed.iter().position(|error| error.kind() == Kind::Unavailable).unwrap_or(0);
@@ -268,6 +279,9 @@ impl Args {
 fn version_of(text: &str) -> Result<String, String> {
     let is_digest = text.parse::<Digest>().is_ok();
     let is_tag = !text.contains(['/', '@']) && format!("x:{text}").parse::<Reference>().is_ok();
+    if is_tag && version::is_incomplete(text) {
+        return Err(INCOMPLETE.to_owned());
+    }
     if is_digest || is_tag { Ok(text.to_owned()) } else { Err("neither a tag nor a digest".to_owned()) }
 }
 
@@ -279,7 +293,11 @@ mod tests {
     fn what_runs_is_a_tag_or_a_digest_and_never_nothing() {
         let digest = Digest::of(b"").to_string();
         assert!(["1.4", "latest", &digest].iter().all(|text| version_of(text).is_ok()));
-        assert!(["", "a:1", "5000/app:1", "1@sha256:0", "-"].iter().all(|text| version_of(text).is_err()));
+        assert!(
+            ["", "a:1", "5000/app:1", "1@sha256:0", "-", "v", "main-", "null"]
+                .iter()
+                .all(|text| version_of(text).is_err())
+        );
     }
 
     #[test]
