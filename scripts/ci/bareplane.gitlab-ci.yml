@@ -7,6 +7,9 @@
 #   scan:
 #     extends: [.bareplane, .advice]        # a no is a warning, and the pipeline goes on
 #     script: [scan-gate report.json]
+#   deploy:
+#     extends: [.bareplane, .default-branch]  # not for merge requests, tags or other branches
+#     script: [sh deploy.sh]
 
 .bareplane:
   # 3 means that running it again may work.
@@ -17,3 +20,8 @@
 .advice:
   allow_failure:
     exit_codes: [1]
+
+# CI_COMMIT_REF_NAME will not do: a tag, or the source branch of a fork's merge request, may have this name.
+.default-branch:
+  rules:
+    - if: $CI_COMMIT_BRANCH && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH

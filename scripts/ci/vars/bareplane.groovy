@@ -9,6 +9,8 @@
 boolean call(String run) { call(run: run) }
 
 boolean call(Map what) {
+    // A shell without a command succeeds, and Groovy prints an unset variable as `null`.
+    if ("${what.run}".trim() in ['', 'null']) { error('bareplane: the command is empty: is a variable unset?') }
     int tries = what.tries ?: 4
     int status = 3
     for (int tried = 0; status == 3 && tried < tries; tried++) {

@@ -45,6 +45,26 @@ echo '{a: {script: 1}}' >broken
 ! gitlab_takes broken || fail "its judge takes anything"
 proved "both read it, and run the commands of the document to the letter"
 
+cat >refs.yaml <<'END'
+stages:
+  - {name: deploy, run: make, branches: main}
+  - {name: preview, run: make, branches: '*'}
+  - {name: release, run: make, branches: 'v*/**', tags: '*'}
+END
+expect 0 ci-render --target jenkins --out refs refs.yaml
+expect 0 groovy_do "$ROOT/tests/oracles/jenkins_when.groovy" refs branch:main branch:Main tag:main request:MR-4 branch:v2/a/b
+diff - "$OUT" <<'END' || fail "Jenkins would run other stages"
+branch:main checkout deploy preview
+branch:Main checkout preview
+tag:main checkout release
+request:MR-4 checkout
+branch:v2/a/b checkout release
+END
+expect 0 ci-render --target gitlab --out refs refs.yaml
+as_json refs >"$OUT"
+says '.[0] | (.preview.rules[0].if | startswith("$CI_COMMIT_BRANCH && ")) and (.release.rules[1].if | startswith("$CI_COMMIT_TAG && "))'
+proved "a stage for branches runs for no tag and no merge request"
+
 # Jenkins gives its script to `sh -xe`; GitLab's shell is told of pipes by its runner.
 for run in 'false | cat' 'true | cat'; do
   expect 0 ci-render --target jenkins --out piped - <<<"stages: [{name: a, run: '$run'}]"
@@ -67,9 +87,10 @@ proved "somebody's change is found, another editor's line ends are none"
 gitlab_takes "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" || fail "GitLab does not take the template: $(cat "$OUT")"
 cp Jenkinsfile other && echo >>other
 expect 0 groovy_do "$ROOT/tests/oracles/jenkins_step.groovy" "$ROOT/scripts/ci/vars/bareplane.groovy" \
-  'ci-render --target jenkins --check Jenkinsfile hard.yaml' 'test -e there || { touch there; exit 3; }' \
+  ' ' 'ci-render --target jenkins --check Jenkinsfile hard.yaml' 'test -e there || { touch there; exit 3; }' \
   'ci-render --target jenkins --check other hard.yaml >diff' unstable 'ci-render --target jenkins --check other hard.yaml >diff'
 diff - "$OUT" <<'END' || fail "the step takes a status for another"
+error: bareplane: the command is empty: is a variable unset?
 true
 sleeps 15
 true

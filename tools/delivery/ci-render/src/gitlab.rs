@@ -79,7 +79,10 @@ fn stage(stage: &Stage) -> String {
 
 fn rule(kind: &str, pattern: &str) -> String {
     let condition = if pattern.contains('*') {
-        format!("$CI_COMMIT_{kind} =~ {}", pattern::expression(pattern))
+        // GitLab matches an unset variable as an empty text, so `*` alone would match refs of the other kind.
+        let is_set =
+            if pattern.chars().all(|c| c == '*') { format!("$CI_COMMIT_{kind} && ") } else { String::new() };
+        format!("{is_set}$CI_COMMIT_{kind} =~ /{}/", pattern::expression(pattern))
     } else {
         format!("$CI_COMMIT_{kind} == \"{pattern}\"")
     };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::document::{Kind, Pipeline, Secret, Stage};
-use crate::groovy;
+use crate::{groovy, pattern};
 
 /// The first line of a script with a pipe.
 const PIPES: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail || exec bash -xeo pipefail \"$0\"\n";
@@ -106,13 +106,29 @@ fn when(page: &mut Page, stage: &Stage) {
     page.block("when", |page| {
         page.line("beforeAgent true");
         page.block("anyOf", |page| {
-            for (kind, patterns) in [("branch", &stage.branches), ("tag", &stage.tags)] {
-                for pattern in patterns {
-                    page.line(&format!("{kind} {}", groovy::text(pattern)));
-                }
+            if !stage.branches.is_empty() {
+                // `branch` compares BRANCH_NAME, which tags and merge requests have too.
+                page.block("allOf", |page| {
+                    page.line("not { buildingTag() }");
+                    page.line("not { changeRequest() }");
+                    page.block("anyOf", |page| {
+                        stage.branches.iter().for_each(|pattern| page.line(&condition("branch", pattern)));
+                    });
+                });
             }
+            stage.tags.iter().for_each(|pattern| page.line(&condition("tag", pattern)));
         });
     });
+}
+
+/// Jenkins' default comparator ignores case, so an unprotected branch `Main` would pass for `main`.
+fn condition(kind: &str, pattern: &str) -> String {
+    let (pattern, comparator) = if pattern.contains('*') {
+        (pattern::expression(pattern), "REGEXP")
+    } else {
+        (pattern.to_owned(), "EQUALS")
+    };
+    format!("{kind} pattern: {}, comparator: '{comparator}'", groovy::text(&pattern))
 }
 
 fn post(page: &mut Page, stage: &Stage) {

@@ -34,7 +34,7 @@
 //! - `junit`: test reports, also kept if the stage fails.
 //! - `timeout`, and `tries`: how often to try the stage, 1 to 3.
 //! - `branches`, `tags`: where the stage runs [default: everywhere]. `*` matches anything but a slash, `**`
-//!   anything.
+//!   anything; case matters. `branches` never matches a tag or a merge request, whatever its name or target.
 //!
 //! ```yaml
 //! stages:

@@ -17,9 +17,9 @@ pub(crate) fn check(pattern: &str) -> Result<(), &'static str> {
     if is_name { Ok(()) } else { Err("is not a valid git name") }
 }
 
-/// The same as a regular expression of GitLab, between slashes.
+/// The same as a regular expression, for GitLab (RE2) and Jenkins (Java).
 pub(crate) fn expression(pattern: &str) -> String {
-    let mut written = String::from("/^");
+    let mut written = String::from("^");
     let mut rest = pattern;
     while let Some(first) = rest.chars().next() {
         let (taken, by) = match first {
@@ -31,7 +31,7 @@ pub(crate) fn expression(pattern: &str) -> String {
         written += &by;
         rest = &rest[taken..];
     }
-    written + "$/"
+    written + "$"
 }
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn a_star_ends_at_a_slash_and_two_do_not() {
-        assert_eq!(expression("release/1.*"), r"/^release\/1\.[^\/]*$/");
-        assert_eq!(expression("feature/**"), r"/^feature\/.*$/");
+        assert_eq!(expression("release/1.*"), r"^release\/1\.[^\/]*$");
+        assert_eq!(expression("feature/**"), r"^feature\/.*$");
     }
 }
