@@ -1,0 +1,64 @@
+#!/bin/bash
+# delivery-stages puts only commits of the delivered branch into the chart. Git, chart-push and helm-bump are real;
+# delivery-pipeline has the real build, registry and cluster.
+# Weight: 0.5
+# Needs: need git=git
+. "$(dirname "$0")/../lib.sh"
+requires git
+export GIT_CONFIG_GLOBAL=/dev/null GIT_{AUTHOR,COMMITTER}_NAME=person GIT_{AUTHOR,COMMITTER}_EMAIL=person@lan
+cd "$WORK"
+mkdir bin && cp "$ROOT/scripts/delivery-stages" bin
+PATH=$WORK/bin:$BAREPLANE_BIN:$PATH
+for command in junit-gate lint-gate rollout-check; do ln -s "$(type -P true)" bin/$command; done
+cat >bin/image-pipeline <<'END'
+#!/bin/sh
+echo '{"record": "push", "digest": "sha256:0123"}'
+END
+cat >bin/tag-watch <<'END'
+#!/bin/bash
+jq -n --arg tag "${NEWEST:-${1##*:}}" '{selected: $tag}'
+END
+chmod +x bin/{image-pipeline,tag-watch}
+
+git init -q -b trunk sources/web/mail.git
+commit() { git -C sources/web/mail.git commit -q --allow-empty -m "$1" && git -C sources/web/mail.git rev-parse HEAD; }
+first=$(commit first) second=$(commit second)
+git -C sources/web/mail.git switch -qc draft
+unreviewed=$(commit unreviewed)
+git -C sources/web/mail.git switch -q trunk
+git init -q -b main seed && mkdir -p seed/web/mail
+echo 'image: images.lan/web/mail:0.9.0' >seed/web/mail/values.yaml
+echo '{apiVersion: v2, name: mail, version: 1.0.0, appVersion: 0.9.0}' >seed/web/mail/Chart.yaml
+git -C seed add . && git -C seed commit -qm start && git clone -q --bare seed charts.git
+echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=$WORK/reports" >settings
+
+# event REF COMMIT
+event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
+runs() { [ "$(git -C charts.git show main:web/mail/values.yaml)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
+
+for ref in refs/merge-requests/4/head refs/heads/draft refs/tags/trunk refs/heads/trunk ''; do
+  expect 0 event "$ref" "$unreviewed"
+  complains 'not delivered'
+done
+expect 0 event refs/merge-requests/4/head "$second"
+expect 0 event refs/heads/draft "$second"
+expect 0 event refs/heads/trunk ''
+runs 0.9.0
+proved "merge requests, other branches, tags off the branch and deletions deliver nothing"
+
+expect 0 event refs/tags/v1 "$first"
+runs 1.0.1
+NEWEST=1.0.2 expect 0 event refs/heads/trunk "$first"
+NEWEST=1.0.9 expect 1 event refs/heads/trunk "$second"
+complains '1.0.9 is newer'
+expect 0 event refs/heads/trunk "$second"
+runs 1.0.2
+echo BRANCH=draft >>settings
+expect 0 event refs/heads/draft "$unreviewed"
+runs 1.0.3
+proved "a push of the branch is delivered, and a stray newer image does not stop it silently"
+
+echo 'IMAGES=' >>settings
+expect 2 event refs/heads/draft "$unreviewed"
+complains 'IMAGES is empty'
+proved "an empty setting is refused"
