@@ -4,10 +4,14 @@ use serde_json::{Value, json};
 use yaml::Problem;
 use yaml_edit::scalar;
 
+use crate::metadata::BOOKKEEPING;
+
 pub(crate) const VERSION: &str = "argoproj.io/v1alpha1";
 pub(crate) const KIND: &str = "Application";
 /// Where Argo CD keeps its applications, unless it is told otherwise.
 pub(crate) const NAMESPACE: &str = "argocd";
+/// With it, and its `/background` and `/foreground` forms, Argo CD deletes an application's resources too.
+pub(crate) const CASCADE_FINALIZER: &str = "resources-finalizer.argocd.argoproj.io";
 /// Where an image updater is told to write new tags to git.
 const WRITE_BACK: &str = "argocd-image-updater.argoproj.io/write-back-method";
 
@@ -17,25 +21,61 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Value>, Vec<Problem>> {
     let mut problems = Vec::new();
     for node in yaml::documents(text)? {
         let mut read = node.value.json();
-        let name = read["metadata"]["name"].as_str().unwrap_or_default();
+        let own_name = read["metadata"]["name"].as_str().unwrap_or_default();
         let why = match () {
             () if read["apiVersion"] != VERSION || read["kind"] != KIND => {
                 format!("not a {KIND} of {VERSION}")
             }
-            () if name.is_empty() => "an application needs a name".to_owned(),
-            () => String::new(),
+            () if own_name.is_empty() => "an application needs a name".to_owned(),
+            () => unset_field(&read).unwrap_or_default(),
+        };
+        let problem = |message| Problem {
+            line: node.line,
+            column: node.column,
+            path: String::new(),
+            message,
+            hint: None,
         };
         if !why.is_empty() {
-            let (line, column) = (node.line, node.column);
-            problems.push(Problem { line, column, path: String::new(), message: why, hint: None });
+            problems.push(problem(why));
             continue;
         }
         if read["metadata"]["namespace"].is_null() {
             read["metadata"]["namespace"] = json!(NAMESPACE);
         }
+        if found.iter().any(|other| name(other) == name(&read)) {
+            problems.push(problem(format!("the file has {} twice", name(&read))));
+        }
+        // A file that was exported from a cluster has them.
+        if let Some(annotations) = read["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
+            annotations.retain(|key, _| !BOOKKEEPING.contains(&key.as_str()));
+        }
         found.push(read);
     }
     if problems.is_empty() { Ok(found) } else { Err(problems) }
+}
+
+/// Describes a field that an unset variable has probably left empty, where Argo CD would use a default.
+pub(crate) fn unset_field(document: &Value) -> Option<String> {
+    let spec = &document["spec"];
+    let mut revisions = sources(document).filter_map(|it| it.get("targetRevision"));
+    if revisions.any(|revision| revision.is_null() || revision.as_str().is_some_and(version::is_incomplete)) {
+        return Some(
+            "a revision is empty or incomplete: is a variable unset? For the default branch, use HEAD".into(),
+        );
+    }
+    let mut options =
+        spec["syncPolicy"]["syncOptions"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    if let Some(option) = options.find(|option| option.ends_with('=')) {
+        return Some(format!("the sync option {option} has no value: is a variable unset?"));
+    }
+    (document["metadata"]["namespace"] == "").then(|| "the namespace is empty: is a variable unset?".into())
+}
+
+/// The sources of an application, whether it has one or several.
+pub(crate) fn sources(document: &Value) -> impl Iterator<Item = &Value> {
+    let spec = &document["spec"];
+    spec.get("source").into_iter().chain(spec["sources"].as_array().into_iter().flatten())
 }
 
 /// Its namespace and name.
@@ -47,18 +87,14 @@ pub(crate) fn name(document: &Value) -> String {
 /// The revision a source follows that never moves, while somebody writes new tags to git.
 pub(crate) fn stands_still(document: &Value) -> Option<&str> {
     let method = document["metadata"]["annotations"][WRITE_BACK].as_str()?;
-    let spec = &document["spec"];
-    let several = spec["sources"].as_array().into_iter().flatten();
-    let mut of_git = std::iter::once(&spec["source"]).chain(several).filter(|it| it["chart"].is_null());
+    let mut of_git = sources(document).filter(|it| it["chart"].is_null());
     let still = of_git.find_map(|it| it["targetRevision"].as_str().filter(|it| is_still(it)));
     still.filter(|_| method.starts_with("git"))
 }
 
 /// The repository of a source that names a chart in a registry in two ways at once (argo-cd#10823).
 pub(crate) fn named_twice(document: &Value) -> Option<&str> {
-    let spec = &document["spec"];
-    let several = spec["sources"].as_array().into_iter().flatten();
-    let mut charts = std::iter::once(&spec["source"]).chain(several).filter(|it| it["chart"].is_string());
+    let mut charts = sources(document).filter(|it| it["chart"].is_string());
     charts.find_map(|it| it["repoURL"].as_str().filter(|url| url.starts_with("oci://")))
 }
 
@@ -117,7 +153,23 @@ mod tests {
         let good = format!("apiVersion: {VERSION}\nkind: {KIND}\nmetadata: {{name: a}}\n");
         assert_eq!(name(&parse(&good).unwrap()[0]), "argocd/a");
         let problems = parse(&format!("{good}---\nkind: Service\n---\n{good}")).unwrap_err();
-        assert_eq!((problems.len(), problems[0].line), (1, 5));
+        assert_eq!(problems.iter().map(|problem| problem.line).collect::<Vec<_>>(), [5, 7]);
+        assert_eq!(problems[1].message, "the file has argocd/a twice");
+    }
+
+    #[test]
+    fn an_empty_revision_does_not_stand_for_the_default_branch() {
+        let with = |source: &str| {
+            parse(&format!(
+                "apiVersion: {VERSION}\nkind: {KIND}\nmetadata: {{name: a}}\nspec:\n  source:\n    {source}\n"
+            ))
+        };
+        for unset in
+            ["targetRevision:", "targetRevision: ''", "targetRevision: v", "targetRevision: release/"]
+        {
+            assert!(with(unset).unwrap_err()[0].message.contains("is a variable unset?"), "{unset}");
+        }
+        assert!(with("targetRevision: HEAD").is_ok() && with("path: a").is_ok());
     }
 
     #[test]

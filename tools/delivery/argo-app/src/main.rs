@@ -48,7 +48,25 @@
 //! # Checks
 //! The cluster's API server first validates each document in a strict dry run. For this, the account needs
 //! the right to create applications. Then `spec` must match the file exactly. Labels, annotations and
-//! finalizers that others added are left alone; `undo` also leaves those that `apply` added.
+//! finalizers that the file no longer has are removed; the annotation `bareplane/managed-metadata` lists the
+//! file's own. Those that others added are left alone. An empty or incomplete revision, such as `v`, is refused.
+//!
+//! # Owners
+//! An application that an `ApplicationSet`, a Helm release, Flux or another Argo CD application manages is
+//! not changed; this is a finding. To take it over, remove that owner's label, annotation or reference.
+//!
+//! The annotation `bareplane/file` names the file of the last change. A file with another path may change the
+//! application, but not its destination or repository: that is taken for a clash of names.
+//!
+//! To keep two files strictly apart, whatever their paths, give each its own label `bareplane/owner` (`render
+//! --owner`). An application with another owner is refused. One that has the file's owner, in one of its
+//! namespaces, and that the file no longer names is a finding, and is never deleted. For this, the account
+//! needs the right to list applications.
+//!
+//! # Undo
+//! `undo` refuses any other cluster than that of the apply. It knows a cluster by the UID of the namespace
+//! `kube-system`, or by its URL if the account may not read that. It removes an application that the apply
+//! created, but never the resources, even with `--cascade`.
 //!
 //! # A revision that never moves
 //! An image updater that writes back to Git (annotation `argocd-image-updater.argoproj.io/write-back-method`)
@@ -56,10 +74,12 @@
 //! these changes. argo-app warns about this for the image updater.
 //!
 //! # Exit status
-//! 0 rendered, or no differences; 1 differences found, or changes pending; 2 invalid document or argument, or
-//! refused by the cluster; 3 the cluster is unavailable: try again.
+//! 0 rendered, or no differences; 1 differences found, changes pending, another owner, or `undo` refused; 2
+//! invalid document or argument, or refused by the cluster; 3 the cluster is unavailable: try again.
 
 mod document;
+mod metadata;
+mod owner;
 mod render;
 mod store;
 
@@ -103,9 +123,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Job::Keep(verb) => {
             // The documents are read before the cluster is reached, which judges them.
-            let read = RefCell::new(Vec::new());
+            let (read, file) = (RefCell::new(Vec::new()), RefCell::new(None));
             let open = |cluster: &Cluster, look: &Look| {
-                let store = Store::new(cluster.client()?.stopped_by(&look.stop), look.deadline);
+                let store = Store::new(cluster.client()?.stopped_by(&look.stop), look.deadline, file.take());
                 store.judge(&read.take())?;
                 Ok(store)
             };
@@ -114,10 +134,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let wanted = |it: &Value| Wanted { name: document::name(it), object: Some(it.clone()) };
                 let wanted = documents.iter().map(wanted).collect();
                 read.replace(documents);
+                file.replace(file_name(input));
                 Ok(wanted)
             })
         }
     }
+}
+
+fn file_name(input: &Input) -> Option<String> {
+    let Input::File(path) = input else { return None };
+    let is_named = path.is_file() && !path.starts_with("/dev");
+    is_named.then(|| path.strip_prefix(".").unwrap_or(path).display().to_string())
 }
 
 /// The applications of a file.

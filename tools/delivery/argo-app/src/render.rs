@@ -6,10 +6,8 @@ use clap::ValueEnum;
 use cli::{Error, Result};
 use serde_json::{Map, Value, json};
 
-use crate::document::{KIND, NAMESPACE, VERSION};
-
-/// With it Argo CD deletes the objects of an application before the application itself.
-const FINALIZER: &str = "resources-finalizer.argocd.argoproj.io";
+use crate::document::{self, CASCADE_FINALIZER, KIND, NAMESPACE, VERSION};
+use crate::owner;
 
 /// What `render` makes an application of.
 #[derive(clap::Args)]
@@ -56,7 +54,7 @@ pub(crate) struct Application {
     #[arg(long, value_name = "NAME")]
     dest_namespace: String,
     /// Sync automatically; `prune` deletes what left the repository, `selfheal` reverts manual changes
-    #[arg(long, value_name = "HOW", value_delimiter = ',', num_args = 0..=1)]
+    #[arg(long, value_name = "HOW", value_delimiter = ',', num_args = 0..=1, default_missing_value = "plain")]
     auto_sync: Option<Vec<Auto>>,
     /// Sync option, such as CreateNamespace=true; may be repeated
     #[arg(long = "sync-option", value_name = "NAME=TEXT")]
@@ -64,6 +62,9 @@ pub(crate) struct Application {
     /// Delete the application's resources when the application is deleted
     #[arg(long)]
     cascade: bool,
+    /// Name for this file; apply refuses applications of another owner
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
     /// Annotation; may be repeated
     #[arg(long = "annotation", value_name = "NAME=TEXT", value_parser = pair)]
     annotations: Vec<(String, String)>,
@@ -72,6 +73,9 @@ pub(crate) struct Application {
 /// What a sync that comes by itself may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Auto {
+    /// Neither of the others: the option without a value.
+    #[value(hide = true)]
+    Plain,
     /// Delete resources that left the repository.
     Prune,
     /// Revert manual changes.
@@ -102,6 +106,9 @@ impl FromStr for Source {
         let mut source = Self::default();
         for part in text.split(',') {
             let (key, text) = pair(part)?;
+            if text.is_empty() {
+                return Err(format!("{key} is empty: is a variable unset?"));
+            }
             match key.as_str() {
                 "repo" => source.repo = text,
                 "path" => source.path = Some(text),
@@ -158,13 +165,16 @@ impl Application {
             values: self.values.clone(),
         };
         let mut metadata = json!({"name": self.name, "namespace": self.namespace});
+        if let Some(name) = &self.owner {
+            metadata["labels"] = json!({owner::LABEL: name});
+        }
         if !self.annotations.is_empty() {
             let annotations =
                 self.annotations.iter().map(|(name, text)| (name.clone(), text.as_str().into()));
             metadata["annotations"] = annotations.collect::<Map<_, _>>().into();
         }
         if self.cascade {
-            metadata["finalizers"] = json!([FINALIZER]);
+            metadata["finalizers"] = json!([CASCADE_FINALIZER]);
         }
         let mut spec = json!({"project": self.project});
         if self.sources.is_empty() {
@@ -190,7 +200,9 @@ impl Application {
         if !policy.is_empty() {
             spec["syncPolicy"] = policy.into();
         }
-        Ok(json!({"apiVersion": VERSION, "kind": KIND, "metadata": metadata, "spec": spec}))
+        let rendered = json!({"apiVersion": VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
+        document::unset_field(&rendered)
+            .map_or(Ok(rendered), |why| Err(Error::invalid("reading arguments", why)))
     }
 
     /// What the API server would refuse, or Argo CD would wait for in vain.
@@ -212,6 +224,9 @@ impl Application {
         let references: Vec<_> = self.sources.iter().filter_map(|it| it.reference.as_deref()).collect();
         let files = self.values.iter().chain(self.sources.iter().flat_map(|it| &it.values));
         for file in files {
+            if file.is_empty() {
+                wrong.push("the name of a values file is empty: is a variable unset?".to_owned());
+            }
             let named = file.strip_prefix('$').map(|rest| rest.split('/').next().unwrap_or_default());
             if file.starts_with("\\$") {
                 wrong.push(format!(
@@ -264,7 +279,7 @@ mod tests {
     fn what_an_application_has_brought_goes_with_it_for_who_says_so() {
         assert!(rendered("--path a").unwrap()["metadata"].get("finalizers").is_none());
         let cascades = rendered("--path a --cascade").unwrap();
-        assert_eq!(cascades["metadata"]["finalizers"], json!([FINALIZER]));
+        assert_eq!(cascades["metadata"]["finalizers"], json!([CASCADE_FINALIZER]));
     }
 
     #[test]
@@ -282,7 +297,25 @@ mod tests {
         assert!(told(r"--path a --values \$own/v.yaml").contains("needs none"));
         assert!(told("--path /a").contains("`/a` is not a folder"));
         assert!(told("--path a --namespace Argo").contains("`Argo` is not a valid name"));
-        for wrong in ["path=a", "repo=u", "repo=u,chart=c", "repo=u,path=a,branch=b", "repo"] {
+        for unset in [
+            "--revision v",
+            "--values a.yaml,",
+            "--sync-option Prune=",
+            "--source repo=u,path=a,revision=release/",
+        ] {
+            assert!(
+                rendered(&format!("--path a {unset}")).unwrap_err().to_string().contains("unset"),
+                "{unset}"
+            );
+        }
+        for wrong in [
+            "repo=u,path=a,revision=",
+            "path=a",
+            "repo=u",
+            "repo=u,chart=c",
+            "repo=u,path=a,branch=b",
+            "repo",
+        ] {
             assert!(wrong.parse::<Source>().is_err(), "{wrong}");
         }
     }

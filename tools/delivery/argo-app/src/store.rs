@@ -1,27 +1,38 @@
 //! The applications of a cluster.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use change_options::{Objects, contains};
+use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
 use http::url_part;
 use kube::Client;
+use records::{Finding, Rule, Severity};
 use serde_json::{Map, Value, json};
 
-use crate::document::{KIND, VERSION, name};
+use crate::document::{CASCADE_FINALIZER, KIND, VERSION, name};
+use crate::{metadata, owner};
 
 /// An answer may take so long.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// Argo CD's controller writes the status at any time, which makes a patch conflict.
+const MAX_CONFLICTS: u32 = 5;
+/// The clocks of this machine and of the API server may differ by this much.
+const CLOCK_SKEW: Duration = Duration::from_mins(5);
+/// Argo CD adds these finalizers to an application that has such hooks.
+const HOOK_FINALIZERS: [&str; 2] =
+    ["pre-delete-finalizer.argocd.argoproj.io", "post-delete-finalizer.argocd.argoproj.io"];
 
 pub(crate) struct Store {
     client: Client,
     deadline: Instant,
+    /// The path of the document, unless it came through a pipe.
+    file: Option<String>,
 }
 
 impl Store {
-    pub(crate) fn new(client: Client, deadline: Instant) -> Self {
-        Self { client, deadline }
+    pub(crate) fn new(client: Client, deadline: Instant, file: Option<String>) -> Self {
+        Self { client, deadline, file }
     }
 
     /// Has the API server judge documents by the definition of their type; nothing is kept.
@@ -58,6 +69,22 @@ impl Store {
             found => found.map(Some).doing(self.asking()),
         }
     }
+
+    /// Patches an application with what `change` makes of its current state, and returns that state; `None`
+    /// if there is no such application.
+    fn update(&self, name: &str, change: impl Fn(&Value) -> Option<Value>) -> Result<Option<Value>> {
+        let mut conflicts = 0;
+        loop {
+            let Some(live) = self.get(name)? else { return Ok(None) };
+            let Some(mut change) = change(&live) else { return Ok(Some(live)) };
+            // Nobody else's change is lost in between.
+            change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
+            match self.client.patch::<Value>(&path(name), &change, self.soon()) {
+                Err(kube::Error::Refused { status: 409, .. }) if conflicts < MAX_CONFLICTS => conflicts += 1,
+                patched => return patched.map(|_| Some(live)).doing(format!("writing {name}")),
+            }
+        }
+    }
 }
 
 /// Where the applications of its namespace are.
@@ -71,70 +98,150 @@ fn path(name: &str) -> String {
 }
 
 impl Objects for Store {
+    /// Names include their namespace. The UID of kube-system is the usual ID of a cluster.
+    fn target(&mut self) -> Result<Target> {
+        let uid = match self.client.get::<Value>("/api/v1/namespaces/kube-system", self.soon()) {
+            Err(error) if error.is_not_found() || error.is_denied() => Value::Null,
+            namespace => namespace.doing(self.asking())?["metadata"]["uid"].clone(),
+        };
+        Ok(uid
+            .as_str()
+            .map_or_else(|| Target::new("server", self.client.server()), |uid| Target::new("cluster", uid)))
+    }
+
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
         Ok(self.get(name)?.map(|there| kept(&there)))
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
-        let written = match self.get(name)? {
-            Some(there) => {
-                let mut change = json!({"metadata": object["metadata"]});
-                if let Some(wanted) = change["metadata"].get_mut("finalizers") {
-                    *wanted = finalizers(&there).union(&finalizers(object)).cloned().collect();
+        let change = |live: &Value| {
+            let mut adopted = live.clone();
+            metadata::adopt(&mut adopted);
+            let merged = metadata::merge(&adopted, object);
+            let mut change = json!({"spec": patch(&live["spec"], &object["spec"])});
+            for section in ["labels", "annotations", "finalizers"] {
+                let (old, new) = (&live["metadata"][section], &merged["metadata"][section]);
+                if old != new {
+                    change["metadata"][section] = patch(old, new);
                 }
-                change["spec"] = patch(&there["spec"], &object["spec"]);
-                // Nobody else's change is lost in between.
-                change["metadata"]["resourceVersion"] = there["metadata"]["resourceVersion"].clone();
-                self.client.patch::<Value>(&path(name), &change, self.soon()).map(drop)
             }
-            None => self.client.create(&folder(name), object, self.soon()),
+            Some(change)
         };
-        written.doing(format!("writing {name}"))
+        match self.update(name, change)? {
+            Some(_) => Ok(()),
+            None => self.client.create(&folder(name), object, self.soon()).doing(format!("writing {name}")),
+        }
     }
 
+    /// Only undo removes an application. Its resources may be older than it, so they are never deleted.
     fn remove(&mut self, name: &str) -> Result<()> {
-        let Some(there) = self.get(name)? else { return Ok(()) };
-        let uid = there["metadata"]["uid"].as_str().unwrap_or_default();
+        let without_cascade = |live: &Value| {
+            let (cascading, others): (Vec<_>, Vec<_>) =
+                metadata::finalizers(live).into_iter().partition(|name| name.starts_with(CASCADE_FINALIZER));
+            (!cascading.is_empty()).then(|| json!({"metadata": {"finalizers": others}}))
+        };
+        let Some(live) = self.update(name, without_cascade)? else { return Ok(()) };
+        if without_cascade(&live).is_some() {
+            cli::warn(format!("{name}: removing the application without its resources, which keep running"));
+        }
+        let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
         match self.client.delete(&path(name), uid, None, self.soon()) {
             Err(error) if error.is_not_found() => Ok(()),
             done => done.doing(format!("removing {name}")),
         }
     }
 
-    /// What others say about it, they may; what it is, the document says alone.
-    fn same(&self, there: &Value, wanted: &Value) -> bool {
-        let mut metadata = wanted["metadata"].clone();
-        metadata.as_object_mut().map(|fields| fields.remove("finalizers"));
-        said(&there["spec"]) == said(&wanted["spec"])
-            && contains(&there["metadata"], &metadata)
-            && finalizers(wanted).is_subset(&finalizers(there))
+    fn same(&self, live: &Value, wanted: &Value) -> bool {
+        said(&live["spec"]) == said(&wanted["spec"]) && metadata::same(live, wanted) && !is_terminating(live)
     }
-}
 
-/// Who has something to do before it is deleted: Argo CD adds some of its own.
-fn finalizers(object: &Value) -> BTreeSet<String> {
-    let all = object["metadata"]["finalizers"].as_array().into_iter().flatten();
-    all.filter_map(|name| name.as_str().map(str::to_owned)).collect()
-}
-
-/// What people write of an application, without what servers add.
-fn kept(there: &Value) -> Value {
-    let mut metadata = Map::new();
-    for key in ["name", "namespace", "labels", "annotations", "finalizers"] {
-        if let Some(value) = there["metadata"].get(key) {
-            metadata.insert(key.to_owned(), value.clone());
+    fn merged(
+        &self,
+        name: &str,
+        live: Option<&Value>,
+        wanted: &Value,
+    ) -> std::result::Result<Value, Refused> {
+        let mut marked = metadata::marked(wanted);
+        if let Some(file) = &self.file {
+            marked["metadata"]["annotations"][metadata::FILE] = file.as_str().into();
         }
+        let Some(live) = live else { return Ok(marked) };
+        let refuse =
+            |by: String, fix: &str| Err(Refused { name: name.to_owned(), by, fix: Some(fix.to_owned()) });
+        if is_terminating(live) {
+            return refuse("it is being deleted".to_owned(), "apply again when it is gone");
+        }
+        if let Some(owner) = owner::other(live, &marked) {
+            return refuse(
+                format!("it belongs to {owner}"),
+                "change it there, or use another name; to take it over, see Owners in argo-app(1)",
+            );
+        }
+        let mut merged = metadata::merge(live, &marked);
+        merged["spec"] = wanted["spec"].clone();
+        Ok(merged)
     }
-    if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
-        // A copy of all the rest; words to the controller, which takes them away.
-        let passing = [
-            "kubectl.kubernetes.io/last-applied",
-            "argocd.argoproj.io/refresh",
-            "argocd.argoproj.io/hydrate",
-        ];
-        annotations.retain(|name, _| !passing.iter().any(|it| name.starts_with(it)));
+
+    /// Reports the applications of the file's owners that it no longer has.
+    fn unresolved(&mut self, wanted: &[Wanted]) -> Result<Vec<Finding>> {
+        let why = "it has the owner label of this file, which no longer names it";
+        let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, why)
+            .fix("delete the application, or remove its label");
+        let owned = wanted.iter().filter_map(|one| {
+            Some((folder(&one.name), one.object.as_ref()?["metadata"]["labels"][owner::LABEL].as_str()?))
+        });
+        let mut findings = Vec::new();
+        for (folder, owner) in owned.collect::<BTreeSet<_>>() {
+            let query = format!("labelSelector={}", url_part(&format!("{}={owner}", owner::LABEL), ""));
+            let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).doing(self.asking())?;
+            let left_over = listed.iter().map(name).filter(|name| wanted.iter().all(|one| one.name != *name));
+            findings.extend(left_over.map(|name| rule.holds(&name, false)));
+        }
+        Ok(findings)
     }
-    json!({"apiVersion": VERSION, "kind": KIND, "metadata": metadata, "spec": there["spec"]})
+
+    fn is_edited(&self, live: &Value, read_back: &Value) -> bool {
+        let by_people = |object: &Value| {
+            let mut finalizers = metadata::finalizers(object);
+            finalizers.retain(|name| !HOOK_FINALIZERS.iter().any(|prefix| name.starts_with(prefix)));
+            let metadata = &object["metadata"];
+            json!([
+                said(&object["spec"]),
+                metadata["labels"],
+                metadata["annotations"],
+                metadata["ownerReferences"],
+                finalizers
+            ])
+        };
+        by_people(live) != by_people(read_back)
+    }
+
+    /// An application that this command has never written, or that is newer than the journal, is a copy.
+    fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
+        let Some(live) = self.get(name)? else { return Ok(true) };
+        let created_at = live["metadata"]["creationTimestamp"].as_str().and_then(values::time::system);
+        let has_written =
+            live["metadata"]["managedFields"].is_null() || metadata::own_field_sets(&live).next().is_some();
+        Ok(has_written && created_at.is_none_or(|created_at| created_at <= applied_at + CLOCK_SKEW))
+    }
+}
+
+fn is_terminating(object: &Value) -> bool {
+    object["metadata"]["deletionTimestamp"].is_string()
+}
+
+/// What people write of an application, and who owns it, without what servers add.
+fn kept(there: &Value) -> Value {
+    let mut there = there.clone();
+    metadata::adopt(&mut there);
+    if let Some(annotations) = there["metadata"].get_mut("annotations").and_then(Value::as_object_mut) {
+        annotations.retain(|name, _| !metadata::is_volatile(name));
+    }
+    let keys =
+        ["name", "namespace", "labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"];
+    let fields =
+        keys.into_iter().filter_map(|key| Some((key.to_owned(), there["metadata"].get(key)?.clone())));
+    json!({"apiVersion": VERSION, "kind": KIND, "metadata": fields.collect::<Map<_, _>>(), "spec": there["spec"]})
 }
 
 /// A specification without the fields that say nothing: Argo CD leaves them out when it writes one
@@ -150,9 +257,10 @@ fn said(value: &Value) -> Value {
     };
     match value {
         Value::Object(fields) => {
-            // A chart's own values are another matter.
+            // In these maps of the user's own, an empty value counts.
+            let verbatim = ["valuesObject", "labels", "annotations", "commonLabels", "commonAnnotations"];
             let part =
-                |key: &str, value| if key == "valuesObject" { Value::clone(value) } else { said(value) };
+                |key: &str, value| if verbatim.contains(&key) { Value::clone(value) } else { said(value) };
             let fields = fields.iter().map(|(key, value)| (key.clone(), part(key, value)));
             fields.filter(|(key, value)| says(key, value)).collect::<Map<_, _>>().into()
         }
@@ -190,6 +298,7 @@ mod tests {
         for telling in [
             json!({"automated": {"enabled": false}}),
             json!({"revisionHistoryLimit": 0}),
+            json!({"managedNamespaceMetadata": {"labels": {"istio-injection": ""}}}),
             json!({"helm": {"valuesObject": {"debug": false, "nodeSelector": {}}}}),
         ] {
             assert_eq!(said(&telling), telling);
