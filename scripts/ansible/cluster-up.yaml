@@ -177,4 +177,6 @@
     - name: Findings
       ansible.builtin.debug: {var: findings}
       when: findings | length > 0
-      failed_when: not ansible_check_mode
+    - name: Nothing is left
+      ansible.builtin.fail: {msg: "{{ findings | length }} findings need you; they are printed above"}
+      when: findings | length > 0 and not ansible_check_mode
