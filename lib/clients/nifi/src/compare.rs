@@ -28,6 +28,11 @@ impl Defaults {
         }
         Self(all)
     }
+
+    /// Whether a property has a value other than its default.
+    pub fn is_overridden(&self, class: &str, name: &str, value: &Value) -> bool {
+        !value.is_null() && self.0.get(&(class.to_owned(), name.to_owned())) != Some(value)
+    }
 }
 
 /// Of a processor, beside its type and properties.
@@ -83,8 +88,7 @@ pub fn lines(snapshot: &Value, defaults: &Defaults) -> BTreeMap<String, String> 
             let class = it["type"].as_str().unwrap_or_default();
             all.insert(format!("{at}.type"), class.to_owned());
             for (name, value) in it["properties"].as_object().into_iter().flatten() {
-                let default = defaults.0.get(&(class.to_owned(), name.clone())).unwrap_or(&Value::Null);
-                if !value.is_null() && value != default {
+                if defaults.is_overridden(class, name, value) {
                     let value =
                         services.get(&value.as_str()).map_or_else(|| said(value), |it| (*it).to_owned());
                     all.insert(format!("{at}.{name}"), value);

@@ -44,8 +44,8 @@ const UNMANAGED_FIELDS: [&str; 19] = [
     "logFileSuffix",
 ];
 
-/// Decides whether a property that the rendered service lacks keeps its live value: class, then property.
-pub type KeepsProperty<'a> = &'a dyn Fn(&str, &str) -> bool;
+/// Decides whether a property that the rendered service lacks keeps its live value, by class, name and value.
+pub type KeepsProperty<'a> = &'a dyn Fn(&str, &str, &Value) -> bool;
 
 fn is_rendered_id(id: &Value) -> bool {
     id.as_str().is_some_and(|id| id.as_bytes().get(14) == Some(&b'5'))
@@ -163,7 +163,7 @@ fn merge_component(list: &str, component: &mut Value, live: &Value, keeps: Keeps
         }
         "controllerServices" => {
             for (name, value) in live["properties"].as_object().into_iter().flatten() {
-                if keeps(live["type"].as_str().unwrap_or_default(), name) {
+                if keeps(live["type"].as_str().unwrap_or_default(), name, value) {
                     component["properties"][name] = value.clone();
                     // A descriptor tells NiFi that the value identifies a service.
                     if let Some(descriptor) = live["propertyDescriptors"].get(name) {
@@ -178,7 +178,7 @@ fn merge_component(list: &str, component: &mut Value, live: &Value, keeps: Keeps
 
 fn copy_fields<'a>(to: &mut Value, from: &Value, fields: impl IntoIterator<Item = &'a str>) {
     for field in fields {
-        if let Some(value) = from.get(field) {
+        if let Some(value) = from.get(field).filter(|value| *value != "") {
             to[field] = value.clone();
         }
     }
@@ -229,7 +229,7 @@ mod tests {
         let (tap, inlet) =
             (connection("tap", &uuid("Read"), MANUAL), connection("inlet", MANUAL, &uuid("Read")));
         let live = flow(&[read.clone(), audit.clone()], &[tap.clone(), inlet]);
-        let merged = merge(&flow(std::slice::from_ref(&read), &[]), &live, &|_, _| false).unwrap();
+        let merged = merge(&flow(std::slice::from_ref(&read), &[]), &live, &|_, _, _| false).unwrap();
         let orders = &merged["flowContents"]["processGroups"][0];
         assert_eq!((&orders["processors"], &orders["connections"]), (&json!([read, audit]), &json!([tap])));
     }
@@ -238,7 +238,7 @@ mod tests {
     fn a_group_with_an_added_processor_is_not_removed() {
         let live = flow(&[json!({"identifier": MANUAL, "name": "Audit"})], &[]);
         let without = json!({"flowContents": {"name": "shop"}});
-        assert_eq!(merge(&without, &live, &|_, _| false), Err(vec!["orders/Audit".to_owned()]));
-        assert!(merge(&without, &flow(&[], &[]), &|_, _| false).is_ok());
+        assert_eq!(merge(&without, &live, &|_, _, _| false), Err(vec!["orders/Audit".to_owned()]));
+        assert!(merge(&without, &flow(&[], &[]), &|_, _, _| false).is_ok());
     }
 }

@@ -100,7 +100,11 @@ impl<'a> Site<'a> {
     /// Adds the live flow's manual components and settings to `flow`.
     fn merged(&self, flow: &Value) -> Result<Value, Box<Finding>> {
         let Some((_, live)) = &self.group else { return Ok(flow.clone()) };
-        nifi::merge(flow, live, &flow::is_manual_property)
+        // Given all its defaults, NiFi leaves a service enabled, and then fails to update it.
+        let keeps = |class: &str, name: &str, value: &Value| {
+            flow::is_manual_property(class, name) && self.defaults.is_overridden(class, name, value)
+        };
+        nifi::merge(flow, live, &keeps)
             .map_err(|lost| ADDED.holds(&self.pipeline.name, false).is(lost.join(", ")).into())
     }
 
