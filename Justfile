@@ -25,6 +25,7 @@ check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
     cargo xtask floors
+    PYTHONPATH=tests python3 -B -m conformance.coverage
     cargo xtask man --check
     cargo xtask schemas --check
     cargo xtask readme --check

@@ -18,7 +18,7 @@ lint_shell() {
 lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/conformance/*.py
 }
 
 # installed NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
@@ -47,5 +47,6 @@ check_repository() {
   for generated in man schemas readme; do step "generated $generated" "$BAREPLANE_BIN/xtask" "$generated" --check; done
   # The build has compiled the fuzz targets, through tests/fuzz-check.
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
+  step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
   step "test runner" python3 -B -m unittest discover -s tests/runner
 }

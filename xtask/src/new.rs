@@ -11,7 +11,7 @@ type File = (&'static str, &'static str);
 
 /// The files of a command that asks a server.
 macro_rules! beside_a_server {
-    ($kind:literal) => {
+    ($kind:literal $(, $more:expr)*) => {
         &[
             ("Cargo.toml", include_str!(concat!("../templates/", $kind, "/Cargo.toml"))),
             ("src/main.rs", include_str!(concat!("../templates/", $kind, "/main.rs"))),
@@ -28,12 +28,16 @@ macro_rules! beside_a_server {
                 include_str!(concat!("../templates/", $kind, "/no-such-authority.toml")),
             ),
             (STORY, include_str!(concat!("../templates/", $kind, "/story.sh"))),
+            $($more,)*
         ]
     };
 }
 
 /// What becomes a story of the area instead of a file of the crate.
 const STORY: &str = "story.sh";
+
+/// Becomes the command's plug-in for the conformance suites.
+const PLUGIN: &str = "conformance.py";
 
 /// Every kind of command, by what it does.
 const KINDS: &[(&str, &[File])] = &[
@@ -48,8 +52,8 @@ const KINDS: &[(&str, &[File])] = &[
         ],
     ),
     ("check", beside_a_server!("check")),
-    ("watch", beside_a_server!("watch")),
-    ("change", beside_a_server!("change")),
+    ("watch", beside_a_server!("watch", (PLUGIN, include_str!("../templates/watch/conformance.py")))),
+    ("change", beside_a_server!("change", (PLUGIN, include_str!("../templates/change/conformance.py")))),
 ];
 
 /// Writes the skeleton of `tools/AREA/TOOL`.
@@ -74,6 +78,7 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
     for (name, template) in *files {
         let path = match *name {
             STORY => format!("tests/e2e/{area}/{tool}.sh"),
+            PLUGIN => format!("tests/conformance/commands/{}.py", tool.replace('-', "_")),
             name => format!("{crate_folder}/{name}"),
         };
         put(&workspace.root.join(&path), &template.replace("{{tool}}", tool))?;

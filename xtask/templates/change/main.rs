@@ -21,7 +21,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use change_options::{Objects, Target, Verb, Wanted};
+use change_options::{Objects, Refused, Target, Verb, Wanted};
 use clap::Parser;
 use cli::{Context, Input, Out};
 use http_options::{Server, Site, url_part};
@@ -68,6 +68,11 @@ impl Objects for Store {
             object
         };
         managed(live) == managed(wanted)
+    }
+
+    fn spared(&self, name: &str, live: &Value) -> Option<Refused> {
+        let owner = live.get("owner")?;
+        Some(Refused { name: name.to_owned(), by: format!("it belongs to {owner}"), fix: None })
     }
 
     fn read(&mut self, name: &str) -> cli::Result<Option<Value>> {

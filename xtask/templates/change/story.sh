@@ -32,3 +32,10 @@ on_server PUT /objects/a '{"size": 3}'
 expect 0 {{tool}} undo --url "$URL" "${LOGIN[@]}" --journal undo.json
 { there a | grep -q "not found" && there old | grep -q '"size": 1'; } || fail "undo did not bring back what was there"
 proved "undo brings back what was there, but not over somebody else's work"
+
+OTHER_URL=$URL other_server=$SERVER SERVER=''
+trap 'status=$?; end_server; SERVER=$other_server end_server; story_end $status' EXIT
+# shellcheck disable=SC2119 # it has no faults
+small_server
+export URL OTHER_URL
+conformance {{tool}}

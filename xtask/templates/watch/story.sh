@@ -24,3 +24,6 @@ kill "$watcher"
 wait "$watcher" || fail "a signal is no failure: status $?"
 grep -q '^bareplane_looks_total' looks.prom || fail "no metrics"
 proved "a watcher prints what happens, and ends with yes when it is told to"
+
+export URL
+conformance {{tool}}
