@@ -79,14 +79,15 @@ pub fn shell(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// A text as YAML and JSON write it, on one line.
+/// Quotes a text as a YAML scalar, on one line of ASCII. It is also JSON, unless it has a character above
+/// U+FFFF: YAML parsers reject the surrogate pairs that JSON would use.
 pub fn yaml_text(text: &str) -> String {
     let mut written = String::new();
     for c in Value::from(text).to_string().chars() {
-        let mut halves = [0; 2];
         match c {
             ' '..='~' => written.push(c),
-            c => c.encode_utf16(&mut halves).iter().for_each(|half| written += &format!("\\u{half:04x}")),
+            '\0'..='\u{ffff}' => written += &format!("\\u{:04x}", u32::from(c)),
+            _ => written += &format!("\\U{:08x}", u32::from(c)),
         }
     }
     written
@@ -125,7 +126,7 @@ mod tests {
     #[test]
     fn what_stands_above_ascii_is_escaped() {
         assert_eq!(python_text("é€😀\u{7f}"), r#""\xe9\u20ac\U0001f600\x7f""#);
-        assert_eq!(yaml_text("é😀\n"), r#""\u00e9\ud83d\ude00\n""#);
+        assert_eq!(yaml_text("é😀\n"), r#""\u00e9\U0001f600\n""#);
     }
 
     #[test]
@@ -150,6 +151,7 @@ mod tests {
             for written in [python_text(&text), yaml_text(&text)] {
                 prop_assert!(written.bytes().all(|byte| (b' '..=b'~').contains(&byte)), "{written}");
             }
+            let text: String = text.chars().filter(|c| c.len_utf16() == 1).collect();
             prop_assert_eq!(serde_json::from_str::<String>(&yaml_text(&text)).unwrap(), text);
         }
     }

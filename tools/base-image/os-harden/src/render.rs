@@ -80,7 +80,7 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
     text += "  tasks:\n";
     for (task, commands) in &tasks {
         text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
-        text.extend(commands.iter().map(|command| format!("          - !unsafe {}\n", yaml_string(command))));
+        text.extend(commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_text(command))));
         text += r#"      ansible.builtin.command:
         cmd: /bin/sh -s
         stdin: "{{ os_harden_functions }}{{ os_harden_commands | join('\n') }}"
@@ -94,16 +94,6 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
         );
     }
     text
-}
-
-/// Ansible's parser rejects the surrogate pairs of JSON strings.
-fn yaml_string(text: &str) -> String {
-    let escape = |sign| match sign {
-        '"' | '\\' => format!("\\{sign}"),
-        ' '..='~' => sign.to_string(),
-        _ => format!("\\U{:08x}", u32::from(sign)),
-    };
-    format!("\"{}\"", text.chars().map(escape).collect::<String>())
 }
 
 fn tasks(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String>) -> BTreeMap<Task, Vec<String>> {
