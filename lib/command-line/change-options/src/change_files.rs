@@ -42,12 +42,6 @@ fn applied(tool: &str, words: &[String]) -> String {
     if verb.is_some() { format!("{tool} apply") } else { command }
 }
 
-/// What fails and no change mends is not passed over in silence by who plans
-/// or makes changes.
-pub fn warn_of_the_rest(report: &Report) {
-    report.left().for_each(cli::warn_of);
-}
-
 /// Prints what would change: status 1 if anything would.
 ///
 /// # Errors

@@ -11,7 +11,7 @@ mod place;
 mod remaining;
 mod verb;
 
-pub use change_files::{apply, check, plan, plan_report, recover, undo, warn_of_the_rest};
+pub use change_files::{apply, check, plan, plan_report, recover, undo};
 pub use objects::{Journal, Objects, Refused, Target, Wanted, contains};
 pub use place::{Keep, Place, Undo};
 pub use remaining::{report_remaining, verify};

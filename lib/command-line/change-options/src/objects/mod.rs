@@ -32,9 +32,7 @@ pub trait Objects {
     ///
     /// # Errors
     /// Fails if the request fails.
-    fn target(&mut self) -> Result<Target> {
-        Ok(Target::new("server", "unknown"))
-    }
+    fn target(&mut self) -> Result<Target>;
 
     /// Reads an object; `None` if it does not exist.
     ///
@@ -67,9 +65,7 @@ pub trait Objects {
 
     /// Whether the live object equals the desired one in all managed fields. A managed field that the
     /// document omits must be absent or at its default, which [`contains`] alone does not check.
-    fn same(&self, live: &Value, wanted: &Value) -> bool {
-        contains(live, wanted)
-    }
+    fn same(&self, live: &Value, wanted: &Value) -> bool;
 
     /// Builds the object to write, which keeps the live object's unmanaged fields. The plan shows this
     /// value, so [`Objects::write`] must send nothing else.
