@@ -14,7 +14,7 @@
 //! schedule: cron(0 2 ? * SUN *)
 //! at_once: 10%
 //! errors: 1
-//! $ os-harden --as shell | ssm-associate apply --script - base.yaml
+//! $ os-audit | os-harden plan --as shell | ssm-associate apply --script - base.yaml
 //! $ ssm-associate status --timeout 30m base.yaml
 //! ```
 //!
