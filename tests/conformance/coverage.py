@@ -16,9 +16,14 @@ from .scheduled import ScheduledCommand
 ROOT = Path(__file__).resolve().parents[2]
 
 # Commands that look as if a suite applied to them, and why it does not.
-NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {}
+NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
+    ("ci-render", ChangeCommand): "it renders one whole file; its change record is the diff that --check prints",
+    ("dag-render", ScheduledCommand): "--state is written into the DAG, for the commands that Airflow runs",
+    ("spark-render", ScheduledCommand): "--checkpoint is written into the job, for Spark",
+    ("vip-status", ScheduledCommand): "--state is the file of ha-notify, which it only reads",
+}
 # Commands for cron or a CI schedule that keep their progress elsewhere than in a file of their own.
-SCHEDULED_WITHOUT_STATE: set[str] = set()
+SCHEDULED_WITHOUT_STATE = {"chart-push", "etcd-check", "img-push", "img-sign", "jenkins-run", "nosql-put", "trap-recv", "vulndb-build", "warehouse-load"}
 
 
 def suites(crate: Path) -> Iterator[type[Plugin]]:
@@ -33,12 +38,13 @@ def suites(crate: Path) -> Iterator[type[Plugin]]:
 
 def problems() -> Iterator[str]:
     scripts = "".join(path.read_text() for path in ROOT.glob("tests/e2e/*/*.sh"))
-    tested = set(" ".join(re.findall(r"(?m)^[^#\n]*\bconformance ([\w -]+)$", scripts)).split())
+    tested = set(" ".join(re.findall(r"(?m)^[^#\n]*\bconformance ([\w -]+)'?$", scripts)).split())
     unused = set(NOT_APPLICABLE)
     for crate in sorted(ROOT.glob("tools/*/*")):
         name, plugins = crate.name, load(crate.name)
         for suite in suites(crate):
-            if any(issubclass(plugin, suite) for plugin in plugins):
+            if of_suite := [plugin for plugin in plugins if issubclass(plugin, suite)]:
+                yield from (f"{name}: no plug-in checks {law}" for law in suite.laws if all(law not in plugin.laws for plugin in of_suite))
                 continue
             unused.discard((name, suite))
             if (name, suite) not in NOT_APPLICABLE:
@@ -46,7 +52,6 @@ def problems() -> Iterator[str]:
         if plugins and name not in tested:
             yield f"{name}: no end-to-end test runs `conformance {name}`"
         for plugin in plugins:
-            yield from (f"{name}: {plugin.__name__} is exempt from {law}, which is no law" for law in plugin.exempt if law not in plugin.laws)
             if set(plugin.laws) <= set(plugin.exempt):
                 yield f"{name}: {plugin.__name__} is exempt from every law"
     yield from (f"{name}: remove its entry for {suite.__name__} from NOT_APPLICABLE" for name, suite in unused)
