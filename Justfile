@@ -28,15 +28,15 @@ check:
     PYTHONPATH=tests python3 -B -m conformance.coverage
     cargo xtask man --check
     cargo xtask schemas --check
-    cargo xtask readme --check
+    cargo xtask docs --check
 
-# Write man pages, schemas and the README's table from the code
+# Write man pages, schemas and the generated docs from the code
 man:
     cargo xtask schemas
     cargo build
     cargo build --package lake-query
     cargo xtask man
-    cargo xtask readme
+    cargo xtask docs
 
 # A new command that passes: just new cluster disk-check --kind check (or watch, change)
 new area tool *kind:
@@ -44,7 +44,7 @@ new area tool *kind:
     cargo xtask schemas
     cargo build --bin {{tool}}
     cargo xtask man {{tool}}
-    cargo xtask readme
+    cargo xtask docs
 
 # Every benchmark
 bench: bench-ha bench-ha-foreign bench-cluster bench-stream bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base

@@ -1,4 +1,4 @@
-//! The examples of help, man pages and README are run.
+//! The examples of help, man pages, README and docs are run.
 //!
 //! A ```` ```console ```` block holds prompts (`$ …`) and what they print. Each
 //! prompt is given to bash in a folder with the example documents, built
@@ -23,6 +23,8 @@ fn examples_print_what_they_show() {
     let is_whole = sources.len() == tools.len();
     if is_whole {
         sources.extend(["README.md", "CONTRIBUTING.md"].map(|name| root.join(name)));
+        let docs = std::fs::read_dir(root.join("docs")).expect("docs is readable");
+        sources.extend(docs.flatten().map(|entry| entry.path()).filter(|path| path.is_file()));
     }
     let results = common::parallel_map(&sources, |source| run_examples(source, &tools));
     // A command may have none that runs by itself.

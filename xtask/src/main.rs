@@ -4,18 +4,21 @@
 //! $ cargo xtask man              # write man/*.1 from the built commands
 //! $ cargo xtask man disk-check   # one of them
 //! $ cargo xtask schemas          # write schemas/*.json from the record types
-//! $ cargo xtask readme           # write the table of commands into README.md
+//! $ cargo xtask docs             # write the Markdown versions of the man pages; check all links
 //! $ cargo xtask man --check      # each of these: answer 1 if a file would change
 //! $ cargo xtask floors           # who may use whom, and what every crate must have
 //! $ cargo xtask new AREA TOOL [--kind check|watch|change]    # a new command that passes
 //! $ cargo xtask size             # stripped sizes against their budgets
 //! ```
 
+mod docs;
 mod floors;
+mod links;
 mod man;
 mod new;
-mod readme;
+mod roff;
 mod schemas;
+mod see_also;
 mod size;
 mod test_targets;
 mod words;
@@ -58,13 +61,13 @@ fn chore(words: &[&str]) -> Result<Report> {
         ["man"] | ["man", "--check"] => man::write(&workspace, None, check),
         ["man", tool] => man::write(&workspace, Some(tool), false),
         ["schemas"] | ["schemas", "--check"] => schemas::write(&workspace, check),
-        ["readme"] | ["readme", "--check"] => readme::write(&workspace, check),
+        ["docs"] | ["docs", "--check"] => docs::write(&workspace, check),
         ["floors"] => Ok(floors::check(&workspace)),
         ["size"] => size::check(&workspace),
         ["new", area, tool] => new::create(&workspace, area, tool, "text"),
         ["new", area, tool, "--kind", kind] => new::create(&workspace, area, tool, kind),
         _ => {
-            Err("use: man [TOOL], man|schemas|readme [--check], floors, size, new AREA TOOL [--kind KIND]"
+            Err("use: man [TOOL], man|schemas|docs [--check], floors, size, new AREA TOOL [--kind KIND]"
                 .into())
         }
     }

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::workspace::Workspace;
-use crate::{Report, Result, written};
+use crate::{Report, Result, see_also, written};
 
 /// Writes `man/TOOL.1` for every command, or for one. The pages of the commands
 /// in `BAREPLANE_SKIP` are left alone, unless one is requested by name.
@@ -26,7 +26,8 @@ pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> R
         if !done.status.success() {
             return Err(format!("{} --generate man: {}", tool.name, String::from_utf8_lossy(&done.stderr)));
         }
-        pages.push((format!("man/{}.1", tool.name), String::from_utf8_lossy(&done.stdout).into_owned()));
+        let page = see_also::complete(&String::from_utf8_lossy(&done.stdout), tool, workspace);
+        pages.push((format!("man/{}.1", tool.name), page));
     }
     if let Some(name) = only.filter(|_| pages.is_empty()) {
         return Err(format!("no such command: {name}"));

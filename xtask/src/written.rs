@@ -24,7 +24,7 @@ pub(crate) fn files(
             fs::write(&file, content).map_err(|error| format!("writing {path}: {error}"))?;
         }
     }
-    let folder = wanted.first().and_then(|(path, _)| path.split_once('/')).map_or("", |(folder, _)| folder);
+    let folder = wanted.first().and_then(|(path, _)| path.rsplit_once('/')).map_or("", |(folder, _)| folder);
     for entry in fs::read_dir(root.join(folder)).into_iter().flatten().flatten() {
         let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
         if stale(&path) && !wanted.iter().any(|(wanted, _)| *wanted == path) {

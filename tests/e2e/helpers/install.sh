@@ -1,5 +1,5 @@
 #!/bin/bash
-# A bare Debian with nothing but our packages does what the README shows; removed, they leave nothing.
+# A bare Debian with nothing but our packages does what Getting started shows; removed, they leave nothing.
 # They also become an image, by our own commands.
 # Weight: 1
 # Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree
@@ -33,13 +33,13 @@ says 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.c
 proved "a balancer has what it needs, and finds it"
 
 apt install "/$(cd "$TREE" && echo packages/bareplane_*)"
-# The README's examples: each prompt, and what it prints.
-awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/README.md" >"$WORK/readme"
-[ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "the README has no examples"
+# The examples of Getting started: each prompt, and what it prints.
+awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/docs/getting-started.md" >"$WORK/readme"
+[ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "Getting started has no examples"
 sed -n 's/^\$ //p' "$WORK/readme" | expect 0 inside "$TREE" bash -c 'cp -r /usr/share/bareplane/examples /tmp/bareplane && cd /tmp/bareplane &&
   while IFS= read -r line; do printf "$ %s\n" "$line"; bash -c "$line" </dev/null 2>&1; done'
 diff "$WORK/readme" "$OUT" >&2 || fail "the examples print something else"
-proved "the README's examples print what it shows"
+proved "the examples of Getting started print what it shows"
 
 expect 2 inside "$TREE" cluster-up
 complains "cluster-up takes a platform document"

@@ -1,0 +1,64 @@
+//! The generated pages of `docs/`: the man pages in Markdown, and the index of commands.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::fs;
+
+use crate::workspace::Workspace;
+use crate::{Report, Result, links, roff, written};
+
+/// The man pages that are not about one command, and their names in `docs/`.
+const TOPICS: [(&str, &str); 4] = [
+    ("bareplane.7", "contract"),
+    ("bareplane-platform.5", "platform"),
+    ("bareplane-pipeline.5", "pipeline"),
+    ("bareplane-recipes.7", "recipes"),
+];
+
+/// Writes the pages, or with `check` compares them; then checks the links of all documentation.
+pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
+    let topics = TOPICS.iter().map(|(page, name)| ((*page).to_owned(), format!("{name}.md")));
+    let commands =
+        workspace.tools().map(|tool| (format!("{}.1", tool.name), format!("commands/{}.md", tool.name)));
+    let paths: BTreeMap<String, String> = topics.chain(commands).collect();
+
+    let mut pages = vec![("docs/commands/README.md".to_owned(), index(workspace))];
+    for (page, path) in &paths {
+        let source = fs::read_to_string(workspace.root.join("man").join(page));
+        let source = source.map_err(|error| format!("reading man/{page}: {error}"))?;
+        let link = |name: &str, section: &str| {
+            let target = paths.get(&format!("{name}.{section}"))?;
+            Some(match (path.starts_with("commands/"), target.strip_prefix("commands/")) {
+                (true, Some(sibling)) => sibling.to_owned(),
+                (true, None) => format!("../{target}"),
+                (false, _) => target.clone(),
+            })
+        };
+        let markdown = roff::to_markdown(&source, &link).map_err(|why| format!("man/{page}: {why}"))?;
+        pages.push((format!("docs/{path}"), format!("{}{markdown}", notice(&format!("man/{page}")))));
+    }
+    let mut report = written::files(&workspace.root, &pages, check, |_| true)?;
+    let broken = links::broken(&workspace.root)?;
+    report.well &= broken.is_empty();
+    report.lines.extend(broken);
+    Ok(report)
+}
+
+fn notice(source: &str) -> String {
+    format!("<!-- Generated from {source} by `cargo xtask docs`. -->\n")
+}
+
+fn index(workspace: &Workspace) -> String {
+    let mut text = notice("the commands' Cargo.toml");
+    text.push_str("# Commands\n\nThe last two columns are record types. [The contract](../contract.md) has what all commands share.\n");
+    let mut area = "";
+    for tool in workspace.tools() {
+        if tool.area() != area {
+            area = tool.area();
+            let _ = write!(text, "\n## {area}\n\n| command | job | reads | writes |\n|---|---|---|---|\n");
+        }
+        let (reads, writes) = (tool.reads.join(", "), tool.writes.join(", "));
+        let _ = writeln!(text, "| [{0}]({0}.md) | {1} | {reads} | {writes} |", tool.name, tool.description);
+    }
+    text
+}

@@ -1,0 +1,56 @@
+//! The SEE ALSO section of a command's man page. A command cannot write it itself: it does not know the others.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use crate::workspace::{Package, Workspace};
+
+const HEADING: &str = ".SH SEE ALSO\n";
+
+/// Replaces the page's last section. It lists the commands that the page mentions, those of the same area
+/// that write or read its records, and the pages of the documents and recipes that concern it.
+pub(crate) fn complete(page: &str, tool: &Package, workspace: &Workspace) -> String {
+    let body = page.rsplit_once(HEADING).map_or(page, |(body, _)| body);
+    let mentioned = words(body);
+    let is_related = |other: &&Package| {
+        let is_piped = other.area() == tool.area() && (feeds(tool, other) || feeds(other, tool));
+        other.name != tool.name && (is_piped || is_mentioned(&other.name, &mentioned, body))
+    };
+    let commands: BTreeSet<_> =
+        workspace.tools().filter(is_related).map(|other| other.name.as_str()).collect();
+    let mut pages: Vec<_> = commands.into_iter().map(|name| (name.to_owned(), 1)).collect();
+    for document in ["pipeline", "platform"] {
+        if tool.reads.iter().any(|record| record == document) {
+            pages.push((format!("bareplane-{document}"), 5));
+        }
+    }
+    pages.push(("bareplane".to_owned(), 7));
+    let recipes = fs::read_to_string(workspace.root.join("man/bareplane-recipes.7")).unwrap_or_default();
+    if words(&recipes).contains(&tool.name) {
+        pages.push(("bareplane-recipes".to_owned(), 7));
+    }
+    let references: Vec<_> =
+        pages.iter().map(|(name, section)| format!(".BR {} ({section})", name.replace('-', "\\-"))).collect();
+    format!("{body}{HEADING}{}\n", references.join(",\n"))
+}
+
+/// Whether `reader` takes a record type that `writer` prints, other than those that nearly all commands have.
+fn feeds(writer: &Package, reader: &Package) -> bool {
+    let is_specific = |record: &&String| !matches!(record.as_str(), "any" | "text" | "finding");
+    writer.writes.iter().filter(is_specific).any(|record| reader.reads.contains(record))
+}
+
+/// A name that is also an English word, such as `retry`, counts only in bold or at the start of an example.
+fn is_mentioned(name: &str, words: &BTreeSet<String>, page: &str) -> bool {
+    if name.contains('-') {
+        return words.contains(name);
+    }
+    [format!("\\fB{name}\\fR"), format!("$ {name} "), format!("| {name} ")]
+        .iter()
+        .any(|form| page.contains(form))
+}
+
+fn words(roff: &str) -> BTreeSet<String> {
+    let text = roff.replace("\\-", "-").replace("\\fB", " ").replace("\\fR", " ");
+    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').map(str::to_owned).collect()
+}
