@@ -19,7 +19,7 @@ pub(crate) fn refuse(command: &Command, matches: &ArgMatches) -> Result<()> {
         let has_empty =
             occurrences.any(
                 |mut values| {
-                    if is_list { values.all(OsStr::is_empty) } else { values.any(OsStr::is_empty) }
+                    if is_list { values.len() > 0 && values.all(OsStr::is_empty) } else { values.any(OsStr::is_empty) }
                 },
             );
         if has_empty && matches.value_source(id) == Some(ValueSource::CommandLine) {
@@ -48,7 +48,7 @@ mod tests {
     fn check(words: &[&str]) -> std::result::Result<(), String> {
         let apply = Command::new("apply").args([
             Arg::new("region").long("region"),
-            Arg::new("only").long("only").value_delimiter(','),
+            Arg::new("only").long("only").value_delimiter(',').num_args(0..=1),
             Arg::new("title").long("title").default_value(""),
             Arg::new("user").long("user").help("User name; '' is the anonymous user"),
             Arg::new("images").value_name("IMAGE").num_args(0..),
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn an_empty_value_with_a_meaning_is_accepted() {
-        for words in [&[][..], &["--title", ""], &["--user", ""], &["--only", "a,"], &["--", "echo", ""]] {
+        for words in [&[][..], &["--title", ""], &["--user", ""], &["--only", "a,"], &["--only"], &["--", "echo", ""]] {
             assert_eq!(check(words), Ok(()), "{words:?}");
         }
     }

@@ -54,7 +54,7 @@ pub(crate) struct Application {
     #[arg(long, value_name = "NAME")]
     dest_namespace: String,
     /// Sync automatically; `prune` deletes what left the repository, `selfheal` reverts manual changes
-    #[arg(long, value_name = "HOW", value_delimiter = ',', num_args = 0..=1, default_missing_value = "plain")]
+    #[arg(long, value_name = "HOW", value_delimiter = ',', num_args = 0..=1)]
     auto_sync: Option<Vec<Auto>>,
     /// Sync option, such as CreateNamespace=true; may be repeated
     #[arg(long = "sync-option", value_name = "NAME=TEXT")]
@@ -73,9 +73,6 @@ pub(crate) struct Application {
 /// What a sync that comes by itself may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Auto {
-    /// Neither of the others: the option without a value.
-    #[value(hide = true)]
-    Plain,
     /// Delete resources that left the repository.
     Prune,
     /// Revert manual changes.

@@ -50,7 +50,7 @@ struct Args {
     /// File with records; `-` is standard input
     #[arg(value_name = "FILE", default_value = "-")]
     records: Input,
-    /// Title of the page
+    /// Title of the page; may be ''
     #[arg(long, value_name = "TEXT", default_value = "Records")]
     title: String,
     /// Write to FILE instead of standard output

@@ -43,7 +43,7 @@ const FRESH: Span = Span::from_secs(10);
 
 #[derive(Parser)]
 struct Args {
-    /// Search query, such as 'log.level:error AND timeout' [default: all documents]
+    /// Search query, such as 'log.level:error AND timeout'; '' matches all [default: all documents]
     #[arg(value_name = "QUERY")]
     query: Option<String>,
     /// Index or data stream; * matches any part of a name

@@ -11,7 +11,7 @@ use ipmi::{Access, Cipher, Privilege};
 #[derive(Clone, Debug, clap::Args)]
 #[command(next_help_heading = "Login options")]
 pub(crate) struct Options {
-    /// User name
+    /// User name; '' is the anonymous user
     #[arg(long, value_name = "NAME")]
     user: String,
     /// Password, from a variable or a file
