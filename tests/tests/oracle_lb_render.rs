@@ -96,7 +96,8 @@ fn daemon_path() -> String {
 
 /// Whether a daemon is not installed.
 fn missing() -> bool {
-    let lacks = |name: &str| !std::env::split_paths(&daemon_path()).any(|directory| directory.join(name).exists());
+    let lacks =
+        |name: &str| !std::env::split_paths(&daemon_path()).any(|directory| directory.join(name).exists());
     let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| lacks(name)).collect();
     if !missing.is_empty() {
         test_support::skip(&format!("missing: {}", missing.join(", ")));

@@ -16,12 +16,13 @@ pub(crate) fn refuse(command: &Command, matches: &ArgMatches) -> Result<()> {
         let Ok(Some(mut occurrences)) = matches.try_get_raw_occurrences(id) else { continue };
         // A list such as `a,b,` has an empty item and is not empty; each positional value is an argument.
         let is_list = arg.get_value_delimiter().is_some();
-        let has_empty =
-            occurrences.any(
-                |mut values| {
-                    if is_list { values.len() > 0 && values.all(OsStr::is_empty) } else { values.any(OsStr::is_empty) }
-                },
-            );
+        let has_empty = occurrences.any(|mut values| {
+            if is_list {
+                values.len() > 0 && values.all(OsStr::is_empty)
+            } else {
+                values.any(OsStr::is_empty)
+            }
+        });
         if has_empty && matches.value_source(id) == Some(ValueSource::CommandLine) {
             let name = arg.get_long().map_or_else(|| arg.to_string(), |long| format!("--{long}"));
             return Err(Error::invalid("reading arguments", format!("{name} is empty"))
@@ -70,7 +71,9 @@ mod tests {
 
     #[test]
     fn an_empty_value_with_a_meaning_is_accepted() {
-        for words in [&[][..], &["--title", ""], &["--user", ""], &["--only", "a,"], &["--only"], &["--", "echo", ""]] {
+        for words in
+            [&[][..], &["--title", ""], &["--user", ""], &["--only", "a,"], &["--only"], &["--", "echo", ""]]
+        {
             assert_eq!(check(words), Ok(()), "{words:?}");
         }
     }

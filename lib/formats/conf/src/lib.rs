@@ -20,8 +20,8 @@
 
 pub mod accounts;
 pub mod apt;
-pub mod apt_preferences;
 pub mod apt_conf;
+pub mod apt_preferences;
 pub mod authorized_keys;
 pub mod dnf;
 pub mod dpkg;

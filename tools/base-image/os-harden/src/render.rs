@@ -80,7 +80,9 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
     text += "  tasks:\n";
     for (task, commands) in &tasks {
         text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
-        text.extend(commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_text(command))));
+        text.extend(
+            commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_text(command))),
+        );
         text += r#"      ansible.builtin.command:
         cmd: /bin/sh -s
         stdin: "{{ os_harden_functions }}{{ os_harden_commands | join('\n') }}"
