@@ -114,7 +114,6 @@ enum Verb {
 
 /// What is wanted.
 #[derive(clap::Args)]
-#[group(required = true, multiple = true)]
 struct Wanted {
     /// Set the value at PLACE; may be repeated
     #[arg(long = "set", value_name = "PLACE=TEXT", value_parser = set)]
@@ -177,6 +176,12 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let (Verb::Edit { wanted, .. } | Verb::Plan { wanted, .. } | Verb::Apply { wanted, .. }) = &args.verb;
+    let values = wanted.sets.len() + wanted.literals.len() + wanted.images.len() + wanted.policies.len();
+    if values == 0 && wanted.app_version.is_none() && wanted.bump.is_none() {
+        return Err(cli::Error::invalid("reading arguments", "no edit given")
+            .hint("use --set, --image, --policy, --app-version or --bump"));
+    }
     match &args.verb {
         Verb::Edit { wanted, file } => {
             let text = text_of(file)?;
