@@ -62,6 +62,13 @@ test_progress() {
 # harness_count LOG OUTCOME: the sum over all test programs.
 harness_count() { sed -En "s/^test result: .* ([0-9]+) $2;.*/\1/p" "$1" | awk '{sum += $1} END {print sum + 0}'; }
 
+# failure_details LOG: the reports of the harness and of recorded runs; without any, the end of the log.
+# Passing tests print too, and would push a failure out of the last lines.
+failure_details() {
+  awk '/^Testing / {on = / \.\.\. .*failed/} /^failures:$/ {on = 1} /^test result:/ {on = 0}
+    on && ++lines <= 200 {print} END {exit lines == 0}' "$1" || tail -n 60 "$1"
+}
+
 # rust_tests NAME CARGO_OPTION… [-- FILTER…]: a test that fails is run once more, alone.
 rust_tests() {
   local name=$1 started=$SECONDS status=0 log word line passed selection=() failures=() skips=() is_clean=yes
@@ -79,7 +86,7 @@ rust_tests() {
   for line in "${skips[@]}"; do skipped "${line%%: *}" "${line#*: }"; done
   [ $status != 0 ] || { rm "$log" && return 0; }
 
-  grep -vE '^(running [0-9]+ tests?|test result: ok.*|all doctests ran in .*|[.i]*( [0-9]+/[0-9]+)?)$' "$log" | tail -n 60 | sed 's/^/  /'
+  failure_details "$log" | sed 's/^/  /'
   # A program that crashed, or did not compile, has tests that never ran.
   if [ "$(grep -c '^test result: FAILED' "$log")" != "$(grep -cE '^error: (doc)?test failed' "$log")" ] || [ ${#failures[@]} = 0 ]; then
     failed "$name" 0 "a test program ended early; log: $log"
