@@ -51,7 +51,6 @@ pub enum Remedy {
         /// The permission bits of a new one, in octal.
         mode: String,
         /// The group of a new one; null for root's.
-        #[serde(default)]
         group: Option<String>,
         /// Whether an existing file keeps its content.
         #[serde(default)]
