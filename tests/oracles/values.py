@@ -42,7 +42,7 @@ def put(tree: object, steps: tuple, text: object) -> object:
 
 def edit(file: pathlib.Path, wanted: list) -> tuple[str, str]:
     """What comes out, and what is said."""
-    words = [word for (place, _), text in wanted for word in ("--set", f"{place}={text}")]
+    words = [word for (place, _), text in wanted for word in ("--set" if text else "--set-literal", f"{place}={text}")]
     done = subprocess.run([COMMAND, "edit", *words, str(file)], capture_output=True, text=True, check=False)
     return done.stdout, done.stderr
 
