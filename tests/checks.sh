@@ -47,6 +47,7 @@ check_repository() {
   for generated in man schemas docs; do step "generated $generated" "$BAREPLANE_BIN/xtask" "$generated" --check; done
   # The build has compiled the fuzz targets, through tests/fuzz-check.
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
-  step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
+  # The check imports every plug-in, and some of them use PyYAML.
+  installed "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
   step "test runner" python3 -B -m unittest discover -s tests/runner
 }
