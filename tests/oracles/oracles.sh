@@ -82,7 +82,7 @@ need_sqlglot() { need_wheel SQLGLOT sqlglot==30.30.0 sqlglot; }
 need_net_snmp() { need snmpd=snmpd snmptrap=snmp; }
 # An agent that speaks for machines somebody recorded; these are in the folder SNMP_RECORDINGS.
 need_snmpsim() {
-  # It then keeps its user, whoever that is; only root could switch to another.
+  # snmpsim then runs as the current user; switching users needs root.
   export SNMPSIM_ALLOW_ROOT=true
   need_wheel SNMPSIM snmpsim==1.2.1 snmpsim && need_wheel SNMP_RECORDINGS snmpsim-data==1.0.1 snmpsim_data &&
     SNMPSIM=${SNMPSIM%/python}/snmpsim-command-responder &&

@@ -195,7 +195,7 @@ class KafkaTopics(ChangeCommand):
         require(self.broker.configs("orders") == {"retention.ms": "7000"}, "the adopted topic keeps the settings of its old pipeline")
 
     def recreated_topic(self, rng):
-        """A topic that somebody else has created under the name of a deleted one is not pruned or undone."""
+        """A topic that another client created under the name of a deleted one is not pruned or undone."""
         first = self.generate(rng)
         self.reset()
         self.expect([0], "apply", first)

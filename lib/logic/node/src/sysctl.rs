@@ -250,7 +250,7 @@ impl Files {
         let by_others = others.winners(&tunable.key).into_iter().filter_map(|(_, winner)| winner);
         let mut values = by_others.filter_map(|winner| winner.value).peekable();
         if values.peek().is_some() {
-            // A value that somebody raised in node-prep's file stays there.
+            // Keep a value that an administrator raised in node-prep's file.
             let is_raised = tunable.value > others.largest(&tunable.key).max(tunable.default);
             return is_raised || !values.all(|value| tunable.suffices(&value));
         }

@@ -4,7 +4,7 @@ use aws_change::{Tags, parse_tags};
 use change_options::contains;
 use serde_json::{Value, json};
 
-/// What is gone when the document no longer names it; all else that somebody set stays.
+/// Managed fields, which are removed when the document omits them. Other fields are kept.
 const OURS: [&str; 5] = ["instanceTypes", "logging", "schedule", "securityGroupIds", "subnetId"];
 
 /// Lists the tags that the document set, so that one it drops can be told from a foreign one. It holds a
@@ -77,7 +77,7 @@ pub(crate) fn merged(live: &Value, wanted: &Value) -> Value {
     merged
 }
 
-/// What is wanted, with what somebody set besides at any depth: a schedule's time zone, a region's key.
+/// Merges unmanaged fields at any depth, such as a schedule's time zone, into the desired state.
 fn over(there: &Value, wanted: &Value) -> Value {
     match (there, wanted) {
         (Value::Object(there), Value::Object(wanted)) => {

@@ -77,7 +77,7 @@
 //! # Exit status
 //!
 //! 0 all fixes are in effect, or printed as tasks; 1 changes pending, a fix had no effect, refused because
-//! nobody could log in, or `undo` refused because a file was changed since; 2 findings that are incomplete,
+//! of a lockout, or `undo` refused because a file was changed since; 2 findings that are incomplete,
 //! invalid, outdated or of another system; 3 another run is active, or a file could not be written: try again.
 
 mod access;

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_somebody_elses_or_there_twice_stays() {
+    fn foreign_and_duplicate_objects_are_kept() {
         let wanted = json!({"Name": "base"});
         for there in [json!({"Name": "AWS-RunPatchBaseline"}), json!({"AssociationIds": ["1", "2"]})] {
             assert!(merged(Some(&there), &wanted, "1").is_err(), "{there}");

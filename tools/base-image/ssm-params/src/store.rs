@@ -162,7 +162,7 @@ impl Store {
         self.there.iter().filter_map(|(name, there)| Some((self.prefix.without(name)?, there)))
     }
 
-    /// Takes the document, and looks which secrets are there as wanted. Nobody else's are decrypted.
+    /// Takes the document and compares its secrets with the stored ones. No others are decrypted.
     pub(crate) fn compare(
         &mut self,
         wanted: BTreeMap<String, Value>,

@@ -77,7 +77,7 @@ impl Store {
         loop {
             let Some(live) = self.get(name)? else { return Ok(None) };
             let Some(mut change) = change(&live) else { return Ok(Some(live)) };
-            // Nobody else's change is lost in between.
+            // A concurrent change must not be overwritten.
             change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
             match self.client.patch::<Value>(&path(name), &change, self.soon()) {
                 Err(kube::Error::Refused { status: 409, .. }) if conflicts < MAX_CONFLICTS => conflicts += 1,

@@ -38,7 +38,7 @@ pub(crate) fn run(
     };
     if let Ok(Some(taken)) = &undone {
         job.tell(taken)?;
-        // A change that waited is taken back as far as nobody else has touched it.
+        // Roll back an unconfirmed change, except for files that were edited since.
         let whole = taken.foreign.is_empty();
         job.steps.end("undo", whole, (!whole).then_some("changed-since"))?;
         paths.extend(taken.paths.iter().cloned());

@@ -143,7 +143,7 @@ impl<'a> Host<'a> {
     }
 
     /// Returns the file or directory for which `StrictModes` rejects a path: from the file up to the home,
-    /// each must belong to the user or root, and be writable by nobody else (`safe_path` in OpenSSH).
+    /// each must belong to the user or root, and not be group- or world-writable (`safe_path` in OpenSSH).
     pub(super) fn unsafe_part(&self, user: &User, path: &str) -> Option<String> {
         let (path, home) =
             (self.tree.resolve(path).filter(|_| self.has_owners())?, self.tree.resolve(&user.home));
