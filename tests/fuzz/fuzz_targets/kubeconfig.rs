@@ -5,7 +5,7 @@
 use std::path::Path;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    match kube::Config::parse(text, Path::new("/nowhere")) {
+    match kubernetes::Config::parse(text, Path::new("/nowhere")) {
         Ok(config) => assert!(config.server().starts_with("http") && !config.host().is_empty()),
         Err(error) => {
             let reasons = error.reasons();
@@ -18,7 +18,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
          \"clusters\": [{{\"name\": \"c\", \"cluster\": {{\"server\": \"https://h\"}}}}],\
          \"users\": [{{\"name\": \"u\", \"user\": {{\"token\": {token}}}}}]}}"
     );
-    if let Ok(config) = kube::Config::parse(&whole, Path::new("/nowhere")) {
+    if let Ok(config) = kubernetes::Config::parse(&whole, Path::new("/nowhere")) {
         assert!(text.len() < 64 || !format!("{config:?}").contains(text));
     }
 });

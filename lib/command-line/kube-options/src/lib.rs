@@ -12,7 +12,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error, Result};
-use kube::{Client, Config};
+use kubernetes::{Client, Config};
 use serde_json::json;
 
 /// Where a pod finds what it is.

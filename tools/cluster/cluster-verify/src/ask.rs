@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 
 use cli::{Context, Error};
 use fault::{Fault, Kind};
-use kube::{
+use kubernetes::{
     Client, Config, DaemonSet, Deployment, EndpointSlice, Health, IpPool, Lease, Node, Service, Version,
 };
 use platform::Platform;
@@ -160,7 +160,7 @@ impl Seen {
 }
 
 /// The service pods ask for names: kubeadm calls it kube-dns, kubespray coredns.
-fn dns_service(client: &Client, deadline: Instant) -> kube::Result<Service> {
+fn dns_service(client: &Client, deadline: Instant) -> kubernetes::Result<Service> {
     let get = |name: &str| client.get::<Service>(&format!("{SYSTEM}/services/{name}"), deadline);
     match get(DNS[0]) {
         Err(error) if error.is_not_found() => get(DNS[1]),
@@ -168,7 +168,7 @@ fn dns_service(client: &Client, deadline: Instant) -> kube::Result<Service> {
     }
 }
 
-fn joined<T>(answer: Option<thread::Result<kube::Result<T>>>) -> Told<T> {
+fn joined<T>(answer: Option<thread::Result<kubernetes::Result<T>>>) -> Told<T> {
     match answer {
         Some(Ok(answer)) => answer.map_err(|error| Untold::of(&error)),
         _ => Err(Untold { why: "not asked".to_owned(), missing: false }),
@@ -176,7 +176,7 @@ fn joined<T>(answer: Option<thread::Result<kube::Result<T>>>) -> Told<T> {
 }
 
 impl Untold {
-    fn of(error: &kube::Error) -> Self {
+    fn of(error: &kubernetes::Error) -> Self {
         Self { why: plain(error), missing: error.is_not_found() }
     }
 }
@@ -185,7 +185,7 @@ impl Untold {
 struct Asked {
     client: Client,
     server: Server,
-    failure: Option<kube::Error>,
+    failure: Option<kubernetes::Error>,
 }
 
 fn ask(
@@ -267,13 +267,13 @@ fn reader(config: &Config, own: &Client, asked: &[Asked]) -> cli::Result<Client>
 }
 
 /// As other messages have it, without the number nobody reads at night.
-fn plain(error: &kube::Error) -> String {
+fn plain(error: &kubernetes::Error) -> String {
     let text = error.to_string();
     text.split(" (os error").next().unwrap_or_default().replacen("Connection", "connection", 1)
 }
 
 /// Calico's daemon set: of its manifest, or of its operator.
-fn calico(client: &Client, deadline: Instant) -> kube::Result<DaemonSet> {
+fn calico(client: &Client, deadline: Instant) -> kubernetes::Result<DaemonSet> {
     let path = |namespace| format!("/apis/apps/v1/namespaces/{namespace}/daemonsets/calico-node");
     match client.get(&path("kube-system"), deadline) {
         Err(error) if error.is_not_found() => client.get(&path("calico-system"), deadline),
@@ -282,7 +282,7 @@ fn calico(client: &Client, deadline: Instant) -> kube::Result<DaemonSet> {
 }
 
 /// Calico's pools, as its API or the resources behind it show them.
-fn pools(client: &Client, deadline: Instant) -> kube::Result<Vec<IpPool>> {
+fn pools(client: &Client, deadline: Instant) -> kubernetes::Result<Vec<IpPool>> {
     match client.list("/apis/crd.projectcalico.org/v1/ippools", "", deadline) {
         Err(error) if error.is_not_found() => client.list("/apis/projectcalico.org/v3/ippools", "", deadline),
         answer => answer,

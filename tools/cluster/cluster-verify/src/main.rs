@@ -205,7 +205,7 @@ impl Job {
             return objects::read(input);
         }
         let path = self.kubeconfig.as_deref().unwrap_or(Path::new("/etc/kubernetes/admin.conf"));
-        let config = kube::Config::load(path)
+        let config = kubernetes::Config::load(path)
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
         Seen::of(&config, platform, areas, deadline)
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Out, Steps};
 use etcd::Code;
 use fault::{Fault, Kind};
-use kube::{Node, Pod};
+use kubernetes::{Node, Pod};
 use process::Stop;
 use records::{Action, Change};
 use serde_json::json;
@@ -288,7 +288,7 @@ fn node_now(reach: &Reach, journal: &Journal, deadline: Instant) -> cli::Result<
 /// Only the node with the journal's uid: the API refuses the patch otherwise.
 fn set_schedulable(reach: &Reach, journal: &Journal, yes: bool, deadline: Instant) -> cli::Result<()> {
     let change = json!({"metadata": {"uid": journal.uid}, "spec": {"unschedulable": !yes}});
-    let patched: kube::Result<Node> = reach.api.patch(&Node::path(&journal.node), &change, deadline);
+    let patched: kubernetes::Result<Node> = reach.api.patch(&Node::path(&journal.node), &change, deadline);
     patched.map(drop).doing(format!("changing node {}", journal.node))
 }
 
@@ -381,7 +381,7 @@ impl Work<'_> {
     }
 
     /// Whether the pod was asked to go just now; once it has been, it is waited for.
-    fn ask_to_go(&self, pod: &Pod, give_up: bool) -> kube::Result<bool> {
+    fn ask_to_go(&self, pod: &Pod, give_up: bool) -> kubernetes::Result<bool> {
         let asked = if give_up {
             // Nobody is there to end it, or to confirm that it has ended.
             self.reach.api.delete(&pod.path(), &pod.metadata.uid, Some(0), self.soon())

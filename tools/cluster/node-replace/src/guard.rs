@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use etcd::{Member, Quorum};
-use kube::Pod;
+use kubernetes::Pod;
 use platform::{Host, Platform, Role};
 
 use crate::identify::is_host;
@@ -169,7 +169,7 @@ pub(crate) fn allows(
 mod tests {
     use super::*;
     use etcd::Members;
-    use kube::Node;
+    use kubernetes::Node;
     use serde_json::json;
 
     const PLATFORM: &str =

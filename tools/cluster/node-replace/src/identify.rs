@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use kube::Node;
+use kubernetes::Node;
 use platform::{Host, Platform, Role};
 
 use crate::guard::{Refusal, other_target};

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use etcd::{Members, Tls};
 use fault::{Fault, Kind};
-use kube::{Node, Pod};
+use kubernetes::{Node, Pod};
 use platform::{Host, Platform};
 
 use crate::guard::{self, Refusal};
@@ -30,7 +30,7 @@ pub(crate) struct Reach<'a> {
     pub(crate) host: &'a Host,
     /// The node's name as the user gave it.
     given: String,
-    pub(crate) api: kube::Client,
+    pub(crate) api: kubernetes::Client,
     /// The address or name of whom the kubeconfig asks.
     pub(crate) api_host: String,
     /// Members of etcd to ask; none if the host is none of etcd's.
@@ -67,9 +67,9 @@ pub(crate) struct Etcd {
 impl<'a> Reach<'a> {
     pub(crate) fn new(job: &Job, platform: &'a Platform, host: &'a Host) -> cli::Result<Self> {
         let path = &job.kubeconfig;
-        let config = kube::Config::load(path)
+        let config = kubernetes::Config::load(path)
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
-        let api = kube::Client::new(&config).doing("reading the kubeconfig")?;
+        let api = kubernetes::Client::new(&config).doing("reading the kubeconfig")?;
         let pair = job.cert.as_deref().zip(job.key.as_deref());
         let tls = Tls::files(job.ca.as_deref(), pair).doing("reading certificates")?;
         let scheme = if job.ca.is_some() { "https" } else { "http" };
@@ -94,7 +94,7 @@ impl<'a> Reach<'a> {
     pub(crate) fn cluster(&self, deadline: Instant) -> cli::Result<String> {
         #[derive(serde::Deserialize)]
         struct Namespace {
-            metadata: kube::Meta,
+            metadata: kubernetes::Meta,
         }
         match self.api.get::<Namespace>("/api/v1/namespaces/kube-system", deadline) {
             Ok(namespace) => Ok(namespace.metadata.uid),
@@ -139,7 +139,7 @@ impl<'a> Reach<'a> {
         Ok(Ok(Look { cluster, node, pods, control_planes, etcd }))
     }
 
-    pub(crate) fn pods(&self, node: &str, deadline: Instant) -> kube::Result<Vec<Pod>> {
+    pub(crate) fn pods(&self, node: &str, deadline: Instant) -> kubernetes::Result<Vec<Pod>> {
         let query = format!("fieldSelector=spec.nodeName%3D{node}");
         self.api.list("/api/v1/pods", &query, deadline)
     }

@@ -1,7 +1,7 @@
 //! An application of Argo CD, with the fields that are read.
 
 use delivery_records::{App, BadResource};
-use kube::Meta;
+use kubernetes::Meta;
 use serde::Deserialize;
 use serde_json::Value;
 use values::time;
@@ -63,7 +63,7 @@ pub(crate) struct Status {
     /// When the cluster was last compared with the repository.
     reconciled_at: Option<String>,
     resources: Option<Vec<Resource>>,
-    pub(crate) conditions: Option<Vec<kube::Condition>>,
+    pub(crate) conditions: Option<Vec<kubernetes::Condition>>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

@@ -6,7 +6,7 @@ use cli::{Context, Error, Look, Result};
 use fault::Kind;
 use http::{Reader, Request, url_part};
 use http_options::Site;
-use kube::{Client, Event, Events};
+use kubernetes::{Client, Event, Events};
 use ndjson::Lines;
 use serde::Deserialize;
 use serde_json::json;
@@ -75,7 +75,7 @@ impl Place {
                 let path = format!("{}/{}", name.path(), url_part(&name.name, ""));
                 let doing = format!("asking {}", client.server());
                 match client.get(&path, soon(look.deadline)) {
-                    Err(kube::Error::Refused { status: 404, reason, .. }) if reason.is_empty() => {
+                    Err(kubernetes::Error::Refused { status: 404, reason, .. }) if reason.is_empty() => {
                         Err(Error::invalid(doing, "Argo CD is not installed in this cluster"))
                     }
                     Err(error) if error.is_not_found() => Ok(None),

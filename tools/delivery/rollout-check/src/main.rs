@@ -64,7 +64,7 @@ use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out};
 use delivery_records::{Rollout, RunningImage};
 use fault::Kind;
-use kube::Client;
+use kubernetes::Client;
 use kube_options::Cluster;
 use oci::{Digest, Reference};
 use process::Stop;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use delivery_records::RunningImage;
-use kube::{Client, Container, ContainerStatus, Pod};
+use kubernetes::{Client, Container, ContainerStatus, Pod};
 use oci::Reference;
 
 use crate::family::{Family, Running};
@@ -40,7 +40,7 @@ impl Seen {
         (maker, name): (Maker, &str),
         namespace: &str,
         deadline: Instant,
-    ) -> kube::Result<Self> {
+    ) -> kubernetes::Result<Self> {
         let found = Workload::find(client, maker, namespace, name, deadline)?;
         Ok(found.map_or_else(Self::default, |(workload, [pods, old])| Self {
             workload: Some(workload),
@@ -89,7 +89,7 @@ impl Seen {
     /// What the first pod waits for that says so, a node or something a container needs; or why there are none.
     fn waits(&self) -> Option<String> {
         let pods = self.pods.iter().find_map(|pod| {
-            let no_node = |it: &&kube::Condition| it.kind == "PodScheduled" && it.status == "False";
+            let no_node = |it: &&kubernetes::Condition| it.kind == "PodScheduled" && it.status == "False";
             let condition = pod.status.conditions.iter().find(no_node).map(|it| &it.message);
             let mut waiting = statuses(pod).filter_map(|it| it.state.waiting.as_ref()).map(|it| &it.message);
             let why = condition.or_else(|| waiting.find(|message| !message.is_empty()))?;

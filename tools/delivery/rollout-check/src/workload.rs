@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use http::url_part;
-use kube::{Client, Condition, Container, Meta, Pod, PodSpec, PodTemplate, ReplicaSet, Selector};
+use kubernetes::{Client, Condition, Container, Meta, Pod, PodSpec, PodTemplate, ReplicaSet, Selector};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -176,7 +176,7 @@ impl Workload {
         namespace: &str,
         name: &str,
         deadline: Instant,
-    ) -> kube::Result<Option<(Self, [Vec<Pod>; 2])>> {
+    ) -> kubernetes::Result<Option<(Self, [Vec<Pod>; 2])>> {
         let object: Object = match client.get(&maker.path(namespace, name), deadline) {
             Err(error) if error.is_not_found() => return Ok(None),
             found => found?,

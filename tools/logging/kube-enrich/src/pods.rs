@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use cli::{Result, State};
-use kube::{Client, Pod};
+use kubernetes::{Client, Pod};
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 

@@ -177,22 +177,22 @@ fn kubelet(site: &Site, desired: &Desired) -> Result<Vec<(Source, Settings)>> {
 }
 
 /// Reads the cluster's objects from the node's own API server, which answers without the balancers.
-fn api(site: &Site, server: SocketAddr, node: &str) -> kube::Result<Vec<(Source, Settings)>> {
-    let config = kube::Config::load(&site.path(ADMIN_CONF))?;
-    let client = kube::Client::new(&config.at(&format!("https://{server}")))?;
+fn api(site: &Site, server: SocketAddr, node: &str) -> kubernetes::Result<Vec<(Source, Settings)>> {
+    let config = kubernetes::Config::load(&site.path(ADMIN_CONF))?;
+    let client = kubernetes::Client::new(&config.at(&format!("https://{server}")))?;
     let deadline = Instant::now() + API_TIMEOUT;
     let get = |path: &str| match client.get::<Value>(path, deadline) {
         Err(error) if error.is_not_found() => Ok(Value::Null),
         response => response,
     };
-    let config_map = |name: &str, key: &str| -> kube::Result<Value> {
+    let config_map = |name: &str, key: &str| -> kubernetes::Result<Value> {
         let map = get(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
         let Some(document) = map["data"][key].as_str() else { return Ok(Value::Null) };
-        Ok(yaml::parse(document).map_err(kube::Error::Config)?.value.json())
+        Ok(yaml::parse(document).map_err(kubernetes::Error::Config)?.value.json())
     };
     let (uploaded, others) =
         settings::cluster_configuration(&config_map("kubeadm-config", "ClusterConfiguration")?);
-    let node = get(&kube::Node::path(node))?;
+    let node = get(&kubernetes::Node::path(node))?;
     let mut registered: Settings = items(&node["spec"]["taints"]).iter().map(settings::taint).collect();
     let labels = node["metadata"]["labels"].as_object().into_iter().flatten();
     registered.extend(labels.map(|(key, value)| (format!("label {key}"), text(value))));

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use cidr::{Cidr, Family};
-use kube::Node;
+use kubernetes::Node;
 use platform::{Host, Platform};
 use records::{Finding, Rule, Severity, Status};
 

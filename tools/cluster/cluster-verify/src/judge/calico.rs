@@ -1,7 +1,7 @@
 //! Whether Calico runs everywhere, and hands out the platform's addresses.
 
 use cidr::{Cidr, Family};
-use kube::{DaemonSet, IpPool, Node};
+use kubernetes::{DaemonSet, IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
 

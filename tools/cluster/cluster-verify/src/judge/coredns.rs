@@ -62,7 +62,7 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
     let endpoints = match &seen.dns_endpoints {
         Err(untold) => ENDPOINTS.unknown(TARGET, &untold.why),
         Ok(slices) => {
-            let ready = slices.iter().map(kube::EndpointSlice::ready).sum::<usize>();
+            let ready = slices.iter().map(kubernetes::EndpointSlice::ready).sum::<usize>();
             ENDPOINTS.holds(TARGET, ready > 0).is(format!("{ready} ready"))
         }
     };

@@ -1,6 +1,6 @@
 //! Whether the nodes are those of the platform, and well.
 
-use kube::Node;
+use kubernetes::Node;
 use platform::{Host, Platform, Role};
 use records::{Finding, Rule, Severity, Status};
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use kube::{Health, Version};
+use kubernetes::{Health, Version};
 use platform::Platform;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -62,11 +62,11 @@ pub(super) fn seen(nodes: Vec<Value>) -> Seen {
     Seen {
         leases: typed::<Vec<_>>(leases.collect()).told(),
         nodes: typed::<Vec<_>>(nodes.into()).told(),
-        coredns: typed::<kube::Deployment>(json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 2}}))
+        coredns: typed::<kubernetes::Deployment>(json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 2}}))
             .told(),
-        dns_service: typed::<kube::Service>(json!({"spec": {"clusterIPs": ["10.96.0.10"]}})).told(),
+        dns_service: typed::<kubernetes::Service>(json!({"spec": {"clusterIPs": ["10.96.0.10"]}})).told(),
         dns_endpoints: typed::<Vec<_>>(json!([{"endpoints": [{"addresses": ["10.244.31.2"]}]}])).told(),
-        calico: typed::<kube::DaemonSet>(json!({"status": {"desiredNumberScheduled": 5, "numberReady": 5}}))
+        calico: typed::<kubernetes::DaemonSet>(json!({"status": {"desiredNumberScheduled": 5, "numberReady": 5}}))
             .told(),
         pools: typed::<Vec<_>>(json!([{"spec": {"cidr": "10.244.0.0/16"}}])).told(),
         servers: ["cp1", "cp2", "cp3"].map(server).to_vec(),

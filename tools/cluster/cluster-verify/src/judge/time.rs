@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use kube::{Lease, Node};
+use kubernetes::{Lease, Node};
 use records::{Finding, Rule, Severity, Status};
 
 use super::rule;

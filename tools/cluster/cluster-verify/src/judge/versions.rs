@@ -1,6 +1,6 @@
 //! Whether everybody runs the platform's version, and none is too far from the others.
 
-use kube::Node;
+use kubernetes::Node;
 use platform::Platform;
 use records::{Finding, Rule, Severity, Status};
 

@@ -14,10 +14,10 @@
 //!     contexts: [{name: lab, context: {cluster: lab, user: me}}]\n\
 //!     clusters: [{name: lab, cluster: {server: 'https://10.0.0.10:6443'}}]\n\
 //!     users: [{name: me, user: {token: secret}}]\n";
-//! let config = kube::Config::parse(text, "/etc/kubernetes".as_ref())?;
+//! let config = kubernetes::Config::parse(text, "/etc/kubernetes".as_ref())?;
 //! assert_eq!(config.server(), "https://10.0.0.10:6443");
 //! assert!(!format!("{config:?}").contains("secret"));
-//! # Ok::<(), kube::Error>(())
+//! # Ok::<(), kubernetes::Error>(())
 //! ```
 
 mod client;

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fault::{Fault, Kind};
-use kube::{Client, Config, Error, Node, Pod};
+use kubernetes::{Client, Config, Error, Node, Pod};
 use serde_json::{Value, json};
 
 fn soon() -> Instant {
