@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use fault::{Fault, Reason};
-use http::Trust;
+use http_client::Trust;
 use serde_json::{Value, json};
 
 use crate::machine::{self, Instance};

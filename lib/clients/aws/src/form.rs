@@ -1,6 +1,6 @@
 //! Calls as forms, answers in XML.
 
-use http::url_part;
+use http_client::url_part;
 use serde_json::{Map, Value};
 use xml::Node;
 

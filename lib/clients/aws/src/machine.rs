@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use fault::{Fault, Kind, Reason};
-use http::{Client, Request, Response};
+use http_client::{Client, Request, Response};
 use serde_json::Value;
 
 use crate::Credentials;
@@ -114,10 +114,10 @@ impl Instance {
 }
 
 fn client() -> Result<Client, Reason> {
-    Client::new(&http::Options::default()).map_err(|error| Reason::invalid("local", error.to_string()))
+    Client::new(&http_client::Options::default()).map_err(|error| Reason::invalid("local", error.to_string()))
 }
 
-fn ask(client: &Client, request: &Request) -> http::Result<Response> {
+fn ask(client: &Client, request: &Request) -> http_client::Result<Response> {
     client.send(request, Instant::now() + ATTEMPT)
 }
 

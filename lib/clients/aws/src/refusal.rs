@@ -167,8 +167,8 @@ impl Fault for Refusal {
     }
 }
 
-impl From<http::Error> for Refusal {
-    fn from(error: http::Error) -> Self {
+impl From<http_client::Error> for Refusal {
+    fn from(error: http_client::Error) -> Self {
         let why = if error.kind() == Kind::Unavailable { Why::Network } else { Why::Refused };
         Self { why, retry_after: error.retry_after(), ..Self::network(error.to_string()) }
     }

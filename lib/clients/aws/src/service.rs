@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use http::{Client, Request, Trust, url_part};
+use http_client::{Client, Request, Trust, url_part};
 use serde_json::{Map, Value};
 
 use crate::api::{Api, Protocol};
@@ -55,7 +55,7 @@ impl Service {
         let host = server.strip_prefix("https://").or_else(|| server.strip_prefix("http://"));
         let host = host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#']));
         let host = host.ok_or("a server must be https://HOST[:PORT]")?.to_owned();
-        let trusting = http::Options { trust: options.trust.clone(), ..http::Options::default() };
+        let trusting = http_client::Options { trust: options.trust.clone(), ..http_client::Options::default() };
         let client = Client::new(&trusting).map_err(|error| error.to_string())?;
         Ok(Self { api, options, client, server, host })
     }

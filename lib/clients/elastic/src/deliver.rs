@@ -9,7 +9,7 @@ use bytes::Bytes;
 use fault::{Fault, Kind};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http::{Client, Request, url_part};
+use http_client::{Client, Request, url_part};
 
 use crate::answer::{Outcome, PATHS, outcomes};
 use crate::bulk::Bulk;
@@ -30,7 +30,7 @@ const ALONE: u32 = 8;
 pub enum Error {
     /// The server does not answer as it should.
     #[error(transparent)]
-    Http(#[from] http::Error),
+    Http(#[from] http_client::Error),
     /// We may not write there.
     #[error("auth: {0}")]
     Forbidden(String),
@@ -53,7 +53,7 @@ impl Fault for Error {
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Http(http::Error::Status { status: 401, .. }) => Some("--user with --password, or --token"),
+            Self::Http(http_client::Error::Status { status: 401, .. }) => Some("--user with --password, or --token"),
             Self::Forbidden(_) => Some("the role needs create_doc and auto_configure for this index"),
             _ => None,
         }
@@ -146,7 +146,7 @@ impl Index {
                     (which.clone(), format!("{} outcomes for {} documents", told.len(), which.len()), None)
                 }
                 // Too much at once, or one of them is no document at all: which one, halves tell.
-                Err(http::Error::Status { status: status @ (400 | 413), text, .. }) => {
+                Err(http_client::Error::Status { status: status @ (400 | 413), text, .. }) => {
                     if let [at] = which[..] {
                         if status == 400 && self.alone.fetch_add(1, Ordering::Relaxed) >= ALONE {
                             return Err(Error::Nothing(text));
@@ -159,14 +159,14 @@ impl Index {
                     continue;
                 }
                 // A slow server has less at a time.
-                Err(http::Error::Timeout) if which.len() > 1 => {
+                Err(http_client::Error::Timeout) if which.len() > 1 => {
                     waits.wait("no answer in time", None)?;
                     let (first, second) = which.split_at(which.len() / 2);
                     work.extend([second.to_vec(), first.to_vec()]);
                     continue;
                 }
                 Err(error)
-                    if error.kind() == Kind::Unavailable || matches!(error, http::Error::Garbled(_)) =>
+                    if error.kind() == Kind::Unavailable || matches!(error, http_client::Error::Garbled(_)) =>
                 {
                     (which.clone(), error.to_string(), error.retry_after())
                 }
@@ -181,19 +181,19 @@ impl Index {
         Ok(delivered)
     }
 
-    fn send(&self, body: Bytes, sent_bytes: &mut u64) -> http::Result<Vec<Outcome>> {
+    fn send(&self, body: Bytes, sent_bytes: &mut u64) -> http_client::Result<Vec<Outcome>> {
         let mut request = Request::new("POST", &self.url).header("content-type", "application/x-ndjson");
         let body = if self.gzip {
             request = request.header("content-encoding", "gzip");
             let mut packed = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
-            packed.write_all(&body).and_then(|()| packed.finish()).map_err(http::Error::Local)?.into()
+            packed.write_all(&body).and_then(|()| packed.finish()).map_err(http_client::Error::Local)?.into()
         } else {
             body
         };
         *sent_bytes += body.len() as u64;
         let answer = self.client.send(&request.body(body), Instant::now() + self.attempt)?;
         let answer = answer.success()?.bytes(ANSWER_BYTES)?;
-        outcomes(&answer).map_err(|error| http::Error::Garbled(error.to_string()))
+        outcomes(&answer).map_err(|error| http_client::Error::Garbled(error.to_string()))
     }
 }
 

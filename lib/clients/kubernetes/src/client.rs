@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use http::{Request, Response, url_part};
+use http_client::{Request, Response, url_part};
 use process::Stop;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Makes calls to one API server; connections are kept between them.
 #[derive(Clone, Debug)]
 pub struct Client {
-    http: http::Client,
+    http: http_client::Client,
     server: String,
 }
 
@@ -64,7 +64,7 @@ impl Client {
     /// # Errors
     /// Fails if the certificates or the key cannot be used.
     pub fn new(config: &Config) -> Result<Self> {
-        let http = http::Client::new(&config.options)?;
+        let http = http_client::Client::new(&config.options)?;
         Ok(Self { http, server: config.url.clone() })
     }
 
@@ -106,7 +106,7 @@ impl Client {
                 return Ok(found);
             }
         }
-        Err(http::Error::Garbled("a list without end".to_owned()).into())
+        Err(http_client::Error::Garbled("a list without end".to_owned()).into())
     }
 
     /// Changes of the objects of a list from `version` on, a resource version; `query` selects as for

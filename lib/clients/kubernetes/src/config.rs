@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use data_encoding::BASE64;
-use http::{Identity, Options, Token, Trust};
+use http_client::{Identity, Options, Token, Trust};
 use yaml::{Field, Keys, Problems, Value};
 
 use crate::{Error, Result};

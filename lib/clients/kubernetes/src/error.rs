@@ -16,7 +16,7 @@ pub enum Error {
     Config(Vec<Problem>),
     /// No answer, or from the wrong server.
     #[error(transparent)]
-    Http(#[from] http::Error),
+    Http(#[from] http_client::Error),
     /// A file cannot be read.
     #[error(transparent)]
     File(#[from] files::Error),

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::marker::PhantomData;
 
-use http::Response;
+use http_client::Response;
 use ndjson::Lines;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -28,7 +28,7 @@ pub enum Event<T> {
 /// [`Client::watch`](crate::Client::watch).
 #[derive(Debug)]
 pub struct Events<T> {
-    lines: Lines<http::Reader>,
+    lines: Lines<http_client::Reader>,
     ready: VecDeque<Result<Event<T>>>,
     of: PhantomData<T>,
 }
@@ -76,7 +76,7 @@ impl<T: DeserializeOwned> Iterator for Events<T> {
 
 /// What a line tells; none if nothing happened to an object.
 fn event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<Event<T>>> {
-    let garbled = |error: serde_json::Error| Error::from(http::Error::Garbled(error.to_string()));
+    let garbled = |error: serde_json::Error| Error::from(http_client::Error::Garbled(error.to_string()));
     let told: Told = serde_json::from_slice(line).map_err(garbled)?;
     match told.kind.as_str() {
         "ADDED" | "MODIFIED" => Ok(Some(Event::Is(serde_json::from_value(told.object).map_err(garbled)?))),
@@ -95,9 +95,9 @@ fn event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<Event<T>>> {
 
 /// A reader wraps what went wrong in an error of the system.
 fn broken(error: io::Error) -> Error {
-    match error.downcast::<http::Error>() {
+    match error.downcast::<http_client::Error>() {
         Ok(error) => error.into(),
-        Err(error) => http::Error::Broken { word: "broken", text: error.to_string() }.into(),
+        Err(error) => http_client::Error::Broken { word: "broken", text: error.to_string() }.into(),
     }
 }
 

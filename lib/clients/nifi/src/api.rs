@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use http::{Client, Request};
+use http_client::{Client, Request};
 use process::Stop;
 use serde_json::{Value, json};
 
@@ -107,7 +107,7 @@ impl Api {
         }
         let response = match self.http.send(&request, self.deadline)?.success() {
             // A conflict: what is asked for does not go with what is there.
-            Err(http::Error::Status { status: 409, text, .. }) => return Err(Error::Refused(text)),
+            Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Refused(text)),
             response => response?,
         };
         let bytes = response.bytes(ANSWER_BYTES)?;
@@ -407,7 +407,7 @@ mod tests {
 
     #[test]
     fn time_is_kept_back_for_what_comes_after_the_work() {
-        let client = Client::new(&http::Options::default()).unwrap();
+        let client = Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, "http://a", Instant::now() + Duration::from_mins(5));
         let kept = |time| api.deadline - api.keeping_back(time).deadline;
         assert_eq!(kept(Duration::from_secs(10)), Duration::from_secs(10));

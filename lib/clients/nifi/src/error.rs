@@ -15,7 +15,7 @@ pub enum Error {
     Manifest(String),
     /// The server refused, or did not answer.
     #[error(transparent)]
-    Http(#[from] http::Error),
+    Http(#[from] http_client::Error),
     /// It answers, but with something else than expected.
     #[error("{0}")]
     Strange(String),

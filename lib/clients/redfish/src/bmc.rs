@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use fault::{Fault, Kind};
-use http::{Client, Request, Response};
+use http_client::{Client, Request, Response};
 use process::Stop;
 use serde_json::{Value, json};
 
@@ -172,7 +172,7 @@ impl<'a> Bmc<'a> {
         self.asking.send(request, until).map_err(|error| self.failed(&error))
     }
 
-    fn failed(&self, error: &http::Error) -> Error {
+    fn failed(&self, error: &http_client::Error) -> Error {
         // One resource that hangs is missed, and the others are asked.
         let is_over = Instant::now() >= self.access.deadline;
         let (word, why) = match error.word() {
@@ -209,7 +209,7 @@ impl<'a> Bmc<'a> {
         match (&session.token, &self.access.login) {
             (Some(token), _) => request.header("x-auth-token", token),
             (None, Some((user, password))) if session.is_basic => {
-                request.header("authorization", &http::basic(user, password))
+                request.header("authorization", &http_client::basic(user, password))
             }
             _ => request,
         }

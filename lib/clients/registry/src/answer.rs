@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::Response;
+use http_client::Response;
 use oci::{DOCUMENT_BYTES, Digest};
 
 /// What the headers say that matter here, and the body.
@@ -29,12 +29,12 @@ pub(crate) struct Answer {
 
 impl Answer {
     /// Reads the body, of at most 4 MiB.
-    pub(crate) fn read(answer: Response) -> http::Result<Self> {
+    pub(crate) fn read(answer: Response) -> http_client::Result<Self> {
         Self::read_long(answer, DOCUMENT_BYTES)
     }
 
     /// Reads a body of at most so many bytes.
-    pub(crate) fn read_long(answer: Response, most: u64) -> http::Result<Self> {
+    pub(crate) fn read_long(answer: Response, most: u64) -> http_client::Result<Self> {
         let text = |name| answer.header(name).map(str::to_owned);
         let last =
             answer.header("range").and_then(|range| range.rsplit_once('-')?.1.trim().parse::<u64>().ok());
@@ -57,14 +57,14 @@ impl Answer {
     }
 
     /// The answer, if its status is one of success.
-    pub(crate) fn good(self) -> http::Result<Self> {
+    pub(crate) fn good(self) -> http_client::Result<Self> {
         if (200..300).contains(&self.status) { Ok(self) } else { Err(self.refusal()) }
     }
 
     /// The answer as the error it is.
-    pub(crate) fn refusal(self) -> http::Error {
+    pub(crate) fn refusal(self) -> http_client::Error {
         let text = String::from_utf8_lossy(&self.body);
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        http::Error::Status { status: self.status, retry_after: self.retry_after, text }
+        http_client::Error::Status { status: self.status, retry_after: self.retry_after, text }
     }
 }

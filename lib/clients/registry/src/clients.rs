@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use http::{Client, Options};
+use http_client::{Client, Options};
 
 /// Those that nobody uses now.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Clients {
     }
 
     /// A client for one request, once it may be made.
-    pub(crate) fn lend(self: &Arc<Self>) -> http::Result<Lent> {
+    pub(crate) fn lend(self: &Arc<Self>) -> http_client::Result<Lent> {
         thread::sleep(self.turn(Instant::now()));
         self.idle()
     }
@@ -47,7 +47,7 @@ impl Clients {
     }
 
     /// A client for whoever makes no request yet.
-    pub(crate) fn idle(self: &Arc<Self>) -> http::Result<Lent> {
+    pub(crate) fn idle(self: &Arc<Self>) -> http_client::Result<Lent> {
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let client = idle.map_or_else(|| Client::new(&self.options), Ok)?;
         Ok(Lent { client, home: Arc::clone(self) })

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fault::{Fault, Kind};
-use http::Error as Http;
+use http_client::Error as Http;
 use oci::Digest;
 use serde::Deserialize;
 

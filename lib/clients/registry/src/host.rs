@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::login::Access;
-use http::Request;
+use http_client::Request;
 use url::Url;
 
 use crate::answer::Answer;

@@ -65,7 +65,7 @@ mod tests {
     use crate::error::asking;
 
     fn busy(retry_after: Option<Duration>) -> Error {
-        asking("x")(http::Error::Status { status: 503, retry_after, text: String::new() })
+        asking("x")(http_client::Error::Status { status: 503, retry_after, text: String::new() })
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use http::Reader;
+use http_client::Reader;
 use oci::{Descriptor, Source, Store};
 use url::Url;
 
@@ -164,8 +164,8 @@ impl Read for Stream {
 
 /// A body that broke off, as the error of its call.
 fn broken(what: &str, error: io::Error) -> Error {
-    let source = error.downcast::<http::Error>();
-    let text = |error: io::Error| http::Error::Broken { word: "reset", text: error.to_string() };
+    let source = error.downcast::<http_client::Error>();
+    let text = |error: io::Error| http_client::Error::Broken { word: "reset", text: error.to_string() };
     asking(what)(source.unwrap_or_else(text))
 }
 

@@ -196,7 +196,7 @@ impl Repository {
             .header("content-range", format!("{}-{}", upload.at, end - 1));
         let deadline = self.host.access.deadline;
         let (_client, answer) = self.open(&call, deadline, &mut |client, request| {
-            let mut body = source.from(upload.at).map_err(|error| http::Error::Body(error.into()))?;
+            let mut body = source.from(upload.at).map_err(|error| http_client::Error::Body(error.into()))?;
             client.send_from(request, &mut body, length, deadline)
         })?;
         let answer = Answer::read(answer).and_then(Answer::good).map_err(asking(&call.what()))?;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::login::Access;
-use http::Trust;
+use http_client::Trust;
 use oci::{Image, Place, Platform, Reference, Source};
 
 use crate::clients::Clients;
@@ -27,7 +27,7 @@ impl Registries {
     pub fn new(access: Access) -> Result<Self> {
         let trust = access.authorities.clone().map_or(Trust::System, Trust::Ca);
         let clients =
-            Arc::new(Clients::new(http::Options { trust, ..http::Options::default() }, access.rate));
+            Arc::new(Clients::new(http_client::Options { trust, ..http_client::Options::default() }, access.rate));
         // Certificates that are none are known now, not after the first blob.
         drop(clients.idle().map_err(crate::error::asking("using the certificates"))?);
         Ok(Self { access: Arc::new(access), clients, hosts: Arc::default() })

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use crate::login::Login;
-use http::{Client, Request, Response};
+use http_client::{Client, Request, Response};
 use oci::{Algorithm, DOCUMENT_BYTES, Descriptor, Digest, Hasher, media_type};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -151,7 +151,7 @@ impl Repository {
         &self,
         call: &Call,
         deadline: Instant,
-        send: &mut dyn FnMut(&Client, &Request) -> http::Result<Response>,
+        send: &mut dyn FnMut(&Client, &Request) -> http_client::Result<Response>,
     ) -> Result<(Lent, Response)> {
         let wrong = asking(&call.what());
         let mut challenge = self.host.challenge.clone();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::login::Login;
 use data_encoding::BASE64;
-use http::Request;
+use http_client::Request;
 use serde::Deserialize;
 use url::{Url, form_urlencoded};
 

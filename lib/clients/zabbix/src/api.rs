@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fault::{Fault, Kind};
-use http::{Client, Request};
+use http_client::{Client, Request};
 use process::Stop;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -24,7 +24,7 @@ pub enum Error {
     Refused(String),
     /// The API could not be asked.
     #[error(transparent)]
-    Http(#[from] http::Error),
+    Http(#[from] http_client::Error),
 }
 
 fn said(error: &io::Error) -> String {

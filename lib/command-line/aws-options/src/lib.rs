@@ -17,7 +17,7 @@ use std::env;
 use std::path::{Path, PathBuf};
 
 use aws::Credentials;
-use http::Trust;
+use http_client::Trust;
 
 use cli::{Context, Duration, Error, Result};
 pub use site::{Account, Site};

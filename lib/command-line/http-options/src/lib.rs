@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use cli::{Context, Duration, Look, Result, secret};
 use fault::Secret;
-use http::{Client, Identity, Options, Token, Trust};
+use http_client::{Client, Identity, Options, Token, Trust};
 
-pub use http::{Request, url_part};
+pub use http_client::{Request, url_part};
 pub use site::Site;
 
 /// A server, and how it is reached.
@@ -214,7 +214,7 @@ impl Way {
                 Value::Text(text) => text.clone(),
                 Value::Secret(place) => secret(place)?,
             };
-            Ok(http::Header { name: header.name.clone(), value })
+            Ok(http_client::Header { name: header.name.clone(), value })
         });
         Ok(Options {
             trust,

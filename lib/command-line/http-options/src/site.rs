@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
 use fault::{Fault, Kind};
-use http::{Client, Request, Response};
+use http_client::{Client, Request, Response};
 use process::Stop;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -90,7 +90,7 @@ impl Site {
     pub fn send_once<T>(
         &self,
         request: &Request,
-        read: impl FnOnce(Response) -> http::Result<T>,
+        read: impl FnOnce(Response) -> http_client::Result<T>,
     ) -> Result<T> {
         self.client.send(request, self.until()).and_then(read).doing(format!("asking {}", request.url()))
     }
@@ -99,7 +99,7 @@ impl Site {
     ///
     /// # Errors
     /// As [`Site::get`].
-    pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http::Result<T>) -> Result<T> {
+    pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http_client::Result<T>) -> Result<T> {
         let request = Request::get(&self.at(path)).stall(self.attempt);
         self.client.send(&request, self.deadline).and_then(read).doing(format!("asking {}", request.url()))
     }
@@ -127,7 +127,7 @@ impl Site {
     pub fn patiently<T>(
         &self,
         request: &Request,
-        mut read: impl FnMut(Response) -> http::Result<T>,
+        mut read: impl FnMut(Response) -> http_client::Result<T>,
     ) -> Result<T> {
         let mut tried = 0;
         loop {

@@ -23,8 +23,8 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<Stop>) -> R
         }
     };
     // How it is told differs between versions: the API does it itself.
-    let options = http::Options { token: None, ..access.options()? };
-    let client = http::Client::new(&options).doing(&doing)?.stopped_by(stop);
+    let options = http_client::Options { token: None, ..access.options()? };
+    let client = http_client::Client::new(&options).doing(&doing)?.stopped_by(stop);
     let patience =
         Patience { attempt: *access.attempt, tries: access.tries, deadline, stop: Arc::clone(stop) };
     Api::open(client, url, login, patience).doing(doing)

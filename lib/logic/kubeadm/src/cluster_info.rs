@@ -80,9 +80,9 @@ const LIMIT_BYTES: u64 = 1 << 20;
 ///
 /// # Errors
 /// Fails if there is no such answer by the deadline.
-pub fn fetch(endpoint: &str, deadline: Instant) -> http::Result<String> {
+pub fn fetch(endpoint: &str, deadline: Instant) -> http_client::Result<String> {
     let client =
-        http::Client::new(&http::Options { trust: http::Trust::Anybody, ..http::Options::default() })?;
+        http_client::Client::new(&http_client::Options { trust: http_client::Trust::Anybody, ..http_client::Options::default() })?;
     let answer = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.success()?;
     Ok(String::from_utf8_lossy(&answer.bytes(LIMIT_BYTES)?).into_owned())
 }

@@ -41,7 +41,7 @@ pub enum Error {
         /// What was asked for.
         what: String,
         /// What happened.
-        source: http::Error,
+        source: http_client::Error,
     },
     /// The bucket's server said something else than was hoped for.
     #[error("{what}: {why}")]

@@ -46,7 +46,7 @@ pub(crate) struct Reach {
     /// The hosts the platform wants etcd on; `None` without a platform.
     pub(crate) hosts: Option<Vec<Host>>,
     tls: Tls,
-    http: http::Client,
+    http: http_client::Client,
     metrics_urls: Vec<String>,
 }
 
@@ -63,14 +63,14 @@ impl Options {
         };
         let pair = self.cert.as_deref().zip(self.key.as_deref());
         let tls = Tls::files(self.ca.as_deref(), pair).doing("reading certificates")?;
-        let trust = self.ca.as_deref().map(http::Trust::ca_file).transpose();
-        let identity = pair.map(|(cert, key)| http::Identity::files(cert, key)).transpose();
-        let options = http::Options {
+        let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();
+        let identity = pair.map(|(cert, key)| http_client::Identity::files(cert, key)).transpose();
+        let options = http_client::Options {
             trust: trust.doing("reading certificates")?.unwrap_or_default(),
             identity: identity.doing("reading certificates")?,
-            ..http::Options::default()
+            ..http_client::Options::default()
         };
-        let http = http::Client::new(&options).doing("using the certificates")?;
+        let http = http_client::Client::new(&options).doing("using the certificates")?;
         Ok(Reach { urls, hosts, tls, http, metrics_urls: self.metrics_url.clone() })
     }
 
@@ -121,7 +121,7 @@ impl Reach {
     pub(crate) fn tls_failure_at(&self, url: &str, deadline: Instant) -> Option<(&'static str, String)> {
         let url = format!("{}/health", url.trim_end_matches('/'));
         (0..TRIES).find_map(|_| match self.http.get(&url, deadline) {
-            Err(http::Error::Tls { text, .. }) => Some(("tls", text)),
+            Err(http_client::Error::Tls { text, .. }) => Some(("tls", text)),
             _ => None,
         })
     }

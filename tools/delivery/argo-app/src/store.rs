@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use change_options::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
-use http::url_part;
+use http_client::url_part;
 use kubernetes::Client;
 use records::{Finding, Rule, Severity};
 use serde_json::{Map, Value, json};

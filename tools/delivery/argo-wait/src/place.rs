@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Look, Result};
 use fault::Kind;
-use http::{Reader, Request, url_part};
+use http_client::{Reader, Request, url_part};
 use http_options::Site;
 use kubernetes::{Client, Event, Events};
 use ndjson::Lines;
@@ -147,7 +147,7 @@ fn ask_server(site: &Site, name: &Name, more: &str) -> Result<Option<Application
             return answer.success()?.json(BYTES).map(Some);
         }
         match answer.success() {
-            Err(http::Error::Status { text, .. }) if text.contains("permission denied") => Ok(None),
+            Err(http_client::Error::Status { text, .. }) if text.contains("permission denied") => Ok(None),
             Err(error) => Err(error),
             Ok(_) => Ok(None),
         }

@@ -2,7 +2,7 @@
 
 use cli::{Backoff, Context, Error, Look};
 use fault::{Fault, Kind, Reason, Secret};
-use http::{Client, Options, Request, Token, Trust, url_part};
+use http_client::{Client, Options, Request, Token, Trust, url_part};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -68,7 +68,7 @@ impl<'a> MergeRequests<'a> {
         state: &str,
         source: &str,
         target: Option<&str>,
-    ) -> Result<Vec<MergeRequest>, http::Error> {
+    ) -> Result<Vec<MergeRequest>, http_client::Error> {
         let target = target.map(|name| format!("&target_branch={}", url_part(name, ""))).unwrap_or_default();
         let url = format!("{}?state={state}&source_branch={}{target}", self.url, url_part(source, ""));
         let response = self.client.send(&Request::get(&url), self.look.deadline)?;
@@ -102,7 +102,7 @@ impl<'a> MergeRequests<'a> {
             match done {
                 Ok(opened) => return Ok((opened.web_url, true)),
                 // Somebody else has opened one meanwhile: it is found now.
-                Err(http::Error::Status { status: 409, text, .. }) => {
+                Err(http_client::Error::Status { status: 409, text, .. }) => {
                     backoff.wait(&doing, "conflict", &text, None)?;
                 }
                 Err(error) if error.kind() == Kind::Unavailable => {

@@ -255,7 +255,7 @@ impl Jenkins<'_> {
                 200 | 201 | 302 | 303 => Ok(place.map_or(Asked::Taken, Asked::Queued)),
                 429 | 503 => Ok(Asked::Busy),
                 403 if crumb.is_empty() => match answer.success() {
-                    Err(http::Error::Status { text, .. }) if text.to_lowercase().contains("crumb") => {
+                    Err(http_client::Error::Status { text, .. }) if text.to_lowercase().contains("crumb") => {
                         Ok(Asked::Crumb)
                     }
                     answer => answer.map(|_| Asked::Taken),

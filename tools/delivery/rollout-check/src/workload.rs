@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use http::url_part;
+use http_client::url_part;
 use kubernetes::{Client, Condition, Container, Meta, Pod, PodSpec, PodTemplate, ReplicaSet, Selector};
 use serde::Deserialize;
 use serde_json::Value;

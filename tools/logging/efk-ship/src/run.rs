@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cli::{Batch, Context, Error, Rejects};
 use elastic::{Bulk, Index, Refused};
-use http::Client;
+use http_client::Client;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
 use records::{Bad, Reject};

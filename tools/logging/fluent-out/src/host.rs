@@ -8,7 +8,7 @@ use std::time::Duration;
 use cli::{Context, Error, HostPort, secret};
 use data_encoding::HEXLOWER;
 use fluent::{Answer, Extent, Login, Ping};
-use http::{Identity, Trust};
+use http_client::{Identity, Trust};
 use process::{Patient, Stop};
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::ServerName;
@@ -55,7 +55,7 @@ fn tls(who: &Who) -> cli::Result<Arc<ClientConfig>> {
         (Some(certificate), Some(key)) => Some(Identity::files(certificate, key).doing(doing)?),
         _ => None,
     };
-    http::tls(&trust, identity.as_ref()).map(Arc::new).doing("reading certificates")
+    http_client::tls(&trust, identity.as_ref()).map(Arc::new).doing("reading certificates")
 }
 
 /// What nobody has heard before.

@@ -61,7 +61,7 @@ impl Client {
             if is_missing {
                 Ok(None)
             } else {
-                Err(http::Error::Status { status: 400, retry_after: None, text })
+                Err(http_client::Error::Status { status: 400, retry_after: None, text })
             }
         })?;
         let Some(text) = text else { return Ok(None) };

@@ -159,9 +159,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn access(args: &Args, look: &Look) -> cli::Result<Access> {
     let mut options = args.server.options()?;
-    options.token = options.token.filter(|token| !matches!(token, http::Token::Login { .. }));
+    options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
     Ok(Access {
-        client: http::Client::new(&options).doing("preparing to ask")?,
+        client: http_client::Client::new(&options).doing("preparing to ask")?,
         login: args.server.login()?,
         auth: match args.auth {
             Way::Auto => Auth::Auto,

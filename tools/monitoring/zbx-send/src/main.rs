@@ -177,10 +177,10 @@ fn tls(args: &Args) -> cli::Result<Option<Tls>> {
     }
     let options = args.access.options()?;
     let authorities = match options.trust {
-        http::Trust::Ca(pem) => Some(pem),
+        http_client::Trust::Ca(pem) => Some(pem),
         _ => None,
     };
-    Ok(Some(Tls::Certificates { authorities, ours: options.identity.map(http::Identity::into_pem) }))
+    Ok(Some(Tls::Certificates { authorities, ours: options.identity.map(http_client::Identity::into_pem) }))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use http::{Client, Error, Request, Result, url_part};
+use http_client::{Client, Error, Request, Result, url_part};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -159,7 +159,7 @@ mod tests {
         // It takes the call, and never says a word.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let api = Api {
-            http: Client::new(&http::Options::default()).unwrap(),
+            http: Client::new(&http_client::Options::default()).unwrap(),
             base: format!("http://{}", silent.local_addr().unwrap()),
             dag: "d".into(),
             attempt: Duration::from_hours(1),

@@ -51,7 +51,7 @@ use std::time::{Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Context, Error, Out};
-use http::{Token, Trust};
+use http_client::{Token, Trust};
 use process::Stop;
 use serde_json::Value;
 
@@ -119,12 +119,12 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let base = cli::url(&args.url)?;
     let trust = args.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
-    let options = http::Options {
+    let options = http_client::Options {
         trust: trust.unwrap_or_default(),
         token: args.token_file.clone().map(Token::File),
-        ..http::Options::default()
+        ..http_client::Options::default()
     };
-    let http = http::Client::new(&options).doing("using the certificates")?;
+    let http = http_client::Client::new(&options).doing("using the certificates")?;
     let end = Instant::now() + *args.timeout;
     let stop = Arc::new(Stop::on_signals().unavailable("waiting for signals")?);
     let (http, base) = (http.stopped_by(&stop), format!("{base}/api/v2"));
@@ -158,7 +158,7 @@ fn fresh(dag: &str) -> String {
 }
 
 /// A refusal of the API, as the command's error.
-fn refused(dag: &str, error: http::Error, about_run: bool) -> Error {
+fn refused(dag: &str, error: http_client::Error, about_run: bool) -> Error {
     let word = api::final_word(&error, about_run).unwrap_or("network");
     let told = Err::<(), _>(error).invalid(format!("asking Airflow about {dag}: {word}"));
     told.err().unwrap_or_else(|| Error::invalid("asking Airflow", word))

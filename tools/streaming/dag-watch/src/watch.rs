@@ -191,7 +191,7 @@ impl<'a> Watch<'a> {
     }
 
     /// Asks until there is an answer, or no reason to expect one.
-    fn ask<T>(&mut self, question: impl Fn(&Self) -> http::Result<T>, about_run: bool) -> Result<T, Ended> {
+    fn ask<T>(&mut self, question: impl Fn(&Self) -> http_client::Result<T>, about_run: bool) -> Result<T, Ended> {
         let mut pause = Duration::from_millis(500);
         loop {
             self.polls += 1;
@@ -200,7 +200,7 @@ impl<'a> Watch<'a> {
                     (self.in_a_row, self.heard) = (0, true);
                     return Ok(answer);
                 }
-                Err(http::Error::Stopped(_)) => return Err(Ended::Given("interrupted")),
+                Err(http_client::Error::Stopped(_)) => return Err(Ended::Given("interrupted")),
                 Err(error) => error,
             };
             // What is refused once we were let in may be a token that is being renewed.
@@ -219,7 +219,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn unanswered(&mut self, error: &http::Error) {
+    fn unanswered(&mut self, error: &http_client::Error) {
         self.failed += 1;
         self.in_a_row += 1;
         self.worst_row = self.worst_row.max(self.in_a_row);
@@ -289,7 +289,7 @@ mod tests {
 
     fn api(airflow: &TcpListener, stop: &Arc<Stop>) -> Api {
         Api {
-            http: http::Client::new(&http::Options::default()).unwrap().stopped_by(stop),
+            http: http_client::Client::new(&http_client::Options::default()).unwrap().stopped_by(stop),
             base: format!("http://{}", airflow.local_addr().unwrap()),
             dag: "shop".into(),
             attempt: Duration::from_secs(20),

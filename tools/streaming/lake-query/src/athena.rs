@@ -11,7 +11,7 @@ use aws::Signing;
 use aws_options::Access;
 use cli::{Context, Error};
 use fault::Kind;
-use http::{Client, Request};
+use http_client::{Client, Request};
 use process::Stop;
 use serde_json::{Value, json};
 use values::time;
@@ -71,7 +71,7 @@ impl<'a> Service<'a> {
         let host =
             host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#'])).map(str::to_owned);
         let host = host.ok_or_else(|| Error::invalid(ASKING, "the endpoint is not https://HOST[:PORT]"))?;
-        let options = http::Options { trust: access.trust.clone(), ..http::Options::default() };
+        let options = http_client::Options { trust: access.trust.clone(), ..http_client::Options::default() };
         let client = Client::new(&options).map_err(|error| Error::invalid(ASKING, error))?;
         Ok(Self { client, access, server, host, stop })
     }
@@ -365,7 +365,7 @@ mod tests {
             credentials: aws::Credentials { key_id: "k".into(), secret: "s".into(), session: None },
             region: "eu-west-1".into(),
             endpoint: Some(format!("http://{}", silent.local_addr().unwrap())),
-            trust: http::Trust::System,
+            trust: http_client::Trust::System,
             attempt: Duration::from_hours(1),
             tries: 1,
         };

@@ -1,7 +1,7 @@
 //! Databases and brokers as NiFi reaches them: parameters, and who fills them in.
 
 use database::{Server, Tls, Url};
-use http::url_part;
+use http_client::url_part;
 use nifi::Parameter;
 use pipeline::{Kafka, Pipeline, Secret};
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use clap::Args as Group;
 use cli::{Context, Error};
-use http::{Identity, Token, Trust};
+use http_client::{Identity, Token, Trust};
 use nifi::Api;
 
 /// Where it is, and who we are there.
@@ -53,13 +53,13 @@ impl Server {
             }
             _ => None,
         };
-        let options = http::Options {
+        let options = http_client::Options {
             trust: trust.unwrap_or_default(),
             identity,
             token: self.token_file.clone().map(Token::File),
-            ..http::Options::default()
+            ..http_client::Options::default()
         };
-        let client = http::Client::new(&options).doing("using the certificates")?;
+        let client = http_client::Client::new(&options).doing("using the certificates")?;
         Ok(Api::new(client, &url, Instant::now() + *self.timeout))
     }
 

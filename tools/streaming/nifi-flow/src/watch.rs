@@ -311,11 +311,11 @@ mod tests {
         let (told, heard) = channel();
         std::thread::spawn(move || serve(&listener, &told));
         let begun = Instant::now();
-        let client = http::Client::new(&http::Options::default()).unwrap();
+        let client = http_client::Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, &url, begun + Duration::from_mins(1));
         let stop = Stop::on_signals().unwrap().at(Some(begun + Duration::from_millis(300))).unwrap();
         let ended = once_and_stop(&api, "g", &[], &Arc::new(stop));
-        assert!(matches!(ended, Err(nifi::Error::Http(http::Error::Stopped(_)))), "{ended:?}");
+        assert!(matches!(ended, Err(nifi::Error::Http(http_client::Error::Stopped(_)))), "{ended:?}");
         let heard: Vec<_> = heard.try_iter().collect();
         assert_eq!(heard, [r#"{"id":"g","state":"STOPPED"}"#, r#"{"id":"g","state":"DISABLED"}"#]);
     }

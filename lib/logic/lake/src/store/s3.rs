@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use aws::{Credentials, Signing};
 use bytes::Bytes;
 use fault::{Fault, Kind};
-use http::{Client, Request, Response, Trust, url_part};
+use http_client::{Client, Request, Response, Trust, url_part};
 use process::Stop;
 
 use super::folder::unshared;
@@ -116,7 +116,7 @@ impl S3 {
             return Err(Error::Endpoint);
         };
         let trust = options.trust.clone();
-        let client = Client::new(&http::Options { trust, ..http::Options::default() })
+        let client = Client::new(&http_client::Options { trust, ..http_client::Options::default() })
             .map_err(|source| Error::S3 { what: server.clone(), source })?;
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         let name = files::sha256_hex(format!("{server}{root}/{prefix}").as_bytes())[..16].to_owned();
@@ -233,7 +233,7 @@ impl S3 {
         fs::remove_file(&path).map_err(at(&path))?;
         for from in (0..bytes).step_by(usize::try_from(PART_BYTES).unwrap_or(1)) {
             let part = match self.part(name, from, Some(bytes.min(from + PART_BYTES))) {
-                Err(Error::S3 { source: http::Error::Status { status: 404, text, .. }, .. })
+                Err(Error::S3 { source: http_client::Error::Status { status: 404, text, .. }, .. })
                     if text.starts_with("NoSuchKey") =>
                 {
                     return Ok(None);
@@ -331,7 +331,7 @@ impl S3 {
         let Answer { status, text, .. } = answer;
         match status {
             200..300 => Ok(Answer { text, ..answer }),
-            _ => Err(self.of(name)(http::Error::Status { status, retry_after: None, text })),
+            _ => Err(self.of(name)(http_client::Error::Status { status, retry_after: None, text })),
         }
     }
 
@@ -350,7 +350,7 @@ impl S3 {
                 }
                 // 400 is Amazon's for a body that came too slowly, too.
                 400 | 408 | 429 | 500.. => {
-                    Err(self.of(name)(http::Error::Status { status, retry_after, text }))
+                    Err(self.of(name)(http_client::Error::Status { status, retry_after, text }))
                 }
                 _ => Ok(Answer { status, etag, text }),
             }
@@ -377,7 +377,7 @@ impl S3 {
         }
     }
 
-    fn once(&self, call: &Call) -> http::Result<Response> {
+    fn once(&self, call: &Call) -> http_client::Result<Response> {
         let path = match call.name {
             Some(name) => format!("{}/{}", self.root, url_part(&format!("{}{name}", self.prefix), "/")),
             None => format!("{}/", self.root),
@@ -416,7 +416,7 @@ impl S3 {
         format!("{}{}/{}{name}", self.server, self.root, self.prefix)
     }
 
-    fn of(&self, name: &str) -> impl FnOnce(http::Error) -> Error {
+    fn of(&self, name: &str) -> impl FnOnce(http_client::Error) -> Error {
         let what = self.shown(name);
         move |source| Error::S3 { what, source: readable(source) }
     }
@@ -444,24 +444,24 @@ fn make_own(folder: &Path) -> io::Result<()> {
 /// Whether another try could help; a slow body Amazon answers with 400.
 fn again(error: &Error) -> bool {
     match error {
-        Error::S3 { source: http::Error::Status { status: 400, text, .. }, .. } => {
+        Error::S3 { source: http_client::Error::Status { status: 400, text, .. }, .. } => {
             text.contains("RequestTimeout")
         }
-        Error::S3 { source: http::Error::Garbled(_), .. } => true,
+        Error::S3 { source: http_client::Error::Garbled(_), .. } => true,
         other => other.kind() == Kind::Unavailable,
     }
 }
 
 /// What a refusal says, without its XML.
-fn readable(error: http::Error) -> http::Error {
+fn readable(error: http_client::Error) -> http_client::Error {
     match error {
-        http::Error::Status { status, retry_after, text } => {
+        http_client::Error::Status { status, retry_after, text } => {
             // The body is cut: the code is at its beginning.
             let said = xml::text(&text, "Code").map(|code| match xml::text(&text, "Message") {
                 Some(message) => format!("{code}: {message}"),
                 None => code,
             });
-            http::Error::Status { status, retry_after, text: said.unwrap_or(text) }
+            http_client::Error::Status { status, retry_after, text: said.unwrap_or(text) }
         }
         other => other,
     }

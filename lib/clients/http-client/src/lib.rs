@@ -14,12 +14,12 @@
 //!
 //! ```
 //! use std::time::{Duration, Instant};
-//! let client = http::Client::new(&http::Options::default())?;
+//! let client = http_client::Client::new(&http_client::Options::default())?;
 //! // Port 1 of this machine: nobody listens.
 //! let soon = Instant::now() + Duration::from_secs(1);
 //! let error = client.get("http://127.0.0.1:1/healthz", soon).unwrap_err();
 //! assert_eq!(error.word(), "refused");
-//! # Ok::<(), http::Error>(())
+//! # Ok::<(), http_client::Error>(())
 //! ```
 //!
 //! Calls block. A client may be shared between threads, but not be used

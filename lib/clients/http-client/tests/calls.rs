@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use fault::{Fault, Kind};
-use http::{Client, Error, Identity, Options, Request, Token, Trust};
+use http_client::{Client, Error, Identity, Options, Request, Token, Trust};
 use process::Stop;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::pki_types::pem::PemObject;
