@@ -21,7 +21,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use change_options::{Objects, Refused, Target, Verb, Wanted};
+use plan_apply::{Objects, Refused, Target, Verb, Wanted};
 use clap::Parser;
 use cli::{Context, Input, Out};
 use http_options::{Server, Site, url_part};

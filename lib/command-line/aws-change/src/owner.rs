@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use aws::{Refusal, Why};
 use aws_options::Site;
-use change_options::Refused;
+use plan_apply::Refused;
 use cli::{Context, Result};
 use serde_json::{Value, json};
 

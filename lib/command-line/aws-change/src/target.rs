@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use aws_options::Site;
-use change_options::Target;
+use plan_apply::Target;
 use serde_json::Value;
 
 /// How far the clock of AWS may be ahead of this machine's.

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use aws_change::{foreign_owner, optional_tags, parse_tags};
 use aws_options::{Account, Site};
-use change_options::{Objects, Refused, Target, Wanted};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Look};
 use serde_json::{Map, Value, json};
 

@@ -47,7 +47,7 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use change_options::objects::{self, Journal};
+use plan_apply::objects::{self, Journal};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Look, Out};
 use records::{Finding, Rule, Severity};
@@ -142,7 +142,7 @@ impl Site {
 }
 
 impl Job {
-    fn wanted(&self) -> Vec<change_options::Wanted> {
+    fn wanted(&self) -> Vec<plan_apply::Wanted> {
         wanted(&self.image, &self.template, &self.group, self.refresh)
     }
 

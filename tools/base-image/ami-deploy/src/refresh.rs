@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use change_options::Refused;
+use plan_apply::Refused;
 use cli::{Context, Error};
 use serde_json::{Value, json};
 

@@ -80,7 +80,7 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use change_options::{Verb, Wanted};
+use plan_apply::{Verb, Wanted};
 use clap::Parser;
 use cli::{Answer, Input, Look, Out};
 

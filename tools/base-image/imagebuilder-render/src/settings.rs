@@ -1,7 +1,7 @@
 //! Compares a pipeline or configuration with the document, and works out what to write.
 
 use aws_change::{Tags, parse_tags};
-use change_options::contains;
+use plan_apply::contains;
 use serde_json::{Value, json};
 
 /// Managed fields, which are removed when the document omits them. Other fields are kept.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use aws::Refusal;
 use aws_change::{Tags, WriteTimes, foreign_owner, parse_tags, refuse_owned};
 use aws_options::Site;
-use change_options::{Objects, Refused, Target, Wanted};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error};
 use serde_json::{Map, Value, json};
 

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use change_options::Wanted;
+use plan_apply::Wanted;
 use cli::{Context, Error};
 use serde_json::{Map, Value, json};
 

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use base_image_records::{Accepted, Audit, AuditFinding, AuditPlace, Remedy};
-use change_options::Place;
+use plan_apply::Place;
 use cli::{Context, Input};
 use conf::os_release::OsRelease;
 use hardening::Files;

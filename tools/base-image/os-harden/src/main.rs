@@ -97,7 +97,7 @@ use std::rc::Rc;
 use std::time::SystemTime;
 
 use change::Tree;
-use change_options::{Keep, Place, Undo};
+use plan_apply::{Keep, Place, Undo};
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, Steps};
 use nix::sys::stat::{Mode, umask};
@@ -170,7 +170,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Apply { job, keep } => apply(job, keep.keep, out),
         Verb::Undo(Undo { place, id }) => {
             let name = place.host().unwrap_or_else(|_| place.root.display().to_string());
-            change_options::undo(&tree(place, &name)?, *id, out)
+            plan_apply::undo(&tree(place, &name)?, *id, out)
         }
     }
 }
@@ -195,7 +195,7 @@ fn plan(job: &Job, form: Option<Form>, out: &mut Out) -> cli::Result {
         out.write(text.as_bytes())?;
         Answer::Yes
     } else {
-        let planned = change_options::plan(&tree, &staging.after.wanted(), out)?;
+        let planned = plan_apply::plan(&tree, &staging.after.wanted(), out)?;
         if out.findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
     };
     report_rest(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
@@ -218,7 +218,7 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
     }
     let wanted = staging.after.wanted();
     let planned = tree.plan(&wanted).doing("comparing")?;
-    change_options::apply(&tree, &wanted, keep, out)?;
+    plan_apply::apply(&tree, &wanted, keep, out)?;
 
     let mut failing = still_failing(&findings.fixes, &before)?;
     let is_fixed = |fix: &&&Fix| !failing.contains(&fix.without_effect());

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use change::{Live, Wanted};
-use change_options::Place;
+use plan_apply::Place;
 use cli::Context;
 use conf::sysctl;
 use hardening::Files;

@@ -72,7 +72,7 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use change_options::{Document, Verb, Wanted};
+use plan_apply::{Document, Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Look, Out};
 

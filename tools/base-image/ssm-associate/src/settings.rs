@@ -1,6 +1,6 @@
 //! Compares an association with the document, and works out what to write.
 
-use change_options::contains;
+use plan_apply::contains;
 use serde_json::{Map, Value, json};
 
 use crate::store::twice;

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use aws::Why;
 use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
 use aws_options::Site;
-use change_options::{Objects, Refused, Target, Wanted};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
 use serde_json::{Value, json};
 

@@ -86,7 +86,7 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use change_options::{Verb, Wanted};
+use plan_apply::{Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Look, Out};
 

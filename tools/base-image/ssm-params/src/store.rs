@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use aws::{Refusal, Why};
 use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::Site;
-use change_options::{Objects, Refused, Target, Wanted};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Map, Value, json};

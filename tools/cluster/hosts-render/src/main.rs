@@ -79,7 +79,7 @@ mod judge;
 use std::process::ExitCode;
 
 use change::{Report, Tree};
-use change_options::{Keep, Place, Undo};
+use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use node::Machine;
@@ -132,17 +132,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Render { file } => render(&file.document(platform::parse)?, out),
         Verb::Check(job) => {
             let looked = job.look(&job.platform()?, None)?;
-            change_options::check(&looked.tree, &looked.report, out)
+            plan_apply::check(&looked.tree, &looked.report, out)
         }
         Verb::Plan(job) => {
             let looked = job.look(&job.platform()?, None)?.sound()?;
-            change_options::plan_report(&looked.tree, &looked.report, out)
+            plan_apply::plan_report(&looked.tree, &looked.report, out)
         }
         Verb::Apply { job, keep } => {
             let platform = job.platform()?;
             let looked = job.look(&platform, Some(out))?.sound()?;
-            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
-            change_options::verify(&looked.report, &job.look(&platform, None)?.report, out)
+            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::verify(&looked.report, &job.look(&platform, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(judge::TOOL, out),
     }
@@ -170,7 +170,7 @@ impl Job {
         let host = self.place.host_of(platform)?;
         let tree = self.place.tree(judge::TOOL, &host.name)?;
         if let Some(out) = recover {
-            change_options::recover(&tree, out)?;
+            plan_apply::recover(&tree, out)?;
         }
         let report = judge::look(&Machine::tree(&self.place.root), platform, host);
         Ok(Looked { tree, report: report.doing("looking at the machine")? })

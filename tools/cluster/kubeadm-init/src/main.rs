@@ -203,7 +203,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn report(judge: &Judge, out: &mut Out) -> cli::Result {
     judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
     let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_bad()).cloned().collect();
-    change_options::report_remaining(0, &remaining, out)
+    plan_apply::report_remaining(0, &remaining, out)
 }
 
 /// Everything that can be told before anything is changed.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use change_options::Place;
+use plan_apply::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Etcd, Extra, Init, Judge, Site, Stage, Verb};

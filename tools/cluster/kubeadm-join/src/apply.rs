@@ -31,7 +31,7 @@ pub(crate) fn judge(looked: &Looked, stage: Stage) -> cli::Result<Judge<'_>> {
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
 pub(crate) fn report(judge: &Judge, out: &mut Out) -> cli::Result {
     judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
-    change_options::report_remaining(0, &judge.reasons().cloned().collect::<Vec<_>>(), out)
+    plan_apply::report_remaining(0, &judge.reasons().cloned().collect::<Vec<_>>(), out)
 }
 
 /// The same for somebody who is going to join: a cluster's address is waited for.

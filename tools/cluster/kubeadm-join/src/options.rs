@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use change_options::Place;
+use plan_apply::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Extra, Init, Join, Judge, Site, Stage, Verb};

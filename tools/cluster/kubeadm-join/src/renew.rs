@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use change_options::Place;
+use plan_apply::Place;
 use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, Steps};
 use kubeadm::{Call, CertificateKey, Credentials, Init, Site, Stage, Token};

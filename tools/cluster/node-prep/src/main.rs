@@ -107,7 +107,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 
 use change::{Report, Tree};
-use change_options::{Keep, Place, Undo};
+use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
 use node::{Area, Kernel, Machine, Options, Want};
@@ -203,26 +203,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
         Verb::Check(job) => {
             let looked = job.look(&job.platform()?, None)?;
-            change_options::check(&looked.tree, &looked.report, out)
+            plan_apply::check(&looked.tree, &looked.report, out)
         }
         Verb::Plan(job) => {
             upgrade::refuse(job)?;
             let mut looked = job.look(&job.platform()?, None)?;
             warn_of_unreachable(&mut looked.report, &job.place);
-            let files = change_options::plan_report(&looked.tree, &looked.report, out)?;
+            let files = plan_apply::plan_report(&looked.tree, &looked.report, out)?;
             Ok(both(files, upgrade::plan(job, &looked, out)?))
         }
         Verb::Apply { job, keep } => {
             upgrade::refuse(job)?;
             let platform = job.platform()?;
             let looked = job.look(&platform, Some(out))?;
-            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
             let packages = upgrade::apply(job, &looked, out)?;
             let mut after = job.look(&platform, None)?.report;
             warn_of_unreachable(&mut after, &job.place);
-            Ok(both(packages, change_options::verify(&looked.report, &after, out)?))
+            Ok(both(packages, plan_apply::verify(&looked.report, &after, out)?))
         }
-        Verb::Undo(Undo { place, id }) => change_options::undo(&tree(place, &place.host()?)?, *id, out),
+        Verb::Undo(Undo { place, id }) => plan_apply::undo(&tree(place, &place.host()?)?, *id, out),
     }
 }
 
@@ -270,7 +270,7 @@ impl Job {
         let want = Want { platform, host, options };
         let tree = tree(&self.place, &host.name)?;
         if let Some(out) = recover {
-            change_options::recover(&tree, out)?;
+            plan_apply::recover(&tree, out)?;
         }
         let mut looked = Looked {
             tree,

@@ -1,7 +1,7 @@
 //! Keeps a node that has joined a cluster at its version.
 
 use change::Report;
-use change_options::Place;
+use plan_apply::Place;
 use cli::Context;
 use kubeadm::{Site, Stage};
 use records::Severity;

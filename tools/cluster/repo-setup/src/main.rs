@@ -101,7 +101,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use change::{Report, Tree};
-use change_options::{Keep, Place, Undo};
+use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use conf::os_release::Family;
@@ -213,14 +213,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let why = "the kubelet here is a plain binary, not a package, as kubespray installs it";
                 report.not_applicable("repository", why).file(PROGRAM);
             }
-            change_options::check(&tree, &report, out)
+            plan_apply::check(&tree, &report, out)
         }
         Verb::Plan(job) => {
             let looked = job.look(&job.inputs()?, None)?;
             if looked.is_refused()? {
                 return looked.refuse(out);
             }
-            change_options::plan_report(&looked.tree, &looked.report, out)
+            plan_apply::plan_report(&looked.tree, &looked.report, out)
         }
         Verb::Apply { job, keep } => {
             let inputs = job.inputs()?;
@@ -228,8 +228,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if looked.is_refused()? {
                 return looked.refuse(out);
             }
-            change_options::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
-            change_options::verify(&looked.report, &job.look(&inputs, None)?.report, out)
+            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::verify(&looked.report, &job.look(&inputs, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(TOOL, out),
     }
@@ -270,7 +270,7 @@ impl Job {
         let host = self.place.host_of(&inputs.platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
-            change_options::recover(&tree, out)?;
+            plan_apply::recover(&tree, out)?;
         }
         let mut report = Report::new(TOOL, &host.name);
         let mut barred = Barred::default();

@@ -90,7 +90,7 @@ mod verify;
 use std::process::ExitCode;
 
 use change::Tree;
-use change_options::{Keep, Place, Undo};
+use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use node::Machine;
@@ -149,12 +149,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Check(job) => {
             let mut looked = job.look(&job.platform()?, None)?;
             looked.inspect_service();
-            change_options::check(&looked.tree, &looked.judgement.report, out)
+            plan_apply::check(&looked.tree, &looked.judgement.report, out)
         }
         Verb::Plan(job) => {
             let mut looked = job.look(&job.platform()?, None)?.editable()?;
             looked.inspect_service();
-            change_options::plan_report(&looked.tree, &looked.judgement.report, out)
+            plan_apply::plan_report(&looked.tree, &looked.judgement.report, out)
         }
         Verb::Apply { job, restart, keep } => apply(job, *restart, keep.keep, out),
         Verb::Undo(undo) => {
@@ -175,9 +175,9 @@ fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
     let before = job.look(&platform, Some(out))?.editable()?;
     let report = &before.judgement.report;
     if !before.agreed {
-        return change_options::report_remaining(0, &report.left().cloned().collect::<Vec<_>>(), out);
+        return plan_apply::report_remaining(0, &report.left().cloned().collect::<Vec<_>>(), out);
     }
-    change_options::apply(&before.tree, &report.wanted, keep, out)?;
+    plan_apply::apply(&before.tree, &report.wanted, keep, out)?;
     let mut after = job.look(&platform, None)?;
     // With the other failures containerd may not come up again.
     let can_start = after.judgement.report.left().all(|finding| finding.check == "release");
@@ -186,7 +186,7 @@ fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
         return Ok(Answer::No);
     }
     after.inspect_service();
-    change_options::verify(report, &after.judgement.report, out)
+    plan_apply::verify(report, &after.judgement.report, out)
 }
 
 /// What was found on a machine, and what is wanted of it.
@@ -209,7 +209,7 @@ impl Job {
         let host = self.place.host_of(platform)?;
         let tree = self.place.tree(TOOL, &host.name)?;
         if let Some(out) = recover {
-            change_options::recover(&tree, out)?;
+            plan_apply::recover(&tree, out)?;
         }
         let machine = Machine::tree(&self.place.root);
         let release = match self.containerd_version {

@@ -86,7 +86,7 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use change_options::{Verb, Wanted};
+use plan_apply::{Verb, Wanted};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Look, Out};
 use kube_options::Cluster;

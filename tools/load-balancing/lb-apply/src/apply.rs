@@ -28,7 +28,7 @@ pub(crate) fn run(args: &Apply, stop: &Stop, out: &mut Out) -> cli::Result {
         return Ok(Answer::No);
     }
     job.pending.set(false);
-    change_options::report_remaining(plan.changes().count(), &stale, job.steps.out)
+    plan_apply::report_remaining(plan.changes().count(), &stale, job.steps.out)
 }
 
 fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Taken]) -> cli::Result {

@@ -259,6 +259,6 @@ fn plan(what: &What, place: &Place, out: &mut cli::Out) -> cli::Result {
     let mut findings = if what.force { Vec::new() } else { rendered::of_other_nodes(&tree, &set)? };
     findings.extend(rendered::stale(&tree, &mut set, what.prune)?);
     findings.extend(pending::findings(&tree, place)?);
-    let planned = change_options::plan(&tree, &set.files, out)?;
+    let planned = plan_apply::plan(&tree, &set.files, out)?;
     Ok(if out.findings(findings)? == Answer::Yes { planned } else { Answer::No })
 }

@@ -100,7 +100,7 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use change_options::Verb;
+use plan_apply::Verb;
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Look, Out};
 use http_options::Server;

@@ -1,6 +1,6 @@
 //! Templates and lifecycles, as each of the two servers wants them and tells of them.
 
-use change_options::Wanted;
+use plan_apply::Wanted;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 

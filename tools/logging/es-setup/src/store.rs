@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use change_options::{Objects, Refused, Target, Wanted};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
 use records::Finding;
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use change_options::contains;
+use plan_apply::contains;
 use serde_json::Value;
 
 use crate::export::still;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use change_options::Refused;
+use plan_apply::Refused;
 use cli::Result;
 use serde_json::Value;
 

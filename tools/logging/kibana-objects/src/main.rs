@@ -106,7 +106,7 @@ mod store;
 use std::cell::RefCell;
 use std::process::ExitCode;
 
-use change_options::{Document, Verb, Wanted};
+use plan_apply::{Document, Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Input, Look, Out};
 use http_options::Server;

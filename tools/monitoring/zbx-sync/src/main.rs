@@ -71,7 +71,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use change_options::{Verb, Wanted};
+use plan_apply::{Verb, Wanted};
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, secret};
 use fault::Secret;

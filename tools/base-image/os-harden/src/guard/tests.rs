@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use change_options::Place;
+use plan_apply::Place;
 
 use super::*;
 

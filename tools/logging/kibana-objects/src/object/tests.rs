@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use change_options::contains;
+use plan_apply::contains;
 
 use super::*;
 use crate::{document, render};
