@@ -1,6 +1,6 @@
 //! check, plan, apply and undo of files, as every command says them.
 
-use change::{Error as Refusal, Report, Taken, Tree, Wanted, Writer};
+use file_transaction::{Error as Refusal, Report, Taken, Tree, Wanted, Writer};
 
 use cli::{Answer, Context, Out, Result, Steps};
 use records::{Finding, Rule, Severity};

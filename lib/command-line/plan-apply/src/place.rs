@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use change::Tree;
+use file_transaction::Tree;
 use platform::{Host, Platform};
 
 use cli::{Context, Error, Out, Result};

@@ -1,6 +1,6 @@
 //! Reports what an apply has left for the user.
 
-use change::Report;
+use file_transaction::Report;
 use cli::{Out, Result};
 use records::{Finding, Status};
 

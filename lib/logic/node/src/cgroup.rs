@@ -4,7 +4,7 @@ use conf::os_release::Family;
 use nix::sys::statfs::{CGROUP2_SUPER_MAGIC, statfs};
 
 use crate::{Machine, Want};
-use change::Report;
+use file_transaction::Report;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const REFERENCE: &str = "https://kubernetes.io/docs/concepts/architecture/cgroups/";

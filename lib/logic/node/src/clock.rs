@@ -2,12 +2,12 @@
 //!
 //! Certificates, leases and etcd go by it.
 
-use change::Wanted;
+use file_transaction::Wanted;
 
 use crate::Machine;
 use crate::firewall::runs;
 use crate::machine::UNITS;
-use change::Report;
+use file_transaction::Report;
 
 /// Services that keep the clock; the same daemon goes by several names.
 const SERVICES: [&str; 8] = [

@@ -1,9 +1,9 @@
 //! The hostname, and what else tells machines apart.
 
-use change::Wanted;
+use file_transaction::Wanted;
 
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 const FILE: &str = "/etc/hostname";
 const MACHINE_ID: &str = "/etc/machine-id";

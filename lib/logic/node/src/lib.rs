@@ -40,7 +40,7 @@ pub use modules::MODULES;
 pub use packages::{Upgrade, missing_commands, missing_packages};
 pub use sysctl::{PARAMETERS, Parameter};
 
-use change::{Report, Wanted};
+use file_transaction::{Report, Wanted};
 use fault::{Fault, Kind};
 use platform::{Host, Platform, Role};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use change::Wanted;
+use file_transaction::Wanted;
 use conf::os_release::OsRelease;
 use files::Attributes;
 

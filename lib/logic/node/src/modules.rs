@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use change::Wanted;
+use file_transaction::Wanted;
 use platform::Encap;
 
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 const FILE: &str = "/etc/modules-load.d/bareplane-node.conf";
 

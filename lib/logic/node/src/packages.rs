@@ -6,7 +6,7 @@ use conf::os_release::Family;
 use platform::Role;
 
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 /// Which upgrades are made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! `SELinux` and `AppArmor`.
 
-use change::Wanted;
+use file_transaction::Wanted;
 
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 const CONFIG: &str = "/etc/selinux/config";
 const ENFORCE: &str = "/sys/fs/selinux/enforce";

@@ -5,13 +5,13 @@
 //! first boot. Each source is taken out of use where it lies, nothing is
 //! deleted, and swap.target is masked, through which systemd starts all of it.
 
-use change::Wanted;
+use file_transaction::Wanted;
 use conf::fstab::{Entry, Fstab};
 use platform::Swap;
 
 use crate::machine::{UNIT_DIRECTORIES, UNITS, mask};
 use crate::{Machine, Result, Want, cgroup};
-use change::Report;
+use file_transaction::Report;
 use records::Status;
 
 /// Goes before a line that is taken out of use.

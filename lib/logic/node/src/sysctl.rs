@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use change::Wanted;
+use file_transaction::Wanted;
 use cidr::Family;
 use conf::sysctl::{self, Assignment, DIRECTORIES, LAST, Reader};
 
 use crate::firewall::ufw;
 use crate::{Machine, Result, Want, modules};
-use change::Report;
+use file_transaction::Report;
 use records::Finding;
 
 /// After `99-sysctl.conf`, the link to /etc/sysctl.conf of many distributions.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use change::{Live, Refused};
+use file_transaction::{Live, Refused};
 use fault::{Fault, Kind};
 use node::Kernel;
 use process::{End, Limits};

@@ -39,8 +39,8 @@ impl From<node::Error> for Error {
     }
 }
 
-impl From<change::Refused> for Error {
-    fn from(error: change::Refused) -> Self {
+impl From<file_transaction::Refused> for Error {
+    fn from(error: file_transaction::Refused) -> Self {
         Self { kind: error.kind, why: error.why }
     }
 }

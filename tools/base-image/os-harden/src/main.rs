@@ -96,7 +96,7 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use change::Tree;
+use file_transaction::Tree;
 use plan_apply::{Keep, Place, Undo};
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, Steps};

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use change::{Live, Wanted};
+use file_transaction::{Live, Wanted};
 use plan_apply::Place;
 use cli::Context;
 use conf::sysctl;

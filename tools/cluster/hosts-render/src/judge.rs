@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
-use change::{Report, Wanted};
+use file_transaction::{Report, Wanted};
 use cidr::Family;
 use conf::hosts::{Block, Entry, Hosts};
 use node::Machine;

@@ -78,7 +78,7 @@ mod judge;
 
 use std::process::ExitCode;
 
-use change::{Report, Tree};
+use file_transaction::{Report, Tree};
 use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};

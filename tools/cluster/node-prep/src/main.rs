@@ -106,7 +106,7 @@ mod upgrade;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use change::{Report, Tree};
+use file_transaction::{Report, Tree};
 use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};

@@ -1,6 +1,6 @@
 //! apt: sources, keyrings, pins.
 
-use change::Report;
+use file_transaction::Report;
 use conf::apt::{Form, Source, Sources};
 use node::Machine;
 

@@ -1,6 +1,6 @@
 //! dnf: repositories, keys, exclusions.
 
-use change::Report;
+use file_transaction::Report;
 use conf::dnf::{Repo, Repos};
 use node::Machine;
 

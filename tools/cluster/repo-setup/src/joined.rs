@@ -1,6 +1,6 @@
 //! Keeps a node that has joined a cluster at its version.
 
-use change::Report;
+use file_transaction::Report;
 use plan_apply::Place;
 use cli::Context;
 use kubeadm::{Site, Stage};

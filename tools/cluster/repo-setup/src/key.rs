@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use change::Report;
+use file_transaction::Report;
 use openpgp::{Form, Key, Keyring};
 
 use crate::repository::Repository;

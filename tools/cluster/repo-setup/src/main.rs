@@ -100,7 +100,7 @@ mod want;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use change::{Report, Tree};
+use file_transaction::{Report, Tree};
 use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use change::Report;
+use file_transaction::Report;
 use conf::apt_preferences::{field, stanzas};
 use node::Machine;
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use change::Report;
+use file_transaction::Report;
 use node::Machine;
 use platform::{Host, Platform, Role};
 use records::{Finding, Severity};

@@ -89,7 +89,7 @@ mod verify;
 
 use std::process::ExitCode;
 
-use change::Tree;
+use file_transaction::Tree;
 use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};

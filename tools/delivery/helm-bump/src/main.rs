@@ -393,7 +393,7 @@ impl Edited {
 
     fn tell(&self, out: &mut Out) -> cli::Result<()> {
         self.values.iter().try_for_each(|value| out.emit(value))?;
-        out.emit(&change::text(&self.name, &self.before, &self.after))
+        out.emit(&file_transaction::text(&self.name, &self.before, &self.after))
     }
 
     fn write(&self) -> cli::Result<()> {

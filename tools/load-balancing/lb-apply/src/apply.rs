@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use change::{Plan, Taken};
+use file_transaction::{Plan, Taken};
 use cli::{Answer, Context, Error, Out};
 use files::Attributes;
 use process::Stop;

@@ -10,7 +10,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use change::{State, Tree, Writer};
+use file_transaction::{State, Tree, Writer};
 use cli::{Answer, Context, Error, Out, Steps};
 use process::Stop;
 
@@ -122,7 +122,7 @@ fn wait_for_lock(tree: &Tree, place: &Place, time: Duration) -> cli::Result<Writ
     let end = Instant::now() + time;
     loop {
         match place.open(tree) {
-            Err(change::Error::Files(files::Error::Locked { .. })) if Instant::now() < end => {
+            Err(file_transaction::Error::Files(files::Error::Locked { .. })) if Instant::now() < end => {
                 std::thread::sleep(PAUSE);
             }
             opened => return opened.doing("locking"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
-use change::Wanted;
+use file_transaction::Wanted;
 use cli::{Context, Error, Input};
 use records::WantedFile;
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use change::{Taken, Tree, Writer};
+use file_transaction::{Taken, Tree, Writer};
 use cli::{Answer, Context, Error, Out, Steps};
 use process::Stop;
 
@@ -24,7 +24,7 @@ pub(crate) struct Job<'a> {
 /// Takes the lock, or says that somebody else has it.
 pub(crate) fn lock(tree: &Tree, place: &Place, steps: &mut Steps) -> cli::Result<Writer> {
     let opened = place.open(tree);
-    if let Err(change::Error::Files(files::Error::Locked { .. })) = &opened {
+    if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &opened {
         steps.failed("lock", "locked")?;
     }
     opened.doing("locking")
@@ -61,7 +61,7 @@ impl<'a> Job<'a> {
         if recovered.as_ref().is_ok_and(|taken| !taken.is_empty()) {
             self.expect_reload();
         }
-        if let Err(error @ change::Error::Unconfirmed(_)) = &recovered {
+        if let Err(error @ file_transaction::Error::Unconfirmed(_)) = &recovered {
             self.steps.failed("lock", "unconfirmed")?;
             let hint = "`lb-apply confirm` keeps it, `lb-apply undo` reverts it";
             return Err(Error::unavailable("locking", error).hint(hint));

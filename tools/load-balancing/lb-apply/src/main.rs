@@ -109,7 +109,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use change::{Tree, Writer};
+use file_transaction::{Tree, Writer};
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Input};
 use process::Stop;
@@ -218,7 +218,7 @@ impl Place {
         Ok(Tree::new(root, "lb-apply", node).journals_in(&self.journal))
     }
 
-    fn open(&self, tree: &Tree) -> change::Result<Writer> {
+    fn open(&self, tree: &Tree) -> file_transaction::Result<Writer> {
         match &self.lock {
             Some(lock) => tree.open_with(lock),
             None => tree.open(),

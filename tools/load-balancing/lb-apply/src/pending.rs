@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use change::{State, Tree};
+use file_transaction::{State, Tree};
 use cli::Context;
 use files::Attributes;
 use records::{Finding, Rule, Severity};

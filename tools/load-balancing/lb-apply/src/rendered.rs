@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use change::{Tree, Wanted};
+use file_transaction::{Tree, Wanted};
 use cli::Context;
 use records::{Finding, Rule, Severity};
 

@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use change::Tree;
+use file_transaction::Tree;
 use clap::Args;
 use cli::{Context, Error};
 use haproxy::{ServerStatus, Socket};

@@ -1,6 +1,6 @@
 //! Putting back what an apply replaced.
 
-use change::Error;
+use file_transaction::Error;
 use cli::{Answer, Context, Out};
 use process::Stop;
 

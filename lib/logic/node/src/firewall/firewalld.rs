@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use change::Wanted;
+use file_transaction::Wanted;
 use cidr::{Cidr, Family};
 
 use super::ports::{Proto, Rule};
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 const CONF: &str = "/etc/firewalld/firewalld.conf";
 const EMPTY: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<zone>\n</zone>\n";

@@ -10,11 +10,11 @@ pub(crate) mod nft;
 pub(crate) mod ports;
 pub(crate) mod ufw;
 
-use change::Wanted;
+use file_transaction::Wanted;
 
 use crate::machine::mask;
 use crate::{Machine, Result, Want};
-use change::Report;
+use file_transaction::Report;
 
 /// Rules loaded by services that keep them as a dump of iptables.
 const IPTABLES: [&str; 3] =

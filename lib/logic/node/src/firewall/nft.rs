@@ -3,14 +3,14 @@
 use std::process::Command;
 use std::time::Duration;
 
-use change::Wanted;
+use file_transaction::Wanted;
 use cidr::{Cidr, Family};
 use conf::nftables::Script;
 use process::Limits;
 
 use super::ports::{Proto, Rule};
 use crate::{Error, Machine, Result};
-use change::Report;
+use file_transaction::Report;
 
 /// What nftables.service loads: Debian's, RHEL's.
 const MAIN: [&str; 2] = ["/etc/nftables.conf", "/etc/sysconfig/nftables.conf"];

@@ -3,12 +3,12 @@
 //! Its own commands cannot say "protocol 4" or "protocol 112"; these two files
 //! are the administrator's, and ufw loads them before its own rules (ufw-framework(8)).
 
-use change::Wanted;
+use file_transaction::Wanted;
 use cidr::{Cidr, Family};
 
 use super::ports::Rule;
 use crate::{Machine, Result};
-use change::Report;
+use file_transaction::Report;
 
 const CONF: &str = "/etc/ufw/ufw.conf";
 const BEGIN: &str = "# node-prep: what Kubernetes needs to come in\n";

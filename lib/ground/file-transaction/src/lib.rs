@@ -20,7 +20,7 @@
 //! put them out of order.
 //!
 //! ```
-//! use change::{Tree, Wanted};
+//! use file_transaction::{Tree, Wanted};
 //! # let dir = tempfile::tempdir().unwrap();
 //! let tree = Tree::new(dir.path(), "hosts-render", "cp1");
 //! let wanted = [Wanted::file("/etc/hosts", "10.0.0.11 cp1\n", 0o644)];

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use change::{Error, Live, Refused, Tree, Wanted};
+use file_transaction::{Error, Live, Refused, Tree, Wanted};
 
 /// A machine of named values, which notes the order of what is done to it.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ fn wanted() -> [Wanted; 4] {
     ]
 }
 
-fn apply(tree: &Tree, wanted: &[Wanted]) -> change::Result<Option<u64>> {
+fn apply(tree: &Tree, wanted: &[Wanted]) -> file_transaction::Result<Option<u64>> {
     let mut writer = tree.open().unwrap();
     writer.recover().unwrap();
     writer.apply(&tree.plan(wanted).unwrap(), 5)

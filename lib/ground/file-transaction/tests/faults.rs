@@ -11,7 +11,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 
-use change::{Tree, Wanted};
+use file_transaction::{Tree, Wanted};
 
 const CALLS: &str = "openat,write,fsync,fchmod,fchown,rename,mkdir,unlink,unlinkat,rmdir,flock";
 
@@ -52,7 +52,7 @@ fn old_tree(root: &Path) -> BTreeMap<OsString, (u32, String)> {
     seen(root)
 }
 
-fn apply(root: &Path) -> change::Result<()> {
+fn apply(root: &Path) -> file_transaction::Result<()> {
     let mut writer = tree(root).open()?;
     writer.recover()?;
     writer.apply(&tree(root).plan(&wanted())?, 5).map(drop)

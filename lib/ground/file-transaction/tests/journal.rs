@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use change::{Error, Tree, Wanted};
+use file_transaction::{Error, Tree, Wanted};
 
 struct Place {
     dir: tempfile::TempDir,
