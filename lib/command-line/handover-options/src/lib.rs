@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cli::{Context, Error, Result};
 use fault::{Fault, Kind};
-use handover::{Failure, Handover, Left, Pipeline, Settings};
+use batch_spool::{Failure, Handover, Left, Pipeline, Settings};
 use process::Stop;
 use serde::Serialize;
 use units::{Size, Span};
@@ -43,7 +43,7 @@ impl Into {
     ) -> Result<Option<Handover>> {
         let doing = "continuing from the state";
         if !self.is_asked() {
-            let (batches, rows) = handover::waiting(state).doing(doing)?;
+            let (batches, rows) = batch_spool::waiting(state).doing(doing)?;
             if batches == 0 {
                 return Ok(None);
             }

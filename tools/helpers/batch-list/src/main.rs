@@ -33,7 +33,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use handover::Batch;
+use batch_spool::Batch;
 use logging_records::WaitingBatch;
 
 /// So much is printed at a time.
@@ -60,7 +60,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if !state.exists() {
             return Err(Error::invalid(doing, "no such file"));
         }
-        for batch in handover::batches(state).doing(&doing)? {
+        for batch in batch_spool::batches(state).doing(&doing)? {
             // What is gone was taken meanwhile.
             let mut rows = match batch.rows(state) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Answer, Context, Error};
-use handover::{Handover, Pipeline, Settings};
+use batch_spool::{Handover, Pipeline, Settings};
 use ndjson::Lines;
 use process::Stop;
 use serde_json::json;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use cli::{Context, Error, Out};
-use handover::Handover;
+use batch_spool::Handover;
 use process::Stop;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, Out, State};
-use handover::Handover;
+use batch_spool::Handover;
 use serde::Serialize;
 
 use crate::place::{Place, VERSION};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, Out};
-use handover::Handover;
+use batch_spool::Handover;
 use logging_records::LogLines;
 
 use crate::log::Log;

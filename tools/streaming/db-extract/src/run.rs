@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context, Error, Kept, Out};
 use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
-use handover::Handover;
+use batch_spool::Handover;
 use process::Stop;
 use streaming_records::{Checkpoint, LogPlace};
 

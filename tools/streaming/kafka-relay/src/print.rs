@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Context, Out};
-use handover::Handover;
+use batch_spool::Handover;
 use kafka::Place;
 use process::Stop;
 
