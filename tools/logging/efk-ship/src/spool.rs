@@ -51,7 +51,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).doing(SPOOLING)?;
         spool.mark(&state).doing(SPOOLING)?;
     }
-    let handed = handover_options::finish(spool, &state, &stop, true);
+    let handed = batch_options::finish(spool, &state, &stop, true);
     if stop.requested() { handed } else { went.and(handed) }.map(|()| Answer::Yes)
 }
 

@@ -127,7 +127,7 @@ impl<'a> Sink<'a> {
     /// Nothing more comes.
     pub(crate) fn finish(&mut self, stop: &Stop) -> cli::Result<()> {
         let state = State::of(&self.known);
-        self.into.take().map_or(Ok(()), |into| handover_options::finish(into, &state, stop, true))
+        self.into.take().map_or(Ok(()), |into| batch_options::finish(into, &state, stop, true))
     }
 }
 

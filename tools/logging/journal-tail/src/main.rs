@@ -84,7 +84,7 @@ struct Args {
     #[command(flatten)]
     state: State,
     #[command(flatten)]
-    into: handover_options::Into,
+    into: batch_options::Into,
     #[command(flatten)]
     metrics: cli::Metrics,
 }

@@ -73,7 +73,7 @@ impl<'a> Run<'a> {
         let kept = went.and_then(|()| self.sink.flush(&self.place, true));
         let endless = self.args.until.is_none();
         let handed = self.sink.into.take().map_or(Ok(()), |into| {
-            handover_options::finish(into, &Content::of(&self.place), &self.stop, endless)
+            batch_options::finish(into, &Content::of(&self.place), &self.stop, endless)
         });
         for unit in &self.unseen {
             cli::warn(format!("--unit: no entry of {unit}"));

@@ -82,7 +82,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: handover_options::Into,
+    into: batch_options::Into,
     /// Keep deleted files open, up to this size of unread data
     #[arg(long, value_name = "SIZE", default_value = "1GiB")]
     hold: units::Size,

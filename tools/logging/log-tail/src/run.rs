@@ -75,7 +75,7 @@ impl<'a> Run<'a> {
         let kept = went.and_then(|()| self.sink.flush(&self.logs, true));
         let endless = self.args.until.is_none();
         let handed = self.sink.into.take().map_or(Ok(()), |into| {
-            handover_options::finish(into, &Content::of(&self.logs), &self.stop, endless)
+            batch_options::finish(into, &Content::of(&self.logs), &self.stop, endless)
         });
         let Lost { bytes, cuts } = self.lost;
         let counts = format!(

@@ -217,7 +217,7 @@ struct Args {
     #[arg(long, requires = "state", conflicts_with = "into")]
     ack: bool,
     #[command(flatten)]
-    into: handover_options::Into,
+    into: batch_options::Into,
     /// Continue although columns have changed
     #[arg(long)]
     accept_schema: bool,

@@ -67,7 +67,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     };
     if checkpoint.done {
         cli::note("the snapshot is complete; remove the state to start over");
-        let handed = into.map_or(Ok(()), |into| handover_options::finish(into, &checkpoint, &stop, false));
+        let handed = into.map_or(Ok(()), |into| batch_options::finish(into, &checkpoint, &stop, false));
         return handed.map(|()| Answer::Yes);
     }
     let doing = format!("reading {} in {}", job.wanted.table, job.url);
@@ -78,7 +78,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let handed = run
         .into
         .take()
-        .map_or(Ok(()), |into| handover_options::finish(into, &run.checkpoint, &run.stop, endless));
+        .map_or(Ok(()), |into| batch_options::finish(into, &run.checkpoint, &run.stop, endless));
     match (went, handed) {
         (Err(error), Err(beside)) => {
             cli::warn(beside.to_string());

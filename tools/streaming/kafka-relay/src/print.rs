@@ -73,7 +73,7 @@ impl Print<'_> {
     /// Nothing more comes.
     pub(crate) fn finish(&mut self, stop: &Stop, endless: bool) -> Result<()> {
         match (self.into.take(), &self.state) {
-            (Some(into), Some(state)) => Ok(handover_options::finish(into, &state.kept, stop, endless)?),
+            (Some(into), Some(state)) => Ok(batch_options::finish(into, &state.kept, stop, endless)?),
             _ => Ok(()),
         }
     }
