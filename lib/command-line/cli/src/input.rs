@@ -70,7 +70,7 @@ impl Input {
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
         let text = self.read_text(limit_bytes)?;
-        let parsed = parse(&text).or_else(|problems| match typed::document(&text) {
+        let parsed = parse(&text).or_else(|problems| match typography::document(&text) {
             Some(mended) => parse(&mended),
             None => Err(problems),
         });

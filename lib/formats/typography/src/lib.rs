@@ -4,9 +4,9 @@
 //! within a value is somebody's own and stays. [`odd`] names the first one in a text that was refused.
 //!
 //! ```
-//! assert_eq!(typed::document("hosts:\n\u{a0}– “lb–1”\n").as_deref(), Some("hosts:\n - \"lb–1\"\n"));
-//! assert_eq!(typed::document("title: “Prices” – 10\u{a0}€\n"), None);
-//! assert_eq!(typed::odd("lb–1"), Some("`–` is a dash, not a hyphen"));
+//! assert_eq!(typography::document("hosts:\n\u{a0}– “lb–1”\n").as_deref(), Some("hosts:\n - \"lb–1\"\n"));
+//! assert_eq!(typography::document("title: “Prices” – 10\u{a0}€\n"), None);
+//! assert_eq!(typography::odd("lb–1"), Some("`–` is a dash, not a hyphen"));
 //! ```
 
 mod document;
