@@ -3,7 +3,7 @@
 
 use std::io::Read;
 
-use intake::Intake;
+use text_input::Intake;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     // A small archive may hold a lot.

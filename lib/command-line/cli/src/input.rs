@@ -11,7 +11,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use fault::Fault;
-use intake::{Foreign, Intake};
+use text_input::{Foreign, Intake};
 use process::{Awaited, Stop};
 use serde::de::DeserializeOwned;
 

@@ -24,7 +24,7 @@ use std::io::Read as _;
 
 use fault::{Fault, Kind};
 use image_records::{Package, PackageList};
-use intake::{Foreign, Intake};
+use text_input::{Foreign, Intake};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 

@@ -21,7 +21,7 @@ mod statement;
 mod waiver;
 
 use fault::{Fault, Kind};
-use intake::Foreign;
+use text_input::Foreign;
 
 pub use product::Subject;
 pub use statement::{Statement, Status, Vex};

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use image_records::Vulnerability;
-use intake::Foreign;
+use text_input::Foreign;
 use sbom::Purl;
 use serde::Deserialize;
 use serde_json::Value;

@@ -6,7 +6,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error, Input};
-use intake::Intake;
+use text_input::Intake;
 use serde::Deserialize;
 
 use crate::catalogue::Catalogue;

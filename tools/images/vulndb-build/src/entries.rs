@@ -8,7 +8,7 @@ use std::thread;
 
 use advisories::feed::{self, Content, Item, Malformed};
 use cli::{Context, Error, Result};
-use intake::Intake;
+use text_input::Intake;
 use serde_json::Value;
 
 use crate::tree::Member;

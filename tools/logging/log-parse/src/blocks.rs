@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 
 use cli::{Context, Error};
-use intake::Intake;
+use text_input::Intake;
 use logging_records::LogLines;
 use process::Awaited;
 

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
-use intake::Intake;
+use text_input::Intake;
 use log_lines::{Counts, Events, Rules};
 use logging_records::{LogLines, LogMatch};
 use process::{Awaited, Stop};

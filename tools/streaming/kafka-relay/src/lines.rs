@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Batch, Context, Error};
-use intake::Intake;
+use text_input::Intake;
 use ndjson::{Line, Lines, Named};
 use process::{Awaited, Stop};
 

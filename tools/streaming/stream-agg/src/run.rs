@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Batch as Given, Context, Error, Input, Kept, Out};
 use event_windows::{Engine, Row};
-use intake::Intake;
+use text_input::Intake;
 use ndjson::{Block, Line, Lines};
 use process::{Awaited, Stop};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use intake::Intake;
+use text_input::Intake;
 use proptest::prelude::*;
 use serde_json::Value;
 

@@ -9,10 +9,10 @@
 //! use std::io::Read;
 //!
 //! let mut lines = String::new();
-//! intake::Intake::rows(&b"\xef\xbb\xbf[{\"id\": 1},\r\n {\"id\": 2}]"[..]).read_to_string(&mut lines)?;
+//! text_input::Intake::rows(&b"\xef\xbb\xbf[{\"id\": 1},\r\n {\"id\": 2}]"[..]).read_to_string(&mut lines)?;
 //! assert_eq!(lines, "{\"id\":1}\n{\"id\":2}\n");
 //!
-//! let table = intake::Intake::rows(&b"id,country\n1,DE\n"[..]).read_to_string(&mut lines).unwrap_err();
+//! let table = text_input::Intake::rows(&b"id,country\n1,DE\n"[..]).read_to_string(&mut lines).unwrap_err();
 //! assert_eq!(table.to_string(), "this is CSV");
 //! # Ok::<(), std::io::Error>(())
 //! ```
