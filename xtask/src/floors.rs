@@ -9,7 +9,7 @@ use crate::{Report, test_targets, words};
 
 /// Foreign crates that have one home.
 const HOMES: &[(&str, &[&str])] = &[
-    ("reqwest", &["http"]),
+    ("reqwest", &["http-client"]),
     ("rusqlite", &["database", "hook-recv"]),
     ("tokio-postgres", &["database"]),
     ("mysql_async", &["database"]),
@@ -17,7 +17,7 @@ const HOMES: &[(&str, &[&str])] = &[
         "flate2",
         &[
             "database",
-            "intake",
+            "text-input",
             "nifi",
             "image-packages",
             "oci",
@@ -29,7 +29,7 @@ const HOMES: &[(&str, &[&str])] = &[
         ],
     ),
     ("rdkafka", &["kafka"]),
-    ("rustls", &["probe", "http", "x509", "database", "mongo", "fluent-in", "fluent-out", "listen-options"]),
+    ("rustls", &["probe", "http-client", "x509", "database", "mongo", "fluent-in", "fluent-out", "listen-options"]),
     ("x509-parser", &["x509"]),
     ("saphyr-parser", &["yaml", "yaml-edit"]),
     ("toml_edit", &["runtime-config", "advisories", "image-packages"]),
@@ -60,7 +60,7 @@ const HOMES: &[(&str, &[&str])] = &[
     ("jsonschema", &["record-clean"]),
     ("zip", &["nifi", "vulndb-build"]),
     ("cvss", &["advisories"]),
-    ("zstd", &["intake", "oci", "fluent"]),
+    ("zstd", &["text-input", "oci", "fluent"]),
     ("datafusion", &["lake-query"]),
     ("roxmltree", &["nifi", "xml"]),
 ];
@@ -68,9 +68,9 @@ const HOMES: &[(&str, &[&str])] = &[
 /// Commands that a plain `cargo build` leaves out.
 const DEAR: &[&str] = &["lake-query"];
 
-/// The folders of `lib/`, and those whose crates each may use beside its own; `ground` is for all.
+/// The folders of `lib/`, and those whose crates each may use beside its own; `foundation` is for all.
 const FLOORS: &[(&str, &[&str])] = &[
-    ("ground", &[]),
+    ("foundation", &[]),
     ("records", &[]),
     ("formats", &["records"]),
     ("documents", &["records", "formats"]),
@@ -126,7 +126,7 @@ fn floor(package: &Package, workspace: &Workspace, say: &mut impl FnMut(String))
         match other {
             // What we work out stands side by side.
             Some("logic") if folder == "logic" => say(format!("uses {used}, which is logic too")),
-            Some(other) if other != folder && other != "ground" && !below.contains(&other) => {
+            Some(other) if other != folder && other != "foundation" && !below.contains(&other) => {
                 say(format!("in lib/{folder}, but uses {used} of lib/{other}"));
             }
             _ => {}

@@ -22,6 +22,6 @@ mod shell;
 
 pub use batch::Batch;
 pub use error::{Error, Result};
-pub use batch_spool::{Failure, Handover, Left, Settings};
+pub use handover::{Failure, Handover, Left, Settings};
 pub use ledger::{batches, waiting};
 pub use pipeline::Pipeline;
