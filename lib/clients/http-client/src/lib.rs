@@ -45,7 +45,7 @@ pub use trust::{Header, Identity, Token, Trust, basic};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]
-extern crate self as http;
+extern crate self as http_client;
 #[cfg(test)]
 #[path = "../tests/mod.rs"]
 mod integration;

@@ -39,7 +39,7 @@ pub use watch::{Event, Events};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]
-extern crate self as kube;
+extern crate self as kubernetes;
 #[cfg(test)]
 #[path = "../tests/mod.rs"]
 mod integration;

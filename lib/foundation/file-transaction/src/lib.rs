@@ -140,7 +140,7 @@ fn list(paths: &[PathBuf]) -> String {
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]
-extern crate self as change;
+extern crate self as file_transaction;
 #[cfg(test)]
 #[path = "../tests/mod.rs"]
 mod integration;
