@@ -127,12 +127,15 @@ soak *areas:
     SOAK=1 tests/e2e/run {{areas}}
     tests/bench/ha --only soak
 
-# Ask the judges that take too long for every run, such as a whole Argo CD (root)
-judges:
+# Run the test oracles that are too slow for every run, such as a complete Argo CD (root)
+slow-oracles:
     #!/usr/bin/env bash
     set -euo pipefail
     export BAREPLANE_BIN="${BAREPLANE_BIN:-$CARGO_TARGET_DIR/debug}"
-    for judge in tests/judges/*; do "$judge"; done
+    for oracle in tests/slow-oracles/*; do "$oracle"; done
+
+[private]
+judges: slow-oracles
 
 # Feed the parsers what nobody wrote, a while each (needs cargo-fuzz and a nightly)
 fuzz seconds="60":

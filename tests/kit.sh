@@ -19,12 +19,12 @@ uses() {
 
 # A port of loopback that nobody has.
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
-# listens PORT: somebody does, on loopback.
-listens() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+# is_listening PORT: somebody does, on loopback.
+is_listening() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
-# shown TITLE TEXT [line|bar]: rows from standard input become a part of the demo's page, which PARTS
+# add_page_section TITLE TEXT [line|bar]: rows from standard input become a part of the demo's page, which PARTS
 # is the beginning of.
-shown() {
+add_page_section() {
   [ -n "${PARTS:-}" ] || PARTS=/dev/null
   { jq -nc --arg title "$1" --arg text "$2" --arg draw "${3:-}" '{record: "page-part", $title, $text, draw: (if $draw == "" then null else $draw end)}' && cat; } >>"$PARTS"
 }

@@ -129,7 +129,7 @@ summary() {
 }
 
 # Only the logs of failed and flaky tests stay.
-forget_passes() {
+clean_up_logs() {
   rm -f "$RESULTS"
   rmdir --ignore-fail-on-non-empty "$LOGS"
 }

@@ -2,13 +2,13 @@
 # What the scripts need on a Debian machine, brought if it is missing.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# shellcheck source=scripts/lib/say.sh
-. "$ROOT/scripts/lib/say.sh"
+# shellcheck source=scripts/lib/common.sh
+. "$ROOT/scripts/lib/common.sh"
 CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$CACHE/target}
 export PATH=$PATH:/usr/sbin:/sbin
 # Whoever calls us may have the commands already.
-GIVEN_BIN=${BAREPLANE_BIN:-}
+PREBUILT_BIN=${BAREPLANE_BIN:-}
 
 is_root() { [ "$EUID" = 0 ]; }
 
@@ -42,7 +42,7 @@ quietly() {
 }
 
 apt_install() {
-  local install=packages_in package
+  local install=install_packages package
   if ! command -v apt-get >/dev/null; then
     say "missing: $*; without apt-get I cannot install them"
     return 1
@@ -78,7 +78,7 @@ unpack_packages() {
   done
 }
 
-packages_in() {
+install_packages() {
   # A fresh machine may be upgrading itself, and two of us may install at once: wait for the locks.
   exec 9>/run/lock/bareplane-apt && flock 9 || return 1
   local apt=(apt-get -q -o DPkg::Lock::Timeout=300) install=(install -y --no-install-recommends)
@@ -127,14 +127,14 @@ compile() {
   local log=$CARGO_TARGET_DIR/build.log
   mkdir -p "$CARGO_TARGET_DIR"
   (cd "$ROOT" && CARGO_TERM_COLOR=never CARGO_TERM_PROGRESS_WHEN=always CARGO_TERM_PROGRESS_WIDTH=80 cargo build "$@" 2>&1) |
-    tee "$log" | so_far && return 0
+    tee "$log" | report_build_progress && return 0
   tr '\r' '\n' <"$log" | grep -vE '^ *((Building|Compiling|Download(ing|ed)) .*)?$' | tail -n 60 >&2
   say "cargo could not compile; all it said is in $log"
   return 1
 }
 
 # The progress of cargo, a line every half minute, on standard error or the descriptor PROGRESS_FD.
-so_far() {
+report_build_progress() {
   local line said=$SECONDS
   while IFS= read -r -d $'\r' line; do
     if [ $((SECONDS - said)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+): ]]; then
@@ -166,17 +166,17 @@ build_release() {
 
 # commands_on_path PROFILE COMMAND…: builds them, unless the caller's BAREPLANE_BIN has them.
 commands_on_path() {
-  if [ -z "$GIVEN_BIN" ]; then
+  if [ -z "$PREBUILT_BIN" ]; then
     need_cargo
     say "compiling ${*:2}"
     build_commands "$@" || die 3 "the commands could not be built"
   fi
-  BAREPLANE_BIN=${GIVEN_BIN:-$CARGO_TARGET_DIR/${1/dev/debug}}
+  BAREPLANE_BIN=${PREBUILT_BIN:-$CARGO_TARGET_DIR/${1/dev/debug}}
   export BAREPLANE_BIN PATH=$BAREPLANE_BIN:$PATH
 }
 
 # need_commands COMMAND…: unoptimised builds, which are ready soonest; for the demo.
 need_commands() { commands_on_path dev "$@"; }
 
-# shipped COMMAND…: optimised builds, for benchmarks (but not ha-vipcheck's smaller form, which takes a minute).
-shipped() { commands_on_path release "$@"; }
+# need_release_commands COMMAND…: optimised builds, for benchmarks (but not ha-vipcheck's smaller form, which takes a minute).
+need_release_commands() { commands_on_path release "$@"; }

@@ -6,7 +6,7 @@ need_moto || skip "moto is missing"
 requires jq curl
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK" || exit
-trap 'status=$?; amazon_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; amazon_down "$WORK"; end_test $status' EXIT
 amazon_up "$WORK" || fail "moto does not come up"
 
 # amazon OPERATION JSON: what somebody else does in Systems Manager; what it says is in the file answer.

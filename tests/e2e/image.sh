@@ -9,8 +9,8 @@ blob() {
   echo "sha256:$hash"
 }
 
-# described TYPE DIGEST: what an index or a manifest says of a blob.
-described() { jq -nc --arg digest "$2" --arg type "application/vnd.oci.image.$1+json" --argjson size "$(stat -c %s "layout/blobs/sha256/${2#*:}")" '{mediaType: $type, digest: $digest, size: $size}'; }
+# blob_descriptor TYPE DIGEST: what an index or a manifest says of a blob.
+blob_descriptor() { jq -nc --arg digest "$2" --arg type "application/vnd.oci.image.$1+json" --argjson size "$(stat -c %s "layout/blobs/sha256/${2#*:}")" '{mediaType: $type, digest: $digest, size: $size}'; }
 
 # image LABEL NOTE: a layout with an image for two platforms. A note changes its manifests, and no config.
 image() {
@@ -19,14 +19,14 @@ image() {
     jq -nc --arg architecture $architecture --arg text "$1" --arg layer "$LAYER" \
       '{architecture: $architecture, os: "linux", config: {Entrypoint: ["/pause"], Labels: {name: $text}}, rootfs: {type: "layers", diff_ids: [$layer]}}' >config
     config=$(blob config)
-    jq -nc --argjson config "$(described config.v1 "$config")" --argjson layer "$(described layer.v1.tar "$LAYER")" --arg note "$2" \
+    jq -nc --argjson config "$(blob_descriptor config.v1 "$config")" --argjson layer "$(blob_descriptor layer.v1.tar "$LAYER")" --arg note "$2" \
       '{schemaVersion: 2, mediaType: "application/vnd.oci.image.manifest.v1+json", config: $config,
         layers: [$layer | .mediaType |= rtrimstr("+json")], annotations: {note: $note}}' >manifest
     manifest=$(blob manifest)
-    described manifest.v1 "$manifest" | jq -c --arg architecture $architecture '.platform = {architecture: $architecture, os: "linux"}'
+    blob_descriptor manifest.v1 "$manifest" | jq -c --arg architecture $architecture '.platform = {architecture: $architecture, os: "linux"}'
   done >manifests
   jq -sc '{schemaVersion: 2, mediaType: "application/vnd.oci.image.index.v1+json", manifests: .}' manifests >index
   index=$(blob index)
-  jq -nc --argjson index "$(described index.v1 "$index")" '{schemaVersion: 2, manifests: [$index]}' >layout/index.json
+  jq -nc --argjson index "$(blob_descriptor index.v1 "$index")" '{schemaVersion: 2, manifests: [$index]}' >layout/index.json
   echo '{"imageLayoutVersion":"1.0.0"}' >layout/oci-layout
 }

@@ -27,7 +27,7 @@ def key(story, commands, common):
     for path in texts:
         text = path.read_text(encoding="utf-8")
         # The lab of the balancers has theirs.
-        parts = " ".join(re.findall(r"(?m)^ *uses ([\w ]+)$", text)).split() + ["ours"] * ("lab_ready" in text)
+        parts = " ".join(re.findall(r"(?m)^ *uses ([\w ]+)$", text)).split() + ["bareplane"] * ("lab_ready" in text)
         named = [f"{folder}/{part}.sh" for part in parts for folder in KIT] + re.findall(r"\b(?:scripts|tests/demo|tests/labs)/[\w./-]+\w", text)
         texts += [path for path in map(ROOT.joinpath, named) if path.is_file() and path not in texts]
         words |= set(re.findall(r"[\w-]+", text))

@@ -12,17 +12,17 @@ uses lab
 WORK=$(mktemp -d)
 OUT=$WORK/out
 ERR=$WORK/err
-trap 'story_end $?' EXIT
+trap 'end_test $?' EXIT
 trap 'echo "cut off at: $BASH_COMMAND"; exit 143' TERM INT
 
 lab() { "$ROOT/tests/labs/ha-lab" "$@"; }
 
-LACKS=
+MISSING_ORACLES=
 
-story_end() {
+end_test() {
   local status=$1
   trap - EXIT
-  [ "$status" != 0 ] || [ -z "$LACKS" ] || { echo "skipped: all holds, but$LACKS could not judge" && status=77; }
+  [ "$status" != 0 ] || [ -z "$MISSING_ORACLES" ] || { echo "skipped: all holds, but$MISSING_ORACLES could not judge" && status=77; }
   if [ "$status" != 0 ] && [ "$status" != 77 ]; then
     [ ! -s "$OUT" ] || sed 's/^/stdout: /' "$OUT" | tail -20
     [ ! -s "$ERR" ] || sed 's/^/stderr: /' "$ERR" | tail -20
@@ -45,10 +45,10 @@ skip() {
   exit 77
 }
 
-# lacks JUDGE: the story goes on without it, but has not passed.
-lacks() {
+# note_missing_oracle JUDGE: the story goes on without it, but has not passed.
+note_missing_oracle() {
   [ "${CI:-}" != true ] || fail "$1 is missing"
-  LACKS+=" $1"
+  MISSING_ORACLES+=" $1"
 }
 
 # requires PROGRAM…: without them the story is skipped.
@@ -62,10 +62,10 @@ lab_ready() {
   [ "$(id -u)" = 0 ] || skip "network namespaces need root"
   requires haproxy keepalived ip socat jq "$@"
   [ -d "$STATE" ] || lab up
-  lab ready 2>/dev/null || healthy
+  lab ready 2>/dev/null || heal_lab
 }
 
-healthy() {
+heal_lab() {
   lab heal
   lab settle 30 || fail "the lab does not settle: $(lab status 2>&1)"
 }
@@ -78,12 +78,12 @@ expect() {
   [ "$got" = "$want" ] || fail "status $got, not $want: $*"
 }
 
-# says FILTER: the filter holds for the list of records that were printed.
-says() {
+# assert_records FILTER: the filter holds for the list of records that were printed.
+assert_records() {
   jq -es "$1" "$OUT" >/dev/null || fail "the records do not say: $1"
 }
 
-complains() { grep -q -- "$1" "$ERR" || fail "standard error does not say: $1"; }
+assert_stderr() { grep -q -- "$1" "$ERR" || fail "standard error does not say: $1"; }
 
 # conformance COMMAND…: runs the plug-ins of these commands (tests/conformance). They find their servers
 # in exported variables.
@@ -97,12 +97,12 @@ files_in() { find "$1" -mindepth 1 -maxdepth 1 -printf '%f\n' | LC_ALL=C sort | 
 # within SECONDS COMMAND…: it answers yes in time; on a busy machine any time is a minute.
 within() { wait_for $(($1 < 60 ? 60 : $1)) "${@:2}" || fail "not within $1 s: ${*:2}"; }
 
-# nap MS: sleeps for any part of so many milliseconds.
-nap() { sleep "$(awk -v most="$1" -v dice="$RANDOM" 'BEGIN {print most / 1000 * dice / 32768}')"; }
+# random_sleep MS: sleeps for any part of so many milliseconds.
+random_sleep() { sleep "$(awk -v most="$1" -v dice="$RANDOM" 'BEGIN {print most / 1000 * dice / 32768}')"; }
 
-# killed_often NAME MS COMMAND…: starts it again and again and kills its program NAME within so
+# kill_repeatedly NAME MS COMMAND…: starts it again and again and kills its program NAME within so
 # many milliseconds, ten times, a hundred with SOAK=1. $KILLED is how often.
-killed_often() {
+kill_repeatedly() {
   local name=$1 most=$2 rounds=10 status pid command
   shift 2
   [ -z "${SOAK:-}" ] || rounds=100
@@ -110,7 +110,7 @@ killed_often() {
   while [ "$KILLED" -lt "$rounds" ]; do
     "$@" >"$OUT" 2>"$ERR" &
     pid=$!
-    nap "$most"
+    random_sleep "$most"
     # The command may be a function: its program is a child of it.
     command=$(pgrep -P "$pid" -x "$name" || true)
     [ -z "$command" ] || kill -KILL "$command" 2>/dev/null || true
@@ -125,9 +125,9 @@ killed_often() {
   done
 }
 
-# stopped_when PID COMMAND…: lets a program run a few milliseconds at a time, and leaves it
+# pause_when PID COMMAND…: lets a program run a few milliseconds at a time, and leaves it
 # stopped as soon as the command answers yes, however fast either is. Answers no if it ended before.
-stopped_when() {
+pause_when() {
   local pid=$1 end=$((SECONDS + 60))
   shift
   while kill -STOP "$pid" 2>/dev/null; do
@@ -139,10 +139,10 @@ stopped_when() {
   return 1
 }
 
-check_on() { on "$1" ha-vipcheck --url https://127.0.0.1:6443/readyz --cacert "$CA" --server-name kubernetes --vip "$VIP4" "${@:2}"; }
-both_hold() { held_by "lb1 lb2"; }
+vipcheck_on() { on "$1" ha-vipcheck --url https://127.0.0.1:6443/readyz --cacert "$CA" --server-name kubernetes --vip "$VIP4" "${@:2}"; }
+both_hold_vip() { vip_held_by "lb1 lb2"; }
 
 # The balancer that holds the address, and the other one.
-holder() { holders "$VIP4" | head -1; }
-other() { [ "$1" = lb1 ] && echo lb2 || echo lb1; }
-held_by() { [ "$(holders "$VIP4" | xargs)" = "$1" ]; }
+vip_holder() { vip_holders "$VIP4" | head -1; }
+other_balancer() { [ "$1" = lb1 ] && echo lb2 || echo lb1; }
+vip_held_by() { [ "$(vip_holders "$VIP4" | xargs)" = "$1" ]; }

@@ -3,7 +3,7 @@
 [ "$(id -u)" = 0 ] || skip "root trees need root"
 uses packages
 DEBIAN=$(packages_debian) || skip "no tree of Debian"
-trap 'ended=$?; trees_gone; story_end $ended' EXIT
+trap 'ended=$?; unmount_trees; end_test $ended' EXIT
 mkdir "$WORK/trees"
 mount -t tmpfs -o mode=0755 trees "$WORK/trees"
 
@@ -14,14 +14,14 @@ tree() {
   echo "$WORK/trees/$1/root"
 }
 
-trees_gone() {
+unmount_trees() {
   local root
   for root in "$WORK"/trees/*/root; do umount -lR "$root" 2>/dev/null || true; done
   umount -l "$WORK/trees" 2>/dev/null || true
 }
 
-# inside TREE COMMAND…: runs it there, with the kernel's file systems and nothing of this machine.
-inside() { unshare --mount --pid --fork "$BASH" -c 'mount -t proc proc "$1/proc" && mount --bind /dev "$1/dev" && mount -t tmpfs shm "$1/tmp" && exec chroot "$@"' - "$@"; }
+# in_tree TREE COMMAND…: runs it there, with the kernel's file systems and nothing of this machine.
+in_tree() { unshare --mount --pid --fork "$BASH" -c 'mount -t proc proc "$1/proc" && mount --bind /dev "$1/dev" && mount -t tmpfs shm "$1/tmp" && exec chroot "$@"' - "$@"; }
 
 # contents TREE: all that is in it but our journals: sizes, bits, owners, links, and the bytes of what
 # is configured.

@@ -79,4 +79,4 @@ signal() {
 }
 
 running() { [ -n "$(processes "$1" "$2")" ]; }
-gone() { ! running "$@"; }
+not_running() { ! running "$@"; }

@@ -4,8 +4,8 @@
 # need_example NAME: sets EXAMPLES to a folder with that example, built for release. Takes it from
 # $BAREPLANE_BIN/examples if the caller has it there.
 need_example() {
-  EXAMPLES=$GIVEN_BIN/examples
-  if [ -z "$GIVEN_BIN" ] || [ ! -x "$EXAMPLES/$1" ]; then
+  EXAMPLES=$PREBUILT_BIN/examples
+  if [ -z "$PREBUILT_BIN" ] || [ ! -x "$EXAMPLES/$1" ]; then
     need_cargo
     # No --package: another selection of packages would unify features differently, and compile shared crates again.
     compile --release --example "$1" || die 3 "cannot build the example $1"

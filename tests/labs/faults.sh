@@ -4,7 +4,7 @@
 
 FAULTS=(haproxy-killed haproxy-hung host-killed carrier partition keepalived-stopped keepalived-killed keepalived-orphaned reload api-killed api-500 api-silent)
 
-holders() {
+vip_holders() {
   local node
   for node in lb1 lb2; do
     [ -z "$(ip -n "$LAB-$node" -o addr show to "$1")" ] || echo "$node"
@@ -44,7 +44,7 @@ break_node() {
     partition | api-silent) ip -n "$LAB-sw" link set "p-$node" nomaster ;;
     keepalived-stopped)
       signal "$node" keepalived TERM
-      wait_for 5 gone "$node" keepalived
+      wait_for 5 not_running "$node" keepalived
       ;;
     # The child first: when its parent dies it is told to stop as it should.
     keepalived-killed) processes "$node" keepalived | tac | xargs kill -KILL ;;
@@ -73,11 +73,11 @@ heal_node() {
   esac
 }
 
-ask_vip_for() { on cl curl -fsS -o /dev/null --max-time "$1" --cacert "$STATE/pki/ca.crt" "https://$VIP4:6443/readyz"; }
+probe_vip_within() { on cl curl -fsS -o /dev/null --max-time "$1" --cacert "$STATE/pki/ca.crt" "https://$VIP4:6443/readyz"; }
 # For who asks again and again.
-ask_vip() { ask_vip_for 0.5; }
+probe_vip() { probe_vip_within 0.5; }
 # For who asks once: a busy machine may take long, but must not refuse.
-vip_answers() { ask_vip_for 30; }
+vip_responds() { probe_vip_within 30; }
 
 # Every server as both balancers see it; a server without a check has nothing to say.
 servers_up() {
@@ -94,6 +94,6 @@ daemons_run() {
 
 # Where the pair preempts it will move again until the better one has the address.
 settled() {
-  [ "$(cat "$STATE/profile")" = ours ] || [ "$(holders "$VIP4" | xargs)" = lb1 ] || ! preempts || return 1
-  daemons_run && [ "$(holders "$VIP4" | wc -l)" = 1 ] && ask_vip && servers_up && ask_vip && ask_vip
+  [ "$(cat "$STATE/profile")" = ours ] || [ "$(vip_holders "$VIP4" | xargs)" = lb1 ] || ! preempts || return 1
+  daemons_run && [ "$(vip_holders "$VIP4" | wc -l)" = 1 ] && probe_vip && servers_up && probe_vip && probe_vip
 }

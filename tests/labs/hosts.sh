@@ -104,7 +104,7 @@ host_kubernetes() {
   mkdir -p "$root"/opt/cni "$root"/etc/{cni/net.d,kubernetes/manifests}
   ln -s /opt/kubernetes/lib/cni "$root/opt/cni/bin"
   cp "$ROOT/tests/labs/kubelet.service" "$root/usr/lib/systemd/system/kubelet.service"
-  install -m 0755 "$ROOT/tests/labs/own-kernel" "$root/usr/lib/own-kernel"
+  install -m 0755 "$ROOT/tests/labs/isolate-kernel" "$root/usr/lib/isolate-kernel"
   systemctl --quiet --root="$root" enable kubelet 2>/dev/null
   # All hosts have the machine's disk: one that is nearly full is no reason to run nothing, or to
   # throw away images that nobody can pull again.
@@ -236,8 +236,8 @@ host_pid() {
 
 host_runs() { [ -e "$STATE/$1/supervisor" ] && kill -0 "$(cat "$STATE/$1/supervisor")" 2>/dev/null; }
 host_stopped() { ! host_runs "$1"; }
-host_booted() { [[ $(on "$1" systemctl is-system-running 2>/dev/null) =~ ^(running|degraded)$ ]] && host_answers "$1"; }
-host_answers() { client ssh -F "$STATE/ssh_config" -o BatchMode=yes -o ConnectTimeout=2 "$1" true; }
+host_booted() { [[ $(on "$1" systemctl is-system-running 2>/dev/null) =~ ^(running|degraded)$ ]] && host_accepts_ssh "$1"; }
+host_accepts_ssh() { client ssh -F "$STATE/ssh_config" -o BatchMode=yes -o ConnectTimeout=2 "$1" true; }
 
 # on HOST COMMAND…: runs it there, without a network.
 on() {

@@ -6,4 +6,4 @@
 BAREPLANE_BIN=${BAREPLANE_BIN:-$CARGO_TARGET_DIR/debug}
 export PATH=$BAREPLANE_BIN:$PATH
 
-uses nodes components guide foreign ours faults
+uses nodes components guide custom bareplane faults

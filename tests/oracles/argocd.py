@@ -1,6 +1,6 @@
 """Argo CD's server, as far as it is asked about one application: argocd.py PORT FOLDER
 
-What it says was recorded from a real one (tests/judges/argocd). FOLDER/now is the application as it is, and may be
+What it says was recorded from a real one (tests/slow-oracles/argocd). FOLDER/now is the application as it is, and may be
 replaced at any time; FOLDER/busy is how many questions are refused before the next is answered; FOLDER/cut ends streams.
 """
 

@@ -7,7 +7,7 @@
 FLUENT_JS=$ORACLES_CACHE/fluent-org-logger@1.0.10
 
 need_fluent_loggers() {
-  need node=nodejs npm=npm && need_wheel FLUENT_PYTHON fluent-logger==0.11.1 fluent && judge fluent-logger . || return 1
+  need node=nodejs npm=npm && need_wheel FLUENT_PYTHON fluent-logger==0.11.1 fluent && need_go_oracle fluent-logger . || return 1
   [ ! -e "$FLUENT_JS/complete" ] || return 0
   say "installing @fluent-org/logger from npm into $FLUENT_JS"
   rm -rf "$FLUENT_JS"

@@ -12,14 +12,14 @@ export MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}
 JAVA_APP=$ROOT/tests/fixtures/java-app
 
 need_maven() {
-  [ "$(cat "$MAVEN_REPOSITORY/made-of" 2>/dev/null)" != "$(maven_made_of)" ] || return 0
+  [ "$(cat "$MAVEN_REPOSITORY/made-of" 2>/dev/null)" != "$(maven_fingerprint)" ] || return 0
   { need mvn=maven javac=default-jdk-headless && maven_fetch; } || {
     say "Maven's plugins could not be fetched"
     return 1
   }
 }
 
-maven_made_of() { sha256sum <"$JAVA_APP/pom.xml"; }
+maven_fingerprint() { sha256sum <"$JAVA_APP/pom.xml"; }
 
 # Some plugins choose what they need while they run: only a whole build fetches it all.
 maven_fetch() {
@@ -27,7 +27,7 @@ maven_fetch() {
   say "fetching Maven's plugins from Maven Central into $MAVEN_REPOSITORY (some 100 megabytes)"
   dir=$(mktemp -d) && java_app "$dir/app" &&
     quietly mvn -q -B -f "$dir/app/pom.xml" -Dmaven.repo.local="$MAVEN_REPOSITORY" verify &&
-    maven_made_of >"$MAVEN_REPOSITORY/made-of"
+    maven_fingerprint >"$MAVEN_REPOSITORY/made-of"
   local status=$?
   rm -rf "$dir"
   return $status

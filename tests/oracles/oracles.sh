@@ -5,7 +5,7 @@
 #
 #   need_wheel VARIABLE WHEEL MODULE    from PyPI
 #   need_forge VARIABLE PACKAGE…        from conda-forge
-#   judge NAME PACKAGE…                 from the Go module in tests/oracles/NAME
+#   need_go_oracle NAME PACKAGE…                 from the Go module in tests/oracles/NAME
 
 ORACLES_CACHE=$CACHE/oracles
 # The package managers' own downloads go there too, not into the home directory.
@@ -31,9 +31,9 @@ need_go() {
 # Debian's python3 comes without what makes environments.
 need_venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv; }
 
-# wheels VENV WHEEL…: from PyPI into a new environment. pip brings uv, which takes a
+# install_wheels VENV WHEEL…: from PyPI into a new environment. pip brings uv, which takes a
 # tenth of pip's time for all else.
-wheels() {
+install_wheels() {
   local uv=$ORACLES_CACHE/uv==0.12.21
   mkdir -p "$ORACLES_CACHE"
   # Judges come in the background while others want linters.
@@ -49,7 +49,7 @@ need_wheel() {
   # To look for it is quicker than to import it.
   ! "$venv/bin/python" -c 'import importlib.util, sys; sys.exit(importlib.util.find_spec(sys.argv[1]) is None)' "$3" 2>/dev/null || return 0
   say "installing $2 from PyPI into $venv"
-  wheels "$venv" "$2" >&2 || {
+  install_wheels "$venv" "$2" >&2 || {
     say "$2 could not be installed"
     rm -rf "$venv"
     return 1
@@ -109,16 +109,16 @@ need_gitlab_schema() { need_wheel CHECK_JSONSCHEMA check-jsonschema==0.39.0 chec
 
 need_cosign() { need_forge COSIGN cosign=3.0.4 && COSIGN=$COSIGN/bin/cosign; }
 
-# judge NAME PACKAGE…: the program is $ORACLES/NAME; several are in a folder of this
+# need_go_oracle NAME PACKAGE…: the program is $ORACLES/NAME; several are in a folder of this
 # name. LINK holds words for the linker, TAGS what is left out.
-judge() {
+need_go_oracle() {
   local key
   key=$(cat "$ROOT/tests/oracles/$1"/* | sha256sum | cut -c1-64)
   [ "$(cat "$ORACLES/.$1-built-from" 2>/dev/null)" != "$key" ] || return 0
-  need_go && build_judge "$@" && echo "$key" >"$ORACLES/.$1-built-from"
+  need_go && build_go_oracle "$@" && echo "$key" >"$ORACLES/.$1-built-from"
 }
 
-build_judge() (
+build_go_oracle() (
   # What the compiler has made of the standard library is good for all of them.
   # shellcheck disable=SC2030,SC2031 # a subshell of its own
   export GOCACHE=$ORACLES_CACHE/build GOMODCACHE=$ORACLES_CACHE/$1.mod GOTOOLCHAIN=local GOFLAGS=-mod=readonly CGO_ENABLED=0
@@ -134,14 +134,14 @@ build_judge() (
 )
 
 # Some gigabytes that only another version would want.
-judges_done() { rm -rf "$ORACLES_CACHE/build"; }
+remove_go_build_cache() { rm -rf "$ORACLES_CACHE/build"; }
 
 # containerd 2: Debian's newest, 2.1, does not know the configuration of today's yet. It
 # has to know its own version.
 need_containerd2() {
   local package=github.com/containerd/containerd/v2
   LINK="-X $package/version.Version=$(sed -n "s|^require $package ||p" "$ROOT/tests/oracles/containerd/go.mod")" \
-    TAGS=no_btrfs,no_devmapper,no_zfs judge containerd $package/cmd/containerd
+    TAGS=no_btrfs,no_devmapper,no_zfs need_go_oracle containerd $package/cmd/containerd
 }
 
 # sudo for test trees. Its files are unpacked into SUDO_FILES, and not installed on this machine.
@@ -151,7 +151,7 @@ need_sudo_files() {
 }
 
 # Who else judges how a system is set up: Lynis, and OpenSCAP with Debian's content.
-need_hardening_judges() {
+need_hardening_scanners() {
   need lynis=lynis oscap=openscap-scanner shellcheck=shellcheck jq=jq || return 1
   [ -e /usr/share/xml/scap/ssg/content/ssg-debian11-ds.xml ] || apt_install ssg-debian
 }

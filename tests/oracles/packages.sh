@@ -118,13 +118,13 @@ END
 }
 
 # Who judges documents: the JSON Schema of CycloneDX, the rules of SPDX.
-need_sbom_judges() {
+need_sbom_validators() {
   need_wheel CYCLONEDX_PYTHON 'cyclonedx-python-lib[json-validation]==11.12.0' cyclonedx &&
     need_wheel SPDX_PYTHON spdx-tools==0.8.3 spdx_tools && need objcopy=binutils
 }
 
-# sbom_judge cyclonedx|spdx FILE: prints what is wrong; no if anything is.
-sbom_judge() {
+# validate_sbom cyclonedx|spdx FILE: prints what is wrong; no if anything is.
+validate_sbom() {
   local python=$CYCLONEDX_PYTHON
   [ "$1" = cyclonedx ] || python=$SPDX_PYTHON
   "$python" "$ROOT/tests/oracles/sbom.py" "$@"

@@ -1,6 +1,6 @@
 """Stands in for SonarQube: sonar.py PORT TOKEN
 
-Its answers were recorded from a real one (tests/judges/sonarqube). The first request meets a server that is
+Its answers were recorded from a real one (tests/slow-oracles/sonarqube). The first request meets a server that is
 starting, the second an answer that breaks off. A task is called after what becomes of it; it is waiting and worked
 at before. The project's last analysis is a good one.
 """

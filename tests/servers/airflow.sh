@@ -16,7 +16,7 @@ need_airflow() {
   [ ! -e "$venv/airflow.db" ] || return 0
   say "installing $AIRFLOW_WHEEL from PyPI into $venv (some hundred megabytes)"
   # Each home begins with a copy of this database: making it takes as long as all else.
-  { wheels "$venv" "$AIRFLOW_WHEEL" &&
+  { install_wheels "$venv" "$AIRFLOW_WHEEL" &&
     AIRFLOW_HOME=$venv/home "$AIRFLOW/airflow" db migrate >/dev/null && mv "$venv/home/airflow.db" "$venv"; } >&2 || {
     say "Airflow could not be installed"
     rm -rf "$venv"

@@ -4,9 +4,9 @@
 #
 #   need_moto              installs it, once, into the cache
 #   amazon_up DIR          starts it; the AWS_ variables lead there, and nowhere else
-#   going_wrong WORD…      what goes wrong from now on
-#   asked FILTER           whether the filter holds for the list of requests since the last `forget`
-#   forget                 nothing was asked yet
+#   amazon_faults WORD…      what goes wrong from now on
+#   amazon_requests_match FILTER           whether the filter holds for the list of requests since the last `forget`
+#   amazon_clear_requests                 nothing was asked yet
 #   amazon_down DIR        ends it
 
 uses s3
@@ -17,20 +17,20 @@ amazon_up() {
   mkdir -p "$AMAZON"
   # Four images take moto no time, its own seconds.
   export MOTO_AMIS_PATH=$ROOT/tests/oracles/amazon/images.json
-  s3_begin "$1"
+  s3_start "$1"
   port=$(free_port)
   "$MOTO" "$ROOT/tests/oracles/amazon" "$port" "${S3#http://}" "$AMAZON" >"$1/amazon.log" 2>&1 &
   echo $! >"$1/amazon.pid"
   # No file of this user, and no service of this machine, says who asks.
   export AWS_ENDPOINT_URL=http://127.0.0.1:$port AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
-  s3_answers "$AWS_ENDPOINT_URL/-/up" && s3_answers "$S3" || return
-  forget
+  s3_wait "$AWS_ENDPOINT_URL/-/up" && s3_wait "$S3" || return
+  amazon_clear_requests
 }
 
-going_wrong() { echo "$*" >"$AMAZON/mode"; }
-forget() { : >"$AMAZON/log"; }
+amazon_faults() { echo "$*" >"$AMAZON/mode"; }
+amazon_clear_requests() { : >"$AMAZON/log"; }
 
-asked() {
+amazon_requests_match() {
   jq -es "$1" "$AMAZON/log" >/dev/null || {
     say "nobody asked so: $1"
     jq -c . "$AMAZON/log" | cut -c1-500 | tail -5 >&2

@@ -22,7 +22,7 @@ need_argocd_crds() {
   say "fetching Argo CD's definitions into $ARGOCD"
   { source=$(argocd_module github.com/argoproj/argo-cd/v3) && rm -rf "${ARGOCD:?}"/{hack,manifests} && mkdir "$ARGOCD/hack" &&
     cp -r "$source/manifests" "$ARGOCD" && cp "$source"/hack/{git-verify,gpg}-wrapper.sh "$ARGOCD/hack" &&
-    argocd_forget && chmod -R u+w "$ARGOCD" && touch "$ARGOCD/complete"; } || {
+    argocd_remove_modules && chmod -R u+w "$ARGOCD" && touch "$ARGOCD/complete"; } || {
     say "Argo CD's definitions could not be fetched"
     return 1
   }
@@ -47,7 +47,7 @@ build_argocd() (
     cd "$work/source" &&
     nice -n 19 "$GO" build -ldflags "-s -w -X github.com/argoproj/argo-cd/v3/common.version=$ARGOCD_VERSION" -o "$ARGOCD/argocd.new" ./cmd &&
     mv "$ARGOCD/argocd.new" "$ARGOCD/argocd" || exit 1
-  argocd_forget && rm -rf "$work"
+  argocd_remove_modules && rm -rf "$work"
 )
 
 # argocd_module PATH: where its source is.
@@ -56,7 +56,7 @@ argocd_module() (
 )
 
 # Some gigabytes that only another version would want; Go makes them read-only.
-argocd_forget() { chmod -R u+w "$ARGOCD/modules" && rm -rf "$ARGOCD/modules"; }
+argocd_remove_modules() { chmod -R u+w "$ARGOCD/modules" && rm -rf "$ARGOCD/modules"; }
 
 # (The context has to name the namespace; the name of the program decides what it is.)
 argocd_up() {

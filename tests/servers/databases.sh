@@ -34,8 +34,8 @@ as_user() {
   if [ "$(id -u)" = 0 ]; then (cd / && exec runuser -u "$user" -- "$@"); else "$@"; fi
 }
 
-# database_folder DIR USER: a folder of this user, with a certificate of 127.0.0.1.
-database_folder() {
+# database_dir DIR USER: a folder of this user, with a certificate of 127.0.0.1.
+database_dir() {
   local dir=$1 user=$2 tls=$1/tls
   mkdir -p "$tls"
   chmod a+x "$(dirname "$dir")"
@@ -54,7 +54,7 @@ database_folder() {
 postgres_up() {
   local dir=$1 setting
   shift
-  database_folder "$dir" postgres
+  database_dir "$dir" postgres
   as_user postgres "$(postgres_bin)/initdb" -D "$dir/data" -A trust -U postgres -E UTF8 --locale=C.UTF-8 >"$dir/log" 2>&1
   cat >"$dir/data/pg_hba.conf" <<'END'
 local all all trust
@@ -79,7 +79,7 @@ postgres_do() { psql -X -q -v ON_ERROR_STOP=1 -h "$(realpath "$1")" -p "$(cat "$
 mariadb_up() {
   local dir=$1
   shift
-  database_folder "$dir" mysql
+  database_dir "$dir" mysql
   as_user mysql mariadb-install-db --no-defaults --datadir="$dir/data" --auth-root-authentication-method=normal >"$dir/log" 2>&1
   printf '%s\n' "$@" >"$dir/flags"
   mariadb_start "$dir"
@@ -94,10 +94,10 @@ mariadb_start() {
     --socket="$dir/s.sock" --pid-file="$dir/pid" --log-bin=bin --binlog-format=ROW --binlog-row-image=FULL \
     --binlog-row-metadata=FULL --server-id=1 --skip-name-resolve --innodb-flush-log-at-trx-commit=0 \
     --ssl-cert="$dir/tls/server.crt" --ssl-key="$dir/tls/server.key" --ssl-ca="$dir/tls/ca.crt" "${flags[@]}" >>"$dir/log" 2>&1 &
-  mariadb_answers "$dir"
+  mariadb_wait "$dir"
 }
 
-mariadb_answers() {
+mariadb_wait() {
   wait_for 60 mariadb_do "$1" -e 'SELECT 1' || {
     tail -5 "$1/log" >&2
     return 1
@@ -123,7 +123,7 @@ mysql_up() {
   "${mysqld[@]}" --initialize-insecure >"$dir/log" 2>&1
   "${mysqld[@]}" --port="$(cat "$dir/port")" --bind-address=127.0.0.1 --socket="$dir/s.sock" --pid-file="$dir/pid" --mysqlx=OFF \
     --log-bin=bin --server-id=1 --gtid-mode=ON --enforce-gtid-consistency --max-allowed-packet=4M >>"$dir/log" 2>&1 &
-  mariadb_answers "$dir"
+  mariadb_wait "$dir"
   mariadb_do "$dir" -e "CREATE DATABASE shop CHARACTER SET utf8mb4; CREATE USER app@'127.0.0.1' IDENTIFIED BY 'app-secret';
     GRANT ALL ON shop.* TO app@'127.0.0.1'; GRANT REPLICATION SLAVE, REPLICATION CLIENT, RELOAD ON *.* TO app@'127.0.0.1'"
 }

@@ -48,7 +48,7 @@ elastic_java() { dirname "$(dirname "$(readlink -f "$(command -v java)")")"; }
 # write to logs-* alone, have the password elastic-secret.
 elastic_up() {
   local dir=$1/elastic settings=$1/elastic/config/elasticsearch.yml setting
-  database_folder "$dir" "$ELASTIC_USER"
+  database_dir "$dir" "$ELASTIC_USER"
   mkdir "$dir"/{data,logs,tmp}
   cp -r "$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION/config" "$dir/config"
   # Links take no time; to another disk there are none.

@@ -11,7 +11,7 @@
 # In the folder: pki/{ca.crt,client.crt,client.key,…}, endpoints, and of each
 # member NAME.env, NAME.log, NAME.pid and its data.
 
-etcd_needs() { need etcd=etcd-server etcdctl=etcd-client openssl=openssl jq=jq curl=curl; }
+need_etcd() { need etcd=etcd-server etcdctl=etcd-client openssl=openssl jq=jq curl=curl; }
 
 # A CA, and one certificate for servers and clients alike, as kubeadm's peers have.
 etcd_pki() {
@@ -31,8 +31,8 @@ etcd_certificate() {
     -extfile <(printf 'basicConstraints=critical,CA:FALSE\n%s\n' "$3") -out "$1/$2.crt" 2>/dev/null
 }
 
-# etcd_describe DIR NAME CLIENT_URL PEER_URL: what its process is started with.
-etcd_describe() {
+# etcd_configure DIR NAME CLIENT_URL PEER_URL: what its process is started with.
+etcd_configure() {
   local pki=$1/pki
   cat >"$1/$2.env" <<END
 ETCD_NAME=$2
@@ -69,14 +69,14 @@ etcd_up() {
   mkdir -p "$dir"
   etcd_pki "$dir"
   for n in $(seq "$count"); do
-    etcd_describe "$dir" "m$n" "https://127.0.0.1:$((port + 10 * n))" "https://127.0.0.1:$((port + 10 * n + 1))"
+    etcd_configure "$dir" "m$n" "https://127.0.0.1:$((port + 10 * n))" "https://127.0.0.1:$((port + 10 * n + 1))"
     urls+=("m$n=$(etcd_peer_url "$dir" "m$n")")
   done
-  etcd_together "$dir" "$count" "$(IFS=,; echo "${urls[*]}")" "$@"
+  etcd_bootstrap "$dir" "$count" "$(IFS=,; echo "${urls[*]}")" "$@"
 }
 
-# etcd_together DIR COUNT INITIAL_CLUSTER [FLAG…]: the described members, for the first time.
-etcd_together() {
+# etcd_bootstrap DIR COUNT INITIAL_CLUSTER [FLAG…]: the described members, for the first time.
+etcd_bootstrap() {
   local dir=$1 count=$2 initial=$3 n
   shift 3
   for n in $(seq "$count"); do

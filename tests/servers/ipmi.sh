@@ -2,7 +2,7 @@
 # Machines with IPMI on loopback: a real simulator, and a controller that misbehaves.
 #
 #   ipmi_up DIR [TEMPERATURES]    ipmi_sim (OpenIPMI), with so many more sensors; $IPMI is its address
-#   ipmi_odd_up DIR [FAULT…]      tests/oracles/ipmi_controller.py, which names the faults; $ODD is its
+#   ipmi_faulty_up DIR [FAULT…]      tests/oracles/ipmi_controller.py, which names the faults; $FAULTY_IPMI is its
 #                                 address, DIR/sessions how many sessions are open there
 #   ipmi_tool ADDRESS WORD…       ipmitool, as its user `monitor`; CIPHER is the suite, 3 if none is named
 #   ipmi_port                     a port for datagrams that nobody has
@@ -21,10 +21,10 @@ ipmi_up() {
   wait_for 60 ipmi_tool "$IPMI" mc info || die 3 "ipmi_sim does not answer: $(tail -5 "$1/sim/log")"
 }
 
-ipmi_odd_up() {
+ipmi_faulty_up() {
   local port
   port=$(ipmi_port)
-  ODD=127.0.0.1:$port
+  FAULTY_IPMI=127.0.0.1:$port
   # Those before it may still count.
   ln -sfn "sessions-$port" "$1/sessions"
   python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/odd.log" 2>&1 </dev/null &

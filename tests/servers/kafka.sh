@@ -119,7 +119,7 @@ END
 }
 
 kafka_up() {
-  local dir=$1 count=${2:-1} n voters=() brokers=() KAFKA_TAKEN=()
+  local dir=$1 count=${2:-1} n voters=() brokers=() KAFKA_USED_PORTS=()
   mkdir -p "$dir"
   for n in $(seq "$count"); do
     kafka_port && voters+=("$n=127.0.0.1:$KAFKA_PORT")
@@ -158,9 +158,9 @@ kafka_is_empty() { [ -z "$(kafka_user_topics)" ]; }
 kafka_port() {
   for _ in $(seq 100); do
     KAFKA_PORT=$((20000 + RANDOM % 10000))
-    [[ " ${KAFKA_TAKEN[*]} " != *" $KAFKA_PORT "* ]] || continue
-    ! listens "$KAFKA_PORT" || continue
-    KAFKA_TAKEN+=("$KAFKA_PORT")
+    [[ " ${KAFKA_USED_PORTS[*]} " != *" $KAFKA_PORT "* ]] || continue
+    ! is_listening "$KAFKA_PORT" || continue
+    KAFKA_USED_PORTS+=("$KAFKA_PORT")
     return 0
   done
   return 1
@@ -205,11 +205,11 @@ kafka_admin() { python3 "$ROOT/tests/servers/kafka_admin.py" "${KAFKA%%,*}" "$@"
 kafka_topic() {
   local broker
   kafka_admin create "$1" "$2" || return 1
-  for broker in ${KAFKA//,/ }; do wait_for 30 kafka_knows "$broker" "$1" "$2" || return 1; done
+  for broker in ${KAFKA//,/ }; do wait_for 30 kafka_has_leaders "$broker" "$1" "$2" || return 1; done
 }
 
-# kafka_knows BROKER TOPIC PARTITIONS: it has been told who leads each of them.
-kafka_knows() {
+# kafka_has_leaders BROKER TOPIC PARTITIONS: it has been told who leads each of them.
+kafka_has_leaders() {
   kcat -b "$1" -L -J -t "$2" -m 5 | jq -e ".topics[0].partitions | length == $3 and all(.leader >= 0)"
 }
 

@@ -25,7 +25,7 @@ need_cluster_hosts() (
 need_node_images() {
   local work=$IMAGES/work
   [ ! -e "$IMAGES/complete" ] || return 0
-  need cc=build-essential jq=jq && need_kubernetes && judge etcd go.etcd.io/etcd/server/v3 && judge coredns . || return 1
+  need cc=build-essential jq=jq && need_kubernetes && need_go_oracle etcd go.etcd.io/etcd/server/v3 && need_go_oracle coredns . || return 1
   say "making the images of Kubernetes, once, in $IMAGES"
   rm -rf "$IMAGES"
   mkdir -p "$IMAGES/containerd" "$work"/{archive,layer/{tmp,usr/{lib,lib64,sbin,bin}}}

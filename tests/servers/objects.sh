@@ -4,10 +4,10 @@
 # else is the work of the real controllers.
 #
 #   api METHOD PATH [BODY]          the API as an administrator, from API_DIR at API_PORT
-#   node_joins NAME IP [control]    a node, ready
-#   node_reports NAME JQ            changes its status
-#   node_lives NAME [SECONDS]       renews its lease, so long ago
-#   pods_run [SELECTOR [STATUS]]    every pod gets a node and is ready (True) or not (False)
+#   create_node NAME IP [control]    a node, ready
+#   patch_node_status NAME JQ            changes its status
+#   renew_node_lease NAME [SECONDS]       renews its lease, so long ago
+#   mark_pods_running [SELECTOR [STATUS]]    every pod gets a node and is ready (True) or not (False)
 
 # What the server says goes to standard output; no if it says no.
 api() {
@@ -24,33 +24,33 @@ api_certificate() {
   done >"$API_DIR/pki/admin.pem")
 }
 
-node_joins() {
+create_node() {
   local labels='{}' taints='[]'
   if [ "${3:-}" = control ]; then
     labels='{"node-role.kubernetes.io/control-plane":""}'
     taints='[{"key":"node-role.kubernetes.io/control-plane","effect":"NoSchedule"}]'
   fi
   api POST /api/v1/nodes "{\"metadata\":{\"name\":\"$1\",\"labels\":$labels},\"spec\":{\"taints\":$taints}}" >/dev/null
-  node_reports "$1" ".addresses = [{type: \"InternalIP\", address: \"$2\"}, {type: \"Hostname\", address: \"$1\"}]
+  patch_node_status "$1" ".addresses = [{type: \"InternalIP\", address: \"$2\"}, {type: \"Hostname\", address: \"$1\"}]
     | .conditions = [{type: \"Ready\", status: \"True\", reason: \"KubeletReady\", message: \"\"}]
     | .nodeInfo.kubeletVersion = \"v$KUBERNETES_VERSION\""
-  node_lives "$1"
+  renew_node_lease "$1"
 }
 
-node_reports() {
+patch_node_status() {
   local status
   status=$(api GET "/api/v1/nodes/$1" | jq -c ".status | $2")
   api PATCH "/api/v1/nodes/$1/status" "{\"status\":$status}" >/dev/null
 }
 
-node_lives() {
+renew_node_lease() {
   local leases=/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases when
   when=$(date -u -d "${2:-0} seconds ago" +%Y-%m-%dT%H:%M:%S.%6NZ)
   api PATCH "$leases/$1" "{\"spec\":{\"renewTime\":\"$when\"}}" >/dev/null 2>&1 ||
     api POST "$leases" "{\"metadata\":{\"name\":\"$1\"},\"spec\":{\"holderIdentity\":\"$1\",\"leaseDurationSeconds\":40,\"renewTime\":\"$when\"}}" >/dev/null
 }
 
-pods_run() {
+mark_pods_running() {
   local pods namespace name node address number=1 ready=${2:-True} nodes spare
   pods=$(api GET "/api/v1/pods?labelSelector=${1:-}" | jq -c '.items[]')
   read -ra nodes <<<"$(api GET /api/v1/nodes | jq -j '.items[] | select(.spec.unschedulable | not).metadata.name + " "')"
@@ -81,7 +81,7 @@ kubelets() {
       api GET "/api/v1/pods?fieldSelector=spec.nodeName%3D$node" | jq -r '.items[] | select(.metadata.deletionTimestamp) | "\(.metadata.namespace)/pods/\(.metadata.name)"' |
         while read -r pod; do api DELETE "/api/v1/namespaces/$pod" '{"gracePeriodSeconds":0}' >/dev/null; done
     done
-    pods_run ''
+    mark_pods_running ''
     sleep 0.3
   done 2>/dev/null || true
 }

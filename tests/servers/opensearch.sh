@@ -61,7 +61,7 @@ END
 # opensearch_up DIR [SETTING…]: as elastic_up, with the same users and password.
 opensearch_up() {
   local dir=$1/opensearch setting
-  database_folder "$dir" "$ELASTIC_USER"
+  database_dir "$dir" "$ELASTIC_USER"
   mkdir "$dir"/{data,logs,tmp}
   cp -r "$OPENSEARCH_HOME/opensearch-$OPENSEARCH_VERSION/config" "$dir/config"
   # Links take no time; to another disk there are none.

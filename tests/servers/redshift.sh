@@ -4,8 +4,8 @@
 # the stand-in for S3 (databases.sh and s3.sh are needed, and running):
 #
 #   redshift_up DIR PG      starts it; AWS_ENDPOINT_URL_REDSHIFT_DATA is its URL
-#   redshift_fails DIR MODE…  what goes wrong next; nothing if there is none
-#   redshift_asked DIR      how many batches were run
+#   redshift_faults DIR MODE…  what goes wrong next; nothing if there is none
+#   redshift_batch_count DIR      how many batches were run
 #   redshift_down DIR
 
 redshift_up() {
@@ -27,14 +27,14 @@ END
   PGHOST=$(realpath "$2") PGPORT=$(cat "$2/port") PGUSER=app PGDATABASE=postgres \
     "$DUCKDB" "$ROOT/tests/oracles/redshift_data.py" "$port" "$S3" "$dir" >"$dir/out" 2>&1 &
   echo $! >"$dir/pid"
-  s3_answers "$AWS_ENDPOINT_URL_REDSHIFT_DATA"
+  s3_wait "$AWS_ENDPOINT_URL_REDSHIFT_DATA"
 }
 
-redshift_fails() {
+redshift_faults() {
   echo "${*:2}" >"$1/redshift/mode"
 }
 
-redshift_asked() { jq -s 'map(select(.batch > 1)) | length' "$1/redshift/log"; }
+redshift_batch_count() { jq -s 'map(select(.batch > 1)) | length' "$1/redshift/log"; }
 
 redshift_down() {
   [ -e "$1/redshift/pid" ] || return 0

@@ -26,7 +26,7 @@ need_registry() {
 }
 
 # What Debian does not have is built once, from tests/oracles, into the cache.
-need_olareg() { judge olareg github.com/olareg/olareg/cmd/olareg; }
+need_olareg() { need_go_oracle olareg github.com/olareg/olareg/cmd/olareg; }
 
 # registry_serve DIR NAME PORT SETTINGS: Debian's registry.
 registry_serve() {
@@ -49,7 +49,7 @@ registry_up() {
   registry_serve "$1" closed "$port" "
 http: {addr: '$REGISTRY', host: 'https://$REGISTRY', secret: any, tls: {certificate: $1/server.crt, key: $1/server.key}}
 auth: {htpasswd: {realm: tests, path: $1/htpasswd}}"
-  registry_answers --cacert "$1/ca.crt" "https://$REGISTRY/v2/"
+  registry_wait --cacert "$1/ca.crt" "https://$REGISTRY/v2/"
 }
 
 # registry_login DIR HOST: makes the password that is good there, in the files of both sides.
@@ -80,7 +80,7 @@ registry_plain() {
   port=$(free_port)
   PLAIN_REGISTRY=127.0.0.1:$port
   registry_serve "$1" open "$port" "http: {addr: '$PLAIN_REGISTRY', secret: any}"
-  registry_answers "http://$PLAIN_REGISTRY/v2/"
+  registry_wait "http://$PLAIN_REGISTRY/v2/"
 }
 
 registry_modern() {
@@ -94,7 +94,7 @@ registry_modern() {
   "$ORACLES/olareg" serve --addr 127.0.0.1 --port "$port" --dir "$1/modern" --api-delete --auth-token-opaque "$1/modern.yml" \
     --external-url "http://$MODERN_REGISTRY" >"$1/modern.log" 2>&1 &
   echo $! >"$1/modern.registry-pid"
-  registry_answers "http://$MODERN_REGISTRY/v2/"
+  registry_wait "http://$MODERN_REGISTRY/v2/"
 }
 
 registry_cut() {
@@ -103,11 +103,11 @@ registry_cut() {
   CUT_REGISTRY=127.0.0.1:$port
   python3 "$ROOT/tests/oracles/cut.py" "$port" "$2" "$3" "$4" >"$1/cut.log" 2>&1 &
   echo $! >"$1/cut.registry-pid"
-  registry_answers "http://$CUT_REGISTRY/v2/"
+  registry_wait "http://$CUT_REGISTRY/v2/"
 }
 
-# registry_answers WORD…: waits until curl gets any answer, half a minute.
-registry_answers() {
+# registry_wait WORD…: waits until curl gets any answer, half a minute.
+registry_wait() {
   wait_for 30 curl -s -o /dev/null --max-time 1 "$@" || {
     say "no registry answers: curl $*"
     return 1
@@ -145,7 +145,7 @@ docker_down() {
   wait_for 10 test ! -e "$1/docker.pid"
 }
 
-need_buildkit() { need runc=runc && judge buildkit github.com/moby/buildkit/cmd/{buildctl,buildkitd}; }
+need_buildkit() { need runc=runc && need_go_oracle buildkit github.com/moby/buildkit/cmd/{buildctl,buildkitd}; }
 
 buildkit_up() {
   export BUILDKIT_HOST=unix://$1/buildkit.sock

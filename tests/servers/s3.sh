@@ -13,17 +13,17 @@
 
 need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.5' moto; }
 
-# s3_answers URL: waits until it does, half a minute.
-s3_answers() {
+# s3_wait URL: waits until it does, half a minute.
+s3_wait() {
   wait_for 30 curl -s -o /dev/null --max-time 1 "$1" || {
     say "nobody answers at $1"
     return 1
   }
 }
 
-s3_up() { s3_begin "$1" && s3_answers "$S3"; }
+s3_up() { s3_start "$1" && s3_wait "$S3"; }
 
-s3_begin() {
+s3_start() {
   local port
   port=$(free_port)
   S3=http://127.0.0.1:$port
@@ -57,7 +57,7 @@ s3_faults() {
   S3_FAULTS=http://127.0.0.1:$port
   python3 "$ROOT/tests/oracles/s3_faults.py" "$port" "${S3#http://}" "$2" >"$1/faults.log" 2>&1 &
   echo $! >"$1/faults.pid"
-  s3_answers "$S3_FAULTS/-/up"
+  s3_wait "$S3_FAULTS/-/up"
 }
 
 s3_down() {

@@ -25,7 +25,7 @@ need_spark() {
 
 # What Spark itself brings is not brought twice.
 spark_install() {
-  wheels "$1" "$SPARK_WHEEL" || return 1
+  install_wheels "$1" "$SPARK_WHEEL" || return 1
   rm -rf "$2" && mkdir -p "$2" || return 1
   cat >"$2/pom.xml" <<END
 <project xmlns="http://maven.apache.org/POM/4.0.0">

@@ -27,12 +27,12 @@ redis_up() {
   free_port >"$dir/redis.port"
   redis-server --port "$(cat "$dir/redis.port")" --bind 127.0.0.1 --save '' --dir "$dir" "$@" >"$dir/redis.log" 2>&1 &
   echo $! >"$dir/redis.pid"
-  wait_for 30 redis_answers "$dir" || {
+  wait_for 30 redis_responds "$dir" || {
     tail -5 "$dir/redis.log" >&2
     return 1
   }
 }
-redis_answers() { redis_do "$1" PING | grep -E 'PONG|NOAUTH'; }
+redis_responds() { redis_do "$1" PING | grep -E 'PONG|NOAUTH'; }
 redis_do() { redis-cli -p "$(cat "$1/redis.port")" "${@:2}"; }
 redis_down() {
   [ -e "$1/redis.pid" ] || return 0
@@ -46,7 +46,7 @@ need_mongodb() { need_forge MONGODB mongodb=8.0.23 && need_wheel PYMONGO pymongo
 mongodb_up() {
   local dir=$1/mongo url
   rm -rf "$dir"
-  database_folder "$dir" "$(id -un)"
+  database_dir "$dir" "$(id -un)"
   mkdir "$dir/data"
   mongodb_start "$dir"
   [ "${2:-}" = secure ] || return 0
@@ -62,7 +62,7 @@ pymongo.MongoClient(sys.argv[1]).shop.command("createUser", "app", pwd="app-secr
 mongodb_start() {
   "$MONGODB/bin/mongod" --port "$(cat "$1/port")" --bind_ip 127.0.0.1 --nounixsocket --dbpath "$1/data" "${@:2}" >>"$1/log" 2>&1 &
   echo $! >"$1/pid"
-  wait_for 30 listens "$(cat "$1/port")" || {
+  wait_for 30 is_listening "$(cat "$1/port")" || {
     tail -5 "$1/log" >&2
     return 1
   }
@@ -82,8 +82,8 @@ random.seed(7)
 count, keys = map(int, sys.argv[1:])
 for offset in range(count):
     row = {"id": f"k{random.randrange(keys)}", "v": offset, "note": "x" * random.randrange(100)}
-    gone = random.random() < 0.1
-    print(json.dumps({"record": "message", "topic": "P", "partition": 0, "offset": offset, "key": row["id"], "value": None if gone else row}))
+    deleted = random.random() < 0.1
+    print(json.dumps({"record": "message", "topic": "P", "partition": 0, "offset": offset, "key": row["id"], "value": None if deleted else row}))
 END
   jq -rs 'reduce .[] as $m ({}; .[$m.key] = $m.value) | .[] | select(.) | tojson' many | jq -Sc . | LC_ALL=C sort >want
 }

@@ -79,7 +79,7 @@ zabbix_load() {
 
 zabbix_database() {
   local db=$1/db
-  database_folder "$db" postgres
+  database_dir "$db" postgres
   tar -C "$db" -xf "$ZABBIX_CACHE/$2/database.tar"
   # The last line counts.
   printf "port = %s\nunix_socket_directories = '%s'\nssl = off\n" "$(cat "$db/port")" "$db" >>"$db/data/postgresql.conf"
@@ -102,7 +102,7 @@ zabbix_server() {
 # It takes no port above 32767, where the system's free ones are.
 zabbix_port() {
   local port
-  while port=$(shuf -n 1 -i 20000-32000) && listens "$port"; do :; done
+  while port=$(shuf -n 1 -i 20000-32000) && is_listening "$port"; do :; done
   echo "$port"
 }
 
@@ -137,12 +137,12 @@ END
     -d post_max_size=16M -d memory_limit=256M -d date.timezone=UTC -S "127.0.0.1:$port" \
     -t "$ZABBIX_CACHE/$version/usr/share/zabbix" >"$dir/ui.log" 2>&1 </dev/null &
   echo $! >"$dir/ui.job"
-  wait_for 30 listens "$port"
+  wait_for 30 is_listening "$port"
 }
 
 zabbix_up() {
   mkdir -p "$1"
-  if zabbix_database "$1" "$2" && zabbix_server "$@" && zabbix_ui "$1" "$2" && wait_for 60 listens "$(cat "$1/port")"; then
+  if zabbix_database "$1" "$2" && zabbix_server "$@" && zabbix_ui "$1" "$2" && wait_for 60 is_listening "$(cat "$1/port")"; then
     return 0
   fi
   tail -n 5 "$1/server.out" "$1/server.log" "$1/ui.log" >&2
@@ -159,11 +159,11 @@ zabbix_do() {
   local dir=$1 url token method=$2 params=${3:-\{\}}
   url=$(cat "$dir/url")/api_jsonrpc.php
   # 6.0 knows both names of the member, 7.0 one.
-  [ -s "$dir/token" ] || zabbix_ask "$url" user.login '{"username":"Admin","password":"'$ZABBIX_PASSWORD'"}' | jq -r . >"$dir/token"
+  [ -s "$dir/token" ] || zabbix_rpc "$url" user.login '{"username":"Admin","password":"'$ZABBIX_PASSWORD'"}' | jq -r . >"$dir/token"
   token=$(cat "$dir/token")
-  zabbix_ask "$url" "$method" "$params" "$token"
+  zabbix_rpc "$url" "$method" "$params" "$token"
 }
-zabbix_ask() {
+zabbix_rpc() {
   jq -nc --arg method "$2" --argjson params "$3" --arg auth "${4:-}" \
     '{jsonrpc: "2.0", id: 1, $method, $params} + if $auth == "" then {} else {$auth} end' |
     curl -sS -H 'Content-Type: application/json-rpc' --data-binary @- "$1" |

@@ -41,29 +41,29 @@ deploy() {
   ami-deploy "$verb" --image "$image" --template web --group green --group blue "$@"
 }
 
-forget
+amazon_clear_requests
 expect 1 deploy plan "$new" --refresh
-says 'map(.target) == ["template/web", "group/blue", "group/green", "machines/blue", "machines/green"]'
-asked 'all(.operation | startswith("Describe"))'
+assert_records 'map(.target) == ["template/web", "group/blue", "group/green", "machines/blue", "machines/green"]'
+amazon_requests_match 'all(.operation | startswith("Describe"))'
 expect 1 deploy plan "$arm"
-says 'map("\(.check) \(.want)") == ["image-architecture x86_64"]'
+assert_records 'map("\(.check) \(.want)") == ["image-architecture x86_64"]'
 expect 1 deploy plan ami-0000000000000000f
-says 'map(.check) == ["image-usable"]'
+assert_records 'map(.check) == ["image-usable"]'
 expect 2 ami-deploy plan --image "$new" --template web --group red
-complains "looking for the group red: none found"
+assert_stderr "looking for the group red: none found"
 proved "plan shows all that would change, and an image of another architecture or none at all is refused"
 
-going_wrong CreateLaunchTemplateVersion:throttled StartInstanceRefresh:throttled
+amazon_faults CreateLaunchTemplateVersion:throttled StartInstanceRefresh:throttled
 expect 0 deploy apply "$new" --refresh --journal undo
 aws state >state.json
 jq -e '.default == [2] and .groups == {green: "$Default", blue: "2"}' state.json >/dev/null || fail "$(cat state.json)"
 # AWS takes all else from the source, which moto does not.
-asked "map(select(.operation == \"CreateLaunchTemplateVersion\").input | {SourceVersion, LaunchTemplateData}) | unique
+amazon_requests_match "map(select(.operation == \"CreateLaunchTemplateVersion\").input | {SourceVersion, LaunchTemplateData}) | unique
   == [{SourceVersion: \"1\", LaunchTemplateData: {ImageId: \"$new\"}}]"
 expect 0 deploy apply "$new" --refresh --journal undo
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 deploy status "$new"
-says 'map(select(.check == "machines").current) | all(startswith("2 of 2 run") and endswith("refresh Successful at 100 %"))'
+assert_records 'map(select(.check == "machines").current) | all(startswith("2 of 2 run") and endswith("refresh Successful at 100 %"))'
 proved "a version that differs in the image alone is the default, the pinned group names it, and a second apply does nothing"
 
 expect 0 ami-deploy undo --journal undo
@@ -73,25 +73,25 @@ proved "undo brings templates, groups and machines back"
 
 touch "$AMAZON/refreshes"
 expect 1 deploy apply "$new" --refresh --journal undo
-says 'map(select(.record == "finding" and .status == "fail").current) == ["refresh Failed at 66 %: Timed out waiting for instances to be healthy"]'
+assert_records 'map(select(.record == "finding" and .status == "fail").current) == ["refresh Failed at 66 %: Timed out waiting for instances to be healthy"]'
 expect 0 ami-deploy undo --journal undo
 proved "a refresh that fails is told, and can be undone"
 
 aws refresh
 expect 1 deploy status "$old"
-says 'map(select(.status == "fail").target) == ["blue"]'
+assert_records 'map(select(.status == "fail").target) == ["blue"]'
 expect 1 deploy plan "$old" --refresh
-says 'map(.target) == ["machines/blue"]'
+assert_records 'map(.target) == ["machines/blue"]'
 expect 0 deploy apply "$old" --refresh --journal undo
 proved "while a refresh runs nothing is done, even if all machines have the image"
 
 expect 0 deploy apply "$new" --journal undo
 expect 0 deploy apply "$new" --refresh --journal refreshed
 expect 1 ami-deploy undo --journal refreshed
-says 'length == 2 and all(.current | test("only replaced machines"))'
+assert_records 'length == 2 and all(.current | test("only replaced machines"))'
 proved "undo does not claim to revert a refresh whose template stays"
 
 aws edit
 expect 1 ami-deploy undo --journal undo
-says '.[0].error == "changed-since"'
+assert_records '.[0].error == "changed-since"'
 proved "undo does not drop the settings of a later version"

@@ -6,20 +6,20 @@
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/amazon.sh
 . "$ROOT/tests/e2e/amazon.sh"
-trap 'status=$?; kill "${ROLES_PID:-}" 2>/dev/null || true; amazon_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kill "${ROLES_PID:-}" 2>/dev/null || true; amazon_down "$WORK"; end_test $status' EXIT
 port=$(free_port)
 python3 "$ROOT/tests/oracles/aws_roles.py" "$port" "$WORK/roles" &
 ROLES_PID=$!
-within 20 listens "$port"
+within 20 is_listening "$port"
 ROLES=http://127.0.0.1:$port
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_REGION AWS_DEFAULT_REGION
 
 look() { env "$@" ssm-params export --prefix /base; }
 
 expect 2 look AWS_REGION=eu-west-1
-complains "none found"
+assert_stderr "none found"
 expect 2 look AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b
-complains "--region NAME"
+assert_stderr "--region NAME"
 
 cat >config <<'END'
 [profile base]
@@ -37,24 +37,24 @@ external_id = shop
 region = eu-west-1
 sso_session = people
 END
-forget
+amazon_clear_requests
 expect 0 look AWS_CONFIG_FILE=config AWS_PROFILE=base
 expect 0 look AWS_CONFIG_FILE=config AWS_PROFILE=builder
-asked 'map(select(.operation == "AssumeRole").input) | length == 1 and .[0].ExternalId == "shop"'
+amazon_requests_match 'map(select(.operation == "AssumeRole").input) | length == 1 and .[0].ExternalId == "shop"'
 expect 2 look AWS_CONFIG_FILE=config AWS_PROFILE=person
-complains "export-credentials --profile person"
+assert_stderr "export-credentials --profile person"
 expect 2 look AWS_CONFIG_FILE=config AWS_PROFILE=nobody
-complains "no profile nobody"
+assert_stderr "no profile nobody"
 echo pods-token-of-the-tests >token
 expect 0 look AWS_REGION=eu-west-1 AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=arn:aws:iam::123456789012:role/pod
-asked 'any(.operation == "AssumeRoleWithWebIdentity" and .input.WebIdentityToken == "pods-token-of-the-tests")'
+amazon_requests_match 'any(.operation == "AssumeRoleWithWebIdentity" and .input.WebIdentityToken == "pods-token-of-the-tests")'
 proved "a profile's keys, a role it takes, and a pod's"
 
 expect 0 look AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=token-of-the-tests
 expect 2 look AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=other
 [ "$(cat roles)" = "GET /container" ] || fail "$(cat roles)"
 rm roles
-going_wrong DescribeParameters:expired
+amazon_faults DescribeParameters:expired
 expect 0 look AWS_EC2_METADATA_DISABLED=false AWS_EC2_METADATA_SERVICE_ENDPOINT="$ROLES"
 [ "$(grep -c /builder roles)" = 2 ] || fail "an expired session was not renewed: $(cat roles)"
 grep -q placement/region roles || fail "$(cat roles)"

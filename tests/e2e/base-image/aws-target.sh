@@ -13,8 +13,8 @@ undo() { params undo --journal journal "$@"; }
 # refused TEXT OPTION…: undo complains so, and changes nothing.
 refused() {
   expect 1 undo "${@:2}"
-  says '.[0].error == "other-target"'
-  complains "$1"
+  assert_records '.[0].error == "other-target"'
+  assert_stderr "$1"
   expect 0 params check web.yaml "${@:2}"
 }
 
@@ -24,18 +24,18 @@ expect 0 apply --region eu-west-1 web.yaml
 refused "region eu-west-1, not account 123456789012"
 AWS_ACCESS_KEY_ID=account-210987654321 refused "not account 210987654321" --region eu-west-1
 refused "endpoint $S3" --region eu-west-1 --endpoint "$S3"
-going_wrong 'GetCallerIdentity:denied*'
+amazon_faults 'GetCallerIdentity:denied*'
 AWS_ACCESS_KEY_ID=account-210987654321 refused "not access key hash" --region eu-west-1
-going_wrong
+amazon_faults
 AWS_ACCESS_KEY_ID=colleague expect 0 undo --region eu-west-1 --endpoint "$AWS_ENDPOINT_URL/"
-says 'map(.action) == ["delete", "delete"]'
+assert_records 'map(.action) == ["delete", "delete"]'
 proved "undo refuses another region, account or endpoint, and not another user of the account"
 
-going_wrong 'GetCallerIdentity:failed*' 'ListTagsForResource:denied*' PutParameter:denied
+amazon_faults 'GetCallerIdentity:failed*' 'ListTagsForResource:denied*' PutParameter:denied
 expect 0 apply --region eu-west-1 web.yaml
-complains "ssm:AddTagsToResource"
+assert_stderr "ssm:AddTagsToResource"
 expect 0 undo --region eu-west-1
-going_wrong
+amazon_faults
 proved "a login without STS and without the rights for tags can apply and undo"
 
 expect 0 apply --region eu-west-1 web.yaml
@@ -52,8 +52,8 @@ proved "with an old journal, undo leaves alone what was written before or after 
 amazon PutParameter '{"Name": "/web/stack", "Type": "String", "Value": "theirs", "Tags": [{"Key": "aws:cloudformation:stack-name", "Value": "network"}]}'
 echo '{version: 1, parameters: {stage: live, stack: ours}}' >web.yaml
 expect 1 apply web.yaml
-says 'any(.target == "/web/stack" and .current == "it belongs to the CloudFormation stack network")'
-says 'any(.target == "/web/port" and .check == "in-document" and .status == "warn")'
+assert_records 'any(.target == "/web/stack" and .current == "it belongs to the CloudFormation stack network")'
+assert_records 'any(.target == "/web/port" and .check == "in-document" and .status == "warn")'
 expect 0 apply --adopt web.yaml
 sed -i s/ours/later/ web.yaml
 expect 0 apply web.yaml

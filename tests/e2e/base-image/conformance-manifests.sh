@@ -9,7 +9,7 @@ need_forge SOPS go-sops age || skip "sops is missing"
 python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 requires docker-registry skopeo
 PATH=$BAREPLANE_BIN:$HELM/bin:$SOPS/bin:$PATH
-trap 'status=$?; registry_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
 cd "$WORK"
 registry_plain "$WORK"
 export REGISTRY=$PLAIN_REGISTRY
@@ -33,9 +33,9 @@ encrypt whole.yaml
 encrypt part.yaml --encrypted-regex '^args$'
 encrypt part.json --encrypted-regex '^args$' --output-type json
 expect 1 k8s-label apply --set team=shop deploy
-says 'map(select(.check == "refused").file) == ["deploy/part.json", "deploy/part.yaml", "deploy/whole.yaml"]'
+assert_records 'map(select(.check == "refused").file) == ["deploy/part.json", "deploy/part.yaml", "deploy/whole.yaml"]'
 expect 1 pull-policy apply --policy Always deploy
-says 'map(select(.check == "refused").file) == ["deploy/part.json", "deploy/part.yaml"]'
+assert_records 'map(select(.check == "refused").file) == ["deploy/part.json", "deploy/part.yaml"]'
 for file in whole.yaml part.yaml part.json; do expect 0 sops decrypt "deploy/$file"; done
 { grep -q 'team: shop' deploy/plain.yaml && grep -q Always deploy/plain.yaml; } || fail "the plain file is not edited"
 proved "SOPS decrypts its files after both commands, which name them and edit the others"

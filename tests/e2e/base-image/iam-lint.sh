@@ -45,18 +45,18 @@ answer = iam.get_account_authorization_details(Filter=["User", "Role", "Group", 
 print(json.dumps(answer, default=str))
 END
 expect 1 iam-lint account.json
-says 'map(select(.check == "escalation").target) == ["role builder"]'
-says 'map(select(.check == "not-read") | "\(.target) \(.status)") == ["role reader unknown"]'
+assert_records 'map(select(.check == "escalation").target) == ["role builder"]'
+assert_records 'map(select(.check == "not-read") | "\(.target) \(.status)") == ["role reader unknown"]'
 expect 0 iam-lint account.json --who 'imagebuilder:*'
-says 'map(.who) == ["role builder"]'
+assert_records 'map(.who) == ["role builder"]'
 expect 1 iam-lint account.json --who 'kms:Decrypt'
 proved "what two policies of a role allow together is found, a policy that is not there is named, and who may start builds"
 
 printf '{"Records":[{"eventTime":"2026-01-02T03:04:05Z","eventSource":"ec2.amazonaws.com","eventName":"RunInstances","userIdentity":{"sessionContext":{"sessionIssuer":{"userName":"builder"}}}}]}' | gzip >events.json.gz
 expect 1 iam-lint account.json --used events.json.gz --by builder --minimal
-says 'map(select(.check == "unused") | "\(.current) \(.status)") == ["imagebuilder:StartImagePipelineExecution fail", "iam:PassRole unknown"]
+assert_records 'map(select(.check == "unused") | "\(.current) \(.status)") == ["imagebuilder:StartImagePipelineExecution fail", "iam:PassRole unknown"]
   or map(select(.check == "unused") | "\(.current) \(.status)") == ["iam:PassRole unknown", "imagebuilder:StartImagePipelineExecution fail"]'
-says 'map(select(.record == "smaller-policy").denied) == [["imagebuilder:StartImagePipelineExecution"]]'
+assert_records 'map(select(.record == "smaller-policy").denied) == [["imagebuilder:StartImagePipelineExecution"]]'
 expect 2 iam-lint account.json --used events.json.gz --by nobody
-complains "no event of nobody"
+assert_stderr "no event of nobody"
 proved "what nobody used is told from what nobody can know"

@@ -15,44 +15,44 @@ END
 expect 0 imagebuilder-render image.yaml
 jq -c .request "$OUT" >rendered
 expect 1 imagebuilder-render plan image.yaml
-says 'map(.action) | length == 5 and all(. == "create")'
-asked 'all(.operation | test("^(List|GetCallerIdentity)"))'
+assert_records 'map(.action) | length == 5 and all(. == "create")'
+amazon_requests_match 'all(.operation | test("^(List|GetCallerIdentity)"))'
 proved "plan tells what is missing, and only looks"
 
-forget
+amazon_clear_requests
 # The third is made, and nobody hears of it.
-going_wrong CreateComponent:throttled CreateImageRecipe:failed CreateInfrastructureConfiguration:lost
+amazon_faults CreateComponent:throttled CreateImageRecipe:failed CreateInfrastructureConfiguration:lost
 expect 0 imagebuilder-render apply --journal undo image.yaml
-says 'map(.target | split("/")[0]) == ["component", "recipe", "infrastructure", "distribution", "pipeline"]'
-asked 'map(select(.refused == "ValidationException")) == []'
-asked 'map(select(.operation | startswith("Create"))) | length == 8 and (map(.input.clientToken) | unique | length == 5)'
+assert_records 'map(.target | split("/")[0]) == ["component", "recipe", "infrastructure", "distribution", "pipeline"]'
+amazon_requests_match 'map(select(.refused == "ValidationException")) == []'
+amazon_requests_match 'map(select(.operation | startswith("Create"))) | length == 8 and (map(.input.clientToken) | unique | length == 5)'
 jq -c 'select((.operation | startswith("Create")) and .refused == null).input | del(.clientToken)' "$AMAZON/log" | uniq >sent
 diff <(jq -S . rendered) <(jq -S . sent) || fail "what was rendered is not what was sent"
-forget
+amazon_clear_requests
 expect 0 imagebuilder-render apply --journal undo image.yaml
-says 'length == 0'
-asked 'all(.operation | test("^(List|Get)"))'
+assert_records 'length == 0'
+amazon_requests_match 'all(.operation | test("^(List|Get)"))'
 expect 0 imagebuilder-render check image.yaml
 proved "through throttling, an error and a lost answer each is made once, in an order and form that the service's model allows"
 
 echo "echo more" >>harden.sh
 expect 1 imagebuilder-render check image.yaml
 expect 0 imagebuilder-render apply --journal undo image.yaml
-says 'map("\(.action) \(.target | split("/")[0])") == ["create component", "create recipe", "update pipeline"]'
-asked 'map(select(.operation == "CreateComponent").input.semanticVersion) == ["1.0.1"]'
-asked 'map(select(.operation == "UpdateImagePipeline").input.imageRecipeArn | endswith("/1.0.1")) == [true]'
+assert_records 'map("\(.action) \(.target | split("/")[0])") == ["create component", "create recipe", "update pipeline"]'
+amazon_requests_match 'map(select(.operation == "CreateComponent").input.semanticVersion) == ["1.0.1"]'
+amazon_requests_match 'map(select(.operation == "UpdateImagePipeline").input.imageRecipeArn | endswith("/1.0.1")) == [true]'
 expect 0 imagebuilder-render undo --journal undo
-asked 'map(select(.operation == "UpdateImagePipeline").input.imageRecipeArn) | last | endswith("/1.0.0")'
-asked 'map(select(.operation | startswith("Delete")).operation) == ["DeleteImageRecipe", "DeleteComponent"]'
+amazon_requests_match 'map(select(.operation == "UpdateImagePipeline").input.imageRecipeArn) | last | endswith("/1.0.0")'
+amazon_requests_match 'map(select(.operation | startswith("Delete")).operation) == ["DeleteImageRecipe", "DeleteComponent"]'
 sed -i '$d' harden.sh
 expect 0 imagebuilder-render check image.yaml
 proved "a changed script makes one new version of what holds it, and undo takes it away"
 
 sed /schedule/d image.yaml >once.yaml
-forget
+amazon_clear_requests
 expect 0 imagebuilder-render apply --journal undo once.yaml
-says 'map(.target) == ["pipeline/base"]'
-asked 'map(select(.operation == "UpdateImagePipeline").input | has("schedule")) == [false]'
+assert_records 'map(.target) == ["pipeline/base"]'
+amazon_requests_match 'map(select(.operation == "UpdateImagePipeline").input | has("schedule")) == [false]'
 expect 0 imagebuilder-render check once.yaml
 expect 0 imagebuilder-render undo --journal undo
 expect 0 imagebuilder-render check image.yaml
@@ -60,7 +60,7 @@ proved "without a schedule a pipeline waits for somebody to start it"
 
 sed -i s/us-east-1/eu-central-1/ image.yaml
 expect 2 imagebuilder-render plan image.yaml
-complains "the document is for 123456789012 in eu-central-1"
-going_wrong 'denied*'
+assert_stderr "the document is for 123456789012 in eu-central-1"
+amazon_faults 'denied*'
 expect 2 imagebuilder-render plan image.yaml
 proved "another region than the document's, and credentials that may not, are refused"

@@ -12,7 +12,7 @@ python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 requires docker-registry skopeo
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$HELM/bin:$PATH
 API_DIR=$WORK/api API_PORT=26443
-trap 'status=$?; control_plane_down "$API_DIR"; registry_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$API_DIR"; registry_down "$WORK"; end_test $status' EXIT
 cd "$WORK"
 mkdir -m 0700 "$API_DIR"
 control_plane_files "$API_DIR" "$API_PORT"
@@ -33,7 +33,7 @@ edited() {
   expect 0 pull-policy apply --policy "$2" after
   python3 "$ROOT/tests/oracles/pulled.py" "$2" "$1" after || fail "an edit did more or less than it should"
   expect 0 pull-policy apply --policy "$2" after
-  says 'length == 0'
+  assert_records 'length == 0'
 }
 edited before Always
 edited windows IfNotPresent
@@ -52,9 +52,9 @@ spec: {containers: [{name: api, image: "{{ .repository }}:{{ .tag }}", imagePull
 END
 helm template shop chart >old
 expect 1 pull-policy check chart
-says 'map(select(.check == "read")) | length == 1 and .[0].status == "unknown" and (.[0].file | endswith("pod.yaml"))'
+assert_records 'map(select(.check == "read")) | length == 1 and .[0].status == "unknown" and (.[0].file | endswith("pod.yaml"))'
 expect 1 pull-policy apply --policy Always chart
-complains 'pod.yaml line 1: a template'
+assert_stderr 'pod.yaml line 1: a template'
 helm template shop chart >new
 diff old new >difference && fail "Helm renders the same"
 [ "$(grep -c '^>' difference)" = 1 ] || fail "Helm renders more than another policy: $(cat difference)"
@@ -88,7 +88,7 @@ expect 0 pull-policy check --require-digest pin.yaml pin-values.yaml
 cp pin-values.yaml gone.yaml && sed -i 's/tag: "1.4", digest: "[^"]*"/tag: "9", digest: ""/' gone.yaml
 sed "s/@.* # ours//" pin.yaml >again.yaml && cp again.yaml kept.yaml
 expect 2 pull-policy apply --pin --plain-http "$PLAIN_REGISTRY" again.yaml gone.yaml
-complains 'there is no such image'
+assert_stderr 'there is no such image'
 cmp -s again.yaml kept.yaml || fail "half of it was changed"
 proved "a pin is the digest of all platforms, and all files are pinned or none"
 
@@ -178,9 +178,9 @@ spec: {template: {spec: {restartPolicy: Never, containers: [{name: a, image: "a:
 END
 kubectl apply --filename runs.yaml >/dev/null
 expect 1 k8s-label apply --template --set app.kubernetes.io/version=1.5 --set app=shop runs.yaml
-complains "a Job's pods cannot be changed"
-complains 'StatefulSet default/db selects the current app=db'
-complains 'restarts the pods of: StatefulSet default/db'
+assert_stderr "a Job's pods cannot be changed"
+assert_stderr 'StatefulSet default/db selects the current app=db'
+assert_stderr 'restarts the pods of: StatefulSet default/db'
 expect 0 kubectl apply --dry-run=server --filename runs.yaml
 expect 0 kubectl apply --filename runs.yaml
 [ "$(kubectl get statefulset db --output jsonpath='{.spec.template.metadata.labels}')" = '{"app":"db","app.kubernetes.io/version":"1.5"}' ] || fail "the pods' labels are others"

@@ -2,7 +2,7 @@
 # os-audit reads a real Debian as its own programs do: sshd itself says what it would go by,
 # OpenSCAP judges the same, and an image is no other system than its tree.
 # Weight: 1
-# Needs: root, need_hardening_judges, need ssh-keygen=openssh-client, need_packages, need_debian_tree
+# Needs: root, need_hardening_scanners, need ssh-keygen=openssh-client, need_packages, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"
@@ -11,8 +11,8 @@ PATH=$BAREPLANE_BIN:$PATH
 tree=$(tree one)
 
 expect 1 unshare --uts sh -c 'hostname telltale-host && exec os-audit "$@"' - --root "$tree" --profile kubernetes-node
-says '[.[] | select(.record == "finding") | .check] | unique | length >= 120'
-says '.[-1] | .record == "audit" and .distro == "debian-12" and .place == "tree" and .unknown == 0'
+assert_records '[.[] | select(.record == "finding") | .check] | unique | length >= 120'
+assert_records '.[-1] | .record == "audit" and .distro == "debian-12" and .place == "tree" and .unknown == 0'
 ! grep -qF -e telltale-host -e "$(uname -r)" "$OUT" || fail "it tells of this machine"
 proved "a profile of a node has more than 120 rules, and all of them are judged without a word of this machine"
 
@@ -102,7 +102,7 @@ need_packages || skip "packages of rpm are missing"
 printf 'version: 1\nrules: [{id: tool, why: nobody needs it, package: {names: tool, is: absent}}]\n' >"$WORK/own.yaml"
 for root in rpm rpm-bdb; do
   expect 1 os-audit --root "$PACKAGES/$root" --rules "$WORK/own.yaml" --only tool,package-telnet
-  says 'map(select(.check == "tool").current) == ["tool 2:1.2.3-4.el9"] and any(.check == "package-telnet" and .status == "pass")'
+  assert_records 'map(select(.check == "tool").current) == ["tool 2:1.2.3-4.el9"] and any(.check == "package-telnet" and .status == "pass")'
 done
 proved "packages are those that rpm installed"
 

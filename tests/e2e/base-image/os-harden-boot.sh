@@ -7,7 +7,7 @@
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 requires jq ssh
 hosts() { LAB=bpharden "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1
 cluster: {name: lab, kubernetes: "1.36.3", cni: {calico: v3.31.7, encap: vxlan}}
@@ -43,7 +43,7 @@ proved "it boots, sshd and containerd run, and neither tool has anything left to
 printf 'version: 1\nrules:\n- {id: no-root, why: x, sshd: {keyword: PermitRootLogin, is: "no"}}\n' >"$WORK/rules"
 audit --rules - --only no-root <"$WORK/rules" >"$WORK/found" 2>"$ERR" || true
 expect 1 at /opt/bareplane/os-harden apply <"$WORK/found"
-says 'any(.[]; .error == "guard")'
+assert_records 'any(.[]; .error == "guard")'
 [ "$(ssh_in echo in)" = in ] || fail "the administrator is locked out"
 proved "it refuses to close the last way in"
 

@@ -52,8 +52,8 @@ put keys/home/kim/.kube/none '' && ln -s /usr/sbin/sshd keys/home/kim/.kube/conf
 ln -s /etc/passwd keys/home/kim/.rhosts
 audit keys ssh-host-key-access,ssh-folder-access,kube-folder-access,rhosts-absent
 expect 1 os-harden apply --root keys found
-says 'map(select(.record == "finding").check) == ["rhosts-absent"]'
-complains '2 fixed, 3 need you'
+assert_records 'map(select(.record == "finding").check) == ["rhosts-absent"]'
+assert_stderr '2 fixed, 3 need you'
 modes '600 640 755 644 644' keys/etc/ssh/ssh_host_{rsa,ecdsa}_key keys/home/kim/.ssh keys/usr/sbin/sshd keys/etc/passwd
 proved "host keys become usable; a user keeps access to a folder of root's, and links in a home change nothing else"
 
@@ -83,17 +83,17 @@ grep -q 'Retries "3"' late/etc/apt/apt.conf || fail "another option is lost"
 put late/etc/ld.so.preload /lib/x.so
 put late/etc/login.defs 'ENCRYPT_METHOD DES'
 harden late preload-absent,login-hash
-complains '1 fixed, 1 needs you: preload-absent'
+assert_stderr '1 fixed, 1 needs you: preload-absent'
 put ./rules.yaml 'version: 1' 'rules:' '- {id: low, why: a, sysctl: {key: vm.a, max: 1}}' '- {id: high, why: b, sysctl: {key: vm.a, min: 5}}'
 audit late low,high --rules rules.yaml
 expect 1 os-harden apply --root late found
-says 'map(select(.record == "finding").check) == ["low"]'
+assert_records 'map(select(.record == "finding").check) == ["low"]'
 put late/usr/sbin/sshd OpenSSH_8.4p1
 put late/etc/ssh/sshd_config 'ChallengeResponseAuthentication yes' 'AllowUsers kim'
 put ./rules.yaml 'version: 1' 'rules: [{id: users, why: a, sshd: {keyword: AllowUsers, is: lee}}]'
 audit late sshd-keyboard,users --rules rules.yaml
 expect 1 os-harden apply --root late found
-says 'map(select(.record == "finding").check) == ["users"]'
+assert_records 'map(select(.record == "finding").check) == ["users"]'
 [ "$(head -1 late/etc/ssh/sshd_config)" = 'ChallengeResponseAuthentication no' ] || fail "$(cat late/etc/ssh/sshd_config)"
 proved "status 0 means that the fixes are in effect, and what is left is named"
 
@@ -103,7 +103,7 @@ expect 2 os-harden apply --root two found
 has two/etc/login.defs 'UMASK 022'
 put one/etc/login.defs 'UMASK 002'
 expect 2 os-harden apply --root one found
-complains outdated
+assert_stderr outdated
 put one/etc/login.defs 'UMASK 077' && put one/etc/cron.allow kim
 mv one moved && ln -s moved link
 expect 0 os-harden apply --root "$WORK/link" found

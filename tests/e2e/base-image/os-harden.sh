@@ -35,7 +35,7 @@ expect 1 os-harden plan --root "$one" "$WORK/found"
 [ "$(contents "$one")" = "$(cat "$WORK/before")" ] || fail "plan touched something"
 ! grep -q 'guest:!' "$OUT" || fail "the plan shows /etc/shadow"
 expect 0 os-harden apply --root "$one" "$WORK/found"
-says 'length > 10 and all(.[]; .record == "change")'
+assert_records 'length > 10 and all(.[]; .record == "change")'
 audit "$one" >"$WORK/left" || true
 [ -z "$(mendable "$WORK/left")" ] || fail "left to mend: $(mendable "$WORK/left")"
 contents "$one" >"$WORK/after"
@@ -47,7 +47,7 @@ proved "nothing that can be mended is left, and a second apply changes nothing"
 
 mkdir -p "$one/run/sshd"
 ssh-keygen -q -t ed25519 -N '' -f "$WORK/key"
-inside "$one" /usr/sbin/sshd -T -h /dev/stdin <"$WORK/key" >"$OUT" 2>"$ERR" || inside "$one" sh -c 'umask 077; cat >/tmp/key; /usr/sbin/sshd -T -h /tmp/key' <"$WORK/key" >"$OUT"
+in_tree "$one" /usr/sbin/sshd -T -h /dev/stdin <"$WORK/key" >"$OUT" 2>"$ERR" || in_tree "$one" sh -c 'umask 077; cat >/tmp/key; /usr/sbin/sshd -T -h /tmp/key' <"$WORK/key" >"$OUT"
 for line in 'maxauthtries 4' 'passwordauthentication no' 'x11forwarding no' 'logingracetime 60'; do grep -qx "$line" "$OUT" || fail "sshd goes by $(grep "^${line% *}" "$OUT"), not $line"; done
 rmdir "$one/run/sshd"
 proved "sshd goes by it, whatever a file before ours says"
@@ -77,7 +77,7 @@ expect 0 os-harden plan --root "$one" --as shell "$WORK/found"
 cp "$OUT" "$WORK/harden.sh"
 shellcheck "$WORK/harden.sh" >&2 || fail "shellcheck has something to say"
 for _ in 1 2; do
-  inside "$WORK/trees/script/root" sh -s <"$WORK/harden.sh" >"$OUT" 2>"$ERR" || fail "the script fails"
+  in_tree "$WORK/trees/script/root" sh -s <"$WORK/harden.sh" >"$OUT" 2>"$ERR" || fail "the script fails"
   as_after "$WORK/trees/script/root" || fail "the script makes something else"
 done
 proved "a shell makes the same of it, twice"
@@ -103,7 +103,7 @@ if need_ansible; then
   { grep -q 'changed=0 .*failed=0' "$WORK/script.log" && as_after "$WORK/trees/script/root"; } || fail "it changes what is hardened"
   proved "Ansible makes the same of it, and changes nothing that is hardened"
 else
-  lacks Ansible
+  note_missing_oracle Ansible
 fi
 
 # Both prepare a node, in either order.

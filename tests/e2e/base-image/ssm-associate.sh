@@ -34,7 +34,7 @@ machines ''
 keep() { ssm-associate "$1" --script harden.sh "${@:2}" base.yaml; }
 apply() { keep apply --journal undo "$@"; }
 # changes FILTER: it holds for the names of the calls that changed something.
-changes() { asked "map(select(.operation | test(\"^(Create|Update|Delete|Start)\")).operation) | $1"; }
+changes() { amazon_requests_match "map(select(.operation | test(\"^(Create|Update|Delete|Start)\")).operation) | $1"; }
 association() {
   amazon ListAssociations '{}'
   jq -e '.Associations | length == 1' answer >/dev/null || fail "not one association: $(cat answer)"
@@ -43,12 +43,12 @@ association() {
 }
 
 expect 1 keep plan
-complains "runs on 2 machines as soon as this is applied"
+assert_stderr "runs on 2 machines as soon as this is applied"
 changes 'length == 0'
 expect 0 apply
-says 'map(.action) == ["create", "create"]'
+assert_records 'map(.action) == ["create", "create"]'
 changes '. == ["CreateDocument", "CreateAssociation"]'
-forget
+amazon_clear_requests
 for verb in apply check plan; do
   expect 0 keep $verb
   [ ! -s "$ERR" ] || fail "it is not quiet"
@@ -56,7 +56,7 @@ done
 changes 'length == 0'
 association
 expect 0 ssm-associate status base.yaml
-says 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 pass"]'
+assert_records 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 pass"]'
 proved "applied twice there is one association, and no call that changes anything"
 
 amazon UpdateAssociation "$(jq -c '.AssociationDescription | {AssociationId, Name, AssociationName, Targets, ScheduleExpression, MaxConcurrency, MaxErrors, DocumentVersion,
@@ -65,14 +65,14 @@ expect 0 keep check
 sed -i 's/errors: 1/errors: 0/' base.yaml
 echo 'echo more' >>harden.sh
 machines ',"Result":"Failed"'
-forget
+amazon_clear_requests
 expect 0 apply
 changes '. == ["UpdateDocument", "UpdateAssociation"]'
 association
 jq -e '.AssociationDescription | .MaxErrors == "0" and .DocumentVersion == "2" and .ScheduleExpression == "rate(1 day)"
   and .Parameters.extra == ["kept"] and (.CalendarNames | length == 1)' answer >/dev/null || fail "$(cat answer)"
 expect 1 ssm-associate status base.yaml
-says 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 fail"]'
+assert_records 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 fail"]'
 proved "an update takes nothing away, and a machine that failed is told"
 
 expect 0 ssm-associate undo --journal undo
@@ -84,7 +84,7 @@ proved "undo runs the script that was there before"
 
 for wrong in UpdateAssociation:lost UpdateAssociation:throttled UpdateDocument:lost UpdateDocument:failed UpdateAssociation:unready; do
   echo "echo $wrong" >>harden.sh
-  going_wrong "$wrong"
+  amazon_faults "$wrong"
   expect 0 apply
   association
   expect 0 keep check
@@ -100,27 +100,27 @@ expect 0 keep check
 proved "without a schedule it runs once, and undo lets it run every day again"
 
 amazon DeleteAssociation "{\"AssociationId\": \"$ID\"}"
-going_wrong CreateAssociation:lost ListAssociations:stale ListAssociations:stale
+amazon_faults CreateAssociation:lost ListAssociations:stale ListAssociations:stale
 expect 0 apply
 association
 expect 0 keep plan
 proved "calls that are lost, throttled or too early still make one association, and it runs the newest script"
 
 amazon CreateAssociation '{"Name": "base-hardening", "AssociationName": "base-hardening", "Targets": [{"Key": "InstanceIds", "Values": ["*"]}]}'
-forget
+amazon_clear_requests
 expect 1 apply
-says 'any(.current | test("2 associations have this name"))'
+assert_records 'any(.current | test("2 associations have this name"))'
 changes 'length == 0'
-going_wrong 'skewed*'
+amazon_faults 'skewed*'
 expect 3 keep plan
-complains "clock"
-going_wrong 'denied*'
+assert_stderr "clock"
+amazon_faults 'denied*'
 expect 2 keep plan
-going_wrong
+amazon_faults
 echo '[]' >"$AMAZON/machines.json"
 sed -i 's/base-hardening/base-nobody/' base.yaml
 expect 0 apply
-complains "runs on 0 machines"
+assert_stderr "runs on 0 machines"
 expect 1 ssm-associate status base.yaml
-says '.[0].status == "unknown"'
+assert_records '.[0].status == "unknown"'
 proved "two of a name stay as they are, and where no machine ran it nothing has passed"

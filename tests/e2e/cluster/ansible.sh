@@ -8,7 +8,7 @@ uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 need_ansible || skip "Ansible is missing"
 hosts() { LAB=bpansible "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
 version: 1

@@ -7,7 +7,7 @@ uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq || skip "etcd or jq is missing"
 API=$WORK/api PORT=26463
-trap 'status=$?; control_plane_down "$API"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$API"; end_test $status' EXIT
 control_plane_up "$API" "$PORT" || fail "the control plane does not come up"
 kubectl() { "$KUBERNETES/bin/kubectl" --kubeconfig "$API/super-admin.conf" "$@"; }
 EXAMPLES=$ROOT/tests/fixtures/examples PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
@@ -43,7 +43,7 @@ sed 's/# - name: CALICO_IPV4POOL_CIDR/- name: CALICO_IPV4POOL_CIDR/' "$EXAMPLES/
 taken "$WORK/half.yaml"
 [ "$(env_of "$WORK/half.yaml" CALICO_IPV4POOL_CIDR)" = nothing ] || fail "half a pair has a value"
 expect 1 calico-cidr check "$WORK/half.yaml"
-says 'any(.[]; .check == "half" and .status == "fail")'
+assert_records 'any(.[]; .check == "half" and .status == "fail")'
 proved "a name without its value passes strict validation, and is found"
 
 expect 0 calico-cidr set --cidr 10.10.0.0/16 "$EXAMPLES/canal.yaml"
@@ -72,18 +72,18 @@ END
 within 20 kubectl wait --for=condition=Established --timeout=1s crd/ippools.crd.projectcalico.org >/dev/null
 kubectl get ippools -o json >"$WORK/none.json"
 expect 0 calico-cidr check --pools "$WORK/none.json" "$WORK/dual.yaml"
-says 'all(.[]; .check != "no-effect")'
+assert_records 'all(.[]; .check != "no-effect")'
 pool() {
   echo "{\"apiVersion\":\"crd.projectcalico.org/v1\",\"kind\":\"IPPool\",\"metadata\":{\"name\":\"default-ipv4-ippool\"},\"spec\":$1}" | kubectl apply -f - >/dev/null
   kubectl get ippools -o json >"$WORK/pools.json"
 }
 pool '{"cidr":"192.168.0.0/16","blockSize":26,"ipipMode":"Always","vxlanMode":"Never","natOutgoing":true}'
 expect 1 calico-cidr set --platform "$PLATFORM" --pools "$WORK/pools.json" "$EXAMPLES/calico.yaml"
-complains "no effect after the installation: the pool default-ipv4-ippool already exists"
+assert_stderr "no effect after the installation: the pool default-ipv4-ippool already exists"
 cp "$OUT" "$WORK/set.yaml"
 expect 1 calico-cidr check --platform "$PLATFORM" --pools "$WORK/pools.json" "$WORK/set.yaml"
-says 'map(.current) == ["192.168.0.0/16", "ipip"] and all(.[]; .check == "no-effect")'
+assert_records 'map(.current) == ["192.168.0.0/16", "ipip"] and all(.[]; .check == "no-effect")'
 pool '{"cidr":"10.244.0.0/16","blockSize":26,"ipipMode":"Never","vxlanMode":"CrossSubnet","natOutgoing":true}'
 expect 0 calico-cidr check --platform "$PLATFORM" --pools "$WORK/pools.json" "$WORK/set.yaml"
-says '. == []'
+assert_records '. == []'
 proved "pools that are there already are said to stay, and agree once they are as the manifest says"

@@ -68,7 +68,7 @@ touched() { find machines -name touched | cut -d/ -f2 | sort | xargs; }
 # refused PARTS SED FILTER: a finding for which the filter holds, and no host was changed.
 refused() {
   up 1 "$1" "$2"
-  says "any(.record == \"finding\" and .status == \"fail\" and $3)"
+  assert_records "any(.record == \"finding\" and .status == \"fail\" and $3)"
   [ -z "$(touched)" ] || fail "$2: $(touched) changed"
 }
 
@@ -99,7 +99,7 @@ proved "another endpoint, network, address, role or cluster is refused"
 touch machines/w2/etc/cgroup-v1
 echo 'apiServer: {extraArgs: [{name: audit-log-maxage, value: "30"}]}' >>extra.yaml
 up 1 nodes,runtime 's/name: lab,/& max_pods: 80,/'
-says '[.[] | select(.status == "fail") | "\(.host) \(.check)"] | sort == ["cp1 kube-apiserver", "cp1 kubelet-config", "w1 kubelet-config", "w2 cgroup"]'
-says 'any(.check == "api" and .status == "unknown")'
+assert_records '[.[] | select(.status == "fail") | "\(.host) \(.check)"] | sort == ["cp1 kube-apiserver", "cp1 kubelet-config", "w1 kubelet-config", "w2 cgroup"]'
+assert_records 'any(.check == "api" and .status == "unknown")'
 grep -q runtime-config machines/w2/etc/touched || fail "the run ended at a finding"
 proved "other settings, and what a command cannot fix, are reported, and the run continues"

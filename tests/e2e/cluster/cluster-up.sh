@@ -7,7 +7,7 @@
 uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 hosts() { LAB=bpup "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
 version: 1
@@ -74,7 +74,7 @@ killed() {
 
 stamps >"$WORK/bare"
 expect 1 up --plan
-says 'any(.[]; .path == "/etc/fstab") and any(.[]; .path == "/etc/haproxy/haproxy.cfg") and ([.[] | select(.path == "/etc/kubernetes")] | length == 4)'
+assert_records 'any(.[]; .path == "/etc/fstab") and any(.[]; .path == "/etc/haproxy/haproxy.cfg") and ([.[] | select(.path == "/etc/kubernetes")] | length == 4)'
 [ "$(stamps)" = "$(cat "$WORK/bare")" ] || fail "the plan changed something: $(diff <(stamps) "$WORK/bare" | head -5)"
 proved "--plan tells all of it and changes nothing"
 
@@ -86,14 +86,14 @@ done
 chmod +x "$WORK"/small/*
 for name in $(names); do hosts exec "$name" mount -o remount,bind,noexec /run; done
 expect 1 hosts client env PATH="$WORK/small:$PATH" "$ROOT/scripts/cluster-up" --plan --part hosts,balancers --ssh-config "$(hosts ssh-config)" "$WORK/platform.yaml"
-says '[.[] | select(.path == "/etc/hosts")] | length == 6'
-says 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.diff | contains("=/usr/local/bin/ha-vipcheck")))'
+assert_records '[.[] | select(.path == "/etc/hosts")] | length == 6'
+assert_records 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.diff | contains("=/usr/local/bin/ha-vipcheck")))'
 [ "$(stamps)" = "$(cat "$WORK/bare")" ] || fail "a plan with commands of its own changed something"
 proved "a plan brings its commands along, to /run alone, where Debian executes nothing"
 
 hosts exec w1 systemctl stop ssh
 expect 3 up --plan
-says 'any(.[]; .host == "w1" and .error == "refused")'
+assert_records 'any(.[]; .host == "w1" and .error == "refused")'
 hosts exec w1 systemctl start ssh
 proved "a host that lets nobody in is named"
 
@@ -101,13 +101,13 @@ mkdir "$WORK/told"
 hosts exec lb1 mv /usr/sbin/haproxy /root/
 expect 1 up --plan --part packages
 hosts exec lb1 mv /root/haproxy /usr/sbin/
-says '[.[] | [.host, .path]] == [["lb1", "/usr/sbin/haproxy"]]'
+assert_records '[.[] | [.host, .path]] == [["lb1", "/usr/sbin/haproxy"]]'
 # No host of the lab has a way to packages: what apt-get is told has to do.
 for name in apt-get apt-cache; do printf '#!/bin/sh\necho "%s $*" >&2\n' "$name" >"$WORK/told/$name"; done
 chmod +x "$WORK"/told/*
 expect 0 bash "$ROOT/scripts/lib/on-host" "$WORK/told" programs apply /usr/sbin/nowhere
-complains '^apt-get install .* nowhere$'
-says 'length == 1 and .[0].path == "/usr/sbin/nowhere"'
+assert_stderr '^apt-get install .* nowhere$'
+assert_records 'length == 1 and .[0].path == "/usr/sbin/nowhere"'
 proved "a machine without containerd or haproxy gets them"
 
 # shellcheck disable=SC2016 # for the stand-in's shell
@@ -123,7 +123,7 @@ proved "a join that kubeadm gave up is tried once more, one that was refused is 
 printf '%s\n' '#!/bin/sh' 'jq -nc --arg words "$*" "{\$words}"' 'exit 3' >"$WORK/told/ssh-fan"
 chmod +x "$WORK/told/ssh-fan"
 expect 3 env PATH="$WORK/told:$PATH" "$ROOT/scripts/cluster-up" --become --ssh-config "$(hosts ssh-config)" "$WORK/platform.yaml"
-says 'length == 1 and (.[0].words | contains("--ssh-config") and contains("--become"))'
+assert_records 'length == 1 and (.[0].words | contains("--ssh-config") and contains("--become"))'
 proved "whoever is not root may become it"
 
 # mistaken STATUS CHECK FROM TO: what kubeadm-init says of a document with a mistake.
@@ -131,7 +131,7 @@ mistaken() {
   sed "s|$3|$4|" "$WORK/platform.yaml" >"$WORK/wrong.yaml"
   ! cmp -s "$WORK/wrong.yaml" "$WORK/platform.yaml" || fail "no such text: $3"
   expect "$1" hosts exec cp1 /opt/bareplane/kubeadm-init apply --host cp1 - <"$WORK/wrong.yaml"
-  if [ "$1" = 1 ]; then says "any(.[]; .check == \"$2\" and .status == \"fail\")"; else complains "$2"; fi
+  if [ "$1" = 1 ]; then assert_records "any(.[]; .check == \"$2\" and .status == \"fail\")"; else assert_stderr "$2"; fi
 }
 mistaken 1 interface 'name: cp1, ' 'name: cp1, interface: eth9, '
 mistaken 1 address 'ip: 10.79.2.21' 'ip: 10.79.2.29'
@@ -150,7 +150,7 @@ grep -q '"step":"kubeadm-init","ok":true' "$WORK/run" || fail "the init was not 
 killed cp3 /etc/kubernetes/manifests/etcd.yaml kubeadm-join kubeadm
 grep -q '"host":"cp2","step":"kubeadm-join","ok":true' "$WORK/run" || fail "the join was not taken up: $(tail -3 "$WORK/run")"
 expect 0 up
-says 'any(.[]; .step == "kubeadm-join" and .host == "cp3" and .ok) and any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
+assert_records 'any(.[]; .step == "kubeadm-join" and .host == "cp3" and .ok) and any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
 proved "kill -9 in the middle of init, of a join before and after its etcd: the next run takes it up"
 
 within 120 nodes_are 4
@@ -169,9 +169,9 @@ proved "the second run: no record, no inode and no time changed on any host"
 printf '%s\n' 'apiVersion: kubeproxy.config.k8s.io/v1alpha1' 'kind: KubeProxyConfiguration' 'mode: nftables' >"$WORK/proxy.yaml"
 printf '%s\n' 'apiVersion: kubeadm.k8s.io/v1beta4' 'kind: ClusterConfiguration' 'scheduler: {extraArgs: [{name: profiling, value: "false"}]}' >"$WORK/flag.yaml"
 expect 1 up --part init --extra "$WORK/proxy.yaml" --extra "$WORK/flag.yaml"
-says 'map([.check, .host] | join(" ")) | sort == ([("kube-proxy", "kube-scheduler", "kubeadm-config") + " cp" + ("1", "2", "3")] | sort)'
+assert_records 'map([.check, .host] | join(" ")) | sort == ([("kube-proxy", "kube-scheduler", "kubeadm-config") + " cp" + ("1", "2", "3")] | sort)'
 expect 1 hosts exec cp2 /opt/bareplane/kubeadm-init plan /run/bareplane/platform.yaml
-says 'any(.check == "etcd" and (.why | contains("--unsafe-no-fsync"))) and any(.check == "kubeadm-config")'
+assert_records 'any(.check == "etcd" and (.why | contains("--unsafe-no-fsync"))) and any(.check == "kubeadm-config")'
 [ "$(stamps)" = "$(cat "$WORK/stamps")" ] || fail "a comparison wrote something"
 proved "settings that were added or removed later are reported, from the nodes' files and from the API"
 
@@ -188,7 +188,7 @@ rebooted() {
 are_back() { hosts exec lb1 pgrep -x keepalived && hosts exec lb2 pgrep -x keepalived; } >/dev/null
 # On a busy machine a host may take longer to go down than clients are sent.
 rebooted 12s || { within 60 are_back && rebooted 60s; } || true
-says 'any(.[]; .record == "drill-run" and .moves > 0 and .outage_ms != null)'
+assert_records 'any(.[]; .record == "drill-run" and .moves > 0 and .outage_ms != null)'
 proved "the balancer that held the address was rebooted: clients missed it for $(jq -r 'select(.record == "drill") | .outage_ms.max | round' "$OUT") ms"
 settles "a reboot undid something"
 proved "afterwards all is as the document says, cluster-verify agrees"
@@ -220,5 +220,5 @@ hosts exec w1 ip route add unreachable 10.79.2.100
 hosts exec w1 timeout 600 sh -c 'until pgrep -f "^kubeadm-join apply"; do sleep 0.2; done; sleep 12; ip route del unreachable 10.79.2.100' >/dev/null &
 expect 0 up
 wait $! || fail "the address was not away while w1 joined"
-says 'any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
+assert_records 'any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
 proved "a worker that was wiped joins again with new credentials, though the cluster's address is away at first"

@@ -13,7 +13,7 @@ if [ -z "${IN_NAMESPACE:-}" ]; then
   IN_NAMESPACE=1 exec unshare --net "$BASH" "$0"
 fi
 API_DIR=$WORK/api API_PORT=26443
-trap 'status=$?; down; story_end $status' EXIT
+trap 'status=$?; down; end_test $status' EXIT
 down() {
   control_plane_down "$API_DIR"
   local file
@@ -47,8 +47,8 @@ balancer
 # What kubeadm and Calico leave in a cluster.
 api_certificate
 names=(cp1 cp2 cp3 w1 w2)
-for n in 1 2 3; do node_joins "cp$n" "10.77.0.2$n" control; done
-for n in 1 2; do node_joins "w$n" "10.77.0.3$n"; done
+for n in 1 2 3; do create_node "cp$n" "10.77.0.2$n" control; done
+for n in 1 2; do create_node "w$n" "10.77.0.3$n"; done
 workload Deployment kube-system coredns 2 '{"k8s-app":"kube-dns"}'
 workload DaemonSet kube-system calico-node 0 '{"k8s-app":"calico-node"}'
 api POST /api/v1/namespaces/kube-system/services '{"metadata":{"name":"kube-dns"},"spec":{"clusterIP":"10.96.0.10","selector":{"k8s-app":"kube-dns"},"ports":[{"name":"dns","port":53,"protocol":"UDP"}]}}' >/dev/null
@@ -59,7 +59,7 @@ pool() { api POST /apis/crd.projectcalico.org/v1/ippools '{"apiVersion":"crd.pro
 wait_for 10 pool || fail "no IPPool can be made"
 pods() { [ "$(api GET /api/v1/pods | jq '.items | length')" = 7 ]; }
 wait_for 20 pods || fail "the controllers make no pods"
-pods_run
+mark_pods_running
 
 platform() { sed "s/kubernetes: \"[0-9.]*\"/kubernetes: \"$KUBERNETES_VERSION\"/" "$ROOT/tests/fixtures/examples/platform.yaml" >"$WORK/platform.yaml"; }
 platform
@@ -67,18 +67,18 @@ conf() { sed "s|server: .*|server: $1|" "$API_DIR/super-admin.conf" >"$WORK/admi
 conf https://10.77.0.100:6443
 verify() {
   local name
-  for name in "${names[@]}"; do node_lives "$name" 2>/dev/null || true; done
+  for name in "${names[@]}"; do renew_node_lease "$name" 2>/dev/null || true; done
   cluster-verify run --kubeconfig "$WORK/admin.conf" "$@" "$WORK/platform.yaml"
 }
 # fails CHECK…: these and no others fail.
-fails() { says "map(select(.status == \"fail\").check) | unique == (\"$*\" | split(\" \") | sort)"; }
+fails() { assert_records "map(select(.status == \"fail\").check) | unique == (\"$*\" | split(\" \") | sort)"; }
 well() { verify "$@" >"$WORK/well" 2>&1; }
 
 wait_for 30 well || true
 expect 0 verify
-says 'length > 50 and all(.status == "pass" or .status == "not_applicable")'
-says 'map(select(.status == "not_applicable").check) | sort == ["etcd-quorum", "vip-holder"]'
-says 'map(select(.check == "api-ready").target) == ["cp1", "cp2", "cp3"]'
+assert_records 'length > 50 and all(.status == "pass" or .status == "not_applicable")'
+assert_records 'map(select(.status == "not_applicable").check) | sort == ["etcd-quorum", "vip-holder"]'
+assert_records 'map(select(.check == "api-ready").target) == ["cp1", "cp2", "cp3"]'
 proved "a cluster as its platform says passes everything"
 
 # The words of vip-status on two balancers, through ssh-fan.
@@ -88,8 +88,8 @@ done >"$WORK/vip"
 etcd-check check --ca "$API_DIR/pki/etcd/ca.crt" --cert "$API_DIR/pki/etcd/healthcheck-client.crt" --key "$API_DIR/pki/etcd/healthcheck-client.key" \
   --endpoints "https://127.0.0.1:$((API_PORT + 1))" >"$WORK/etcd" || true
 expect 0 verify --vip "$WORK/vip" --etcd "$WORK/etcd" --checks vip,etcd
-says 'any(.check == "vip-holder" and .status == "pass" and .current == "lb1")'
-says 'any(.check == "etcd-quorum" and .status == "warn" or .status == "pass")'
+assert_records 'any(.check == "vip-holder" and .status == "pass" and .current == "lb1")'
+assert_records 'any(.check == "etcd-quorum" and .status == "warn" or .status == "pass")'
 sed -i 's/"local":false/"local":true/' "$WORK/vip"
 expect 1 verify --vip "$WORK/vip" --checks vip
 fails vip-holder
@@ -97,64 +97,64 @@ proved "what vip-status and etcd-check told is judged with it"
 
 "$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" get -A nodes,deployments,services,endpointslices,daemonsets,ippools -o json >"$WORK/cluster.json"
 expect 0 cluster-verify run --objects "$WORK/cluster.json" "$WORK/platform.yaml"
-says 'length > 30'
+assert_records 'length > 30'
 proved "what kubectl prints is judged alike, with nobody to ask"
 
-node_reports w1 '.conditions[0].status = "False" | .conditions[0].reason = "KubeletNotReady" | .conditions[0].message = "container runtime is down"'
+patch_node_status w1 '.conditions[0].status = "False" | .conditions[0].reason = "KubeletNotReady" | .conditions[0].message = "container runtime is down"'
 expect 1 verify
 fails node-ready
-says 'any(.check == "node-ready" and .target == "w1" and .current == "KubeletNotReady: container runtime is down")'
-says 'any(.check == "node-clock" and .target == "w1" and .status == "unknown")'
-(sleep 2 && node_reports w1 '.conditions[0].status = "True"') &
+assert_records 'any(.check == "node-ready" and .target == "w1" and .current == "KubeletNotReady: container runtime is down")'
+assert_records 'any(.check == "node-clock" and .target == "w1" and .status == "unknown")'
+(sleep 2 && patch_node_status w1 '.conditions[0].status = "True"') &
 expect 0 verify --wait 60s
 proved "a node that is not ready is named with its reason, and waited for on request"
 
-node_reports w1 '.nodeInfo.kubeletVersion = "v'"${KUBERNETES_VERSION%.*}.1"'"'
+patch_node_status w1 '.nodeInfo.kubeletVersion = "v'"${KUBERNETES_VERSION%.*}.1"'"'
 expect 1 verify
 fails kubelet-version
-node_reports w1 '.nodeInfo.kubeletVersion = "v1.30.0"'
+patch_node_status w1 '.nodeInfo.kubeletVersion = "v1.30.0"'
 expect 1 verify
 fails kubelet-skew kubelet-version
-node_reports w1 ".nodeInfo.kubeletVersion = \"v$KUBERNETES_VERSION\""
+patch_node_status w1 ".nodeInfo.kubeletVersion = \"v$KUBERNETES_VERSION\""
 proved "a kubelet of another version, and one out of the skew"
 
-node_reports w1 '.addresses[0].address = "10.77.0.39"'
+patch_node_status w1 '.addresses[0].address = "10.77.0.39"'
 expect 1 verify
 fails node-address
-node_reports w1 '.addresses[0].address = "10.77.0.100"'
+patch_node_status w1 '.addresses[0].address = "10.77.0.100"'
 expect 1 verify
 fails node-address vip-internal-ip
-node_reports w1 '.addresses[0].address = "10.77.0.31"'
+patch_node_status w1 '.addresses[0].address = "10.77.0.31"'
 proved "another address than the platform's, and the virtual one (calico#5094)"
 
 names=(cp1 cp2 cp3 w1 w2 w9)
-node_joins w9 10.77.0.39
+create_node w9 10.77.0.39
 sed -i '/name: w2/d' "$WORK/platform.yaml"
 expect 1 verify --checks nodes
-says 'map(select(.check == "node-extra").target) | sort == ["w2", "w9"]'
+assert_records 'map(select(.check == "node-extra").target) | sort == ["w2", "w9"]'
 api DELETE /api/v1/nodes/w9 >/dev/null
 names=(cp1 cp2 cp3 w1 w2)
 platform
 proved "nodes the platform does not know are named"
 
-pods_run k8s-app=kube-dns False
+mark_pods_running k8s-app=kube-dns False
 unready() { ! verify --checks coredns >"$WORK/dns" 2>&1 && grep -q '"current":"0 ready"' "$WORK/dns"; }
 wait_for 10 unready || true
 expect 1 verify --checks coredns
 fails coredns-ready dns-endpoints
-pods_run k8s-app=kube-dns
+mark_pods_running k8s-app=kube-dns
 proved "CoreDNS without a ready endpoint"
 
 wait_for 20 well || { cat "$WORK/well"; fail "the cluster does not settle"; }
-node_lives w2 60
+renew_node_lease w2 60
 expect 1 cluster-verify run --kubeconfig "$WORK/admin.conf" --checks time "$WORK/platform.yaml"
-says 'map(select(.status == "fail")) | map([.check, .target]) == [["node-clock", "w2"]]'
+assert_records 'map(select(.status == "fail")) | map([.check, .target]) == [["node-clock", "w2"]]'
 proved "a lease that was renewed by a clock that is slow"
 
 kill -STOP "$(cat "$API_DIR/kube-apiserver-cp3.pid")"
 expect 1 verify --timeout 6s --checks nodes,api
 fails api-ready
-says 'any(.check == "api-ready" and .target == "cp3" and (.current | contains("no answer in time")))'
+assert_records 'any(.check == "api-ready" and .target == "cp3" and (.current | contains("no answer in time")))'
 proved "an API server that hangs costs time, not the answer"
 
 control_plane_kill "$API_DIR" kube-apiserver-cp3
@@ -163,22 +163,22 @@ serves() { for _ in 1 2 3; do curl -fsS --max-time 2 --cacert "$API_DIR/pki/ca.c
 within 20 serves
 expect 1 verify
 fails api-ready
-says 'any(.check == "api-ready" and .target == "cp3" and (.current | contains("connection refused")))'
-says 'any(.check == "vip-api" and .status == "pass")'
+assert_records 'any(.check == "api-ready" and .target == "cp3" and (.current | contains("connection refused")))'
+assert_records 'any(.check == "vip-api" and .status == "pass")'
 proved "one API server is dead: named, and the virtual address serves"
 
 end_pid "$(cat "$WORK/haproxy.pid")"
 expect 1 verify
 fails api-ready vip-api
-complains 'asking cp1 instead'
-says 'any(.check == "node-ready" and .status == "pass")'
+assert_stderr 'asking cp1 instead'
+assert_records 'any(.check == "node-ready" and .status == "pass")'
 proved "the balancer is dead: a control plane is asked in its place"
 
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=other -keyout "$WORK/other.key" -out "$WORK/other.crt" 2>/dev/null
 conf https://10.77.0.21:6443
 sed -i "s|certificate-authority-data: .*|certificate-authority-data: $(base64 -w0 "$WORK/other.crt")|" "$WORK/admin.conf"
 expect 2 verify
-complains 'did not sign it'
+assert_stderr 'did not sign it'
 proved "with another CA nobody is believed"
 
 # who SUBJECT DAYS: a kubeconfig of somebody the cluster's CA signed.
@@ -191,23 +191,23 @@ who() {
 }
 who /CN=nobody 2
 expect 2 verify
-complains 'nodes is forbidden'
+assert_stderr 'nodes is forbidden'
 who /O=system:masters/CN=admin 0
 sleep 1.1
 expect 2 verify
-complains 'answered 401'
-complains 'expired at'
+assert_stderr 'answered 401'
+assert_stderr 'expired at'
 proved "credentials that expired, or may not look, are status 2"
 
 conf https://10.77.0.21:6443
 control_plane_kill "$API_DIR" etcd
 expect 1 cluster-verify run --kubeconfig "$WORK/admin.conf" "$WORK/platform.yaml"
-says 'any(.check == "etcd-reached" and .target == "cp1" and .status == "fail" and (.current | contains("etcd")))'
-says 'any(.check == "api-ready" and .target == "cp2" and .status == "fail" and (.current | contains("etcd")))'
+assert_records 'any(.check == "etcd-reached" and .target == "cp1" and .status == "fail" and (.current | contains("etcd")))'
+assert_records 'any(.check == "api-ready" and .target == "cp2" and .status == "fail" and (.current | contains("etcd")))'
 proved "without etcd each API server says what it misses"
 
 control_plane_kill "$API_DIR" kube-apiserver kube-apiserver-cp2
 end_pid "$(cat "$WORK/socat.pid")"
 expect 3 cluster-verify run --kubeconfig "$WORK/admin.conf" "$WORK/platform.yaml"
-complains 'connection refused'
+assert_stderr 'connection refused'
 proved "nobody answers: status 3"

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 requires etcd
 servers=()
-trap 'status=$?; kill "${servers[@]}" || true; wait; story_end $status' EXIT
+trap 'status=$?; kill "${servers[@]}" || true; wait; end_test $status' EXIT
 
 # start NAME PORT: a cluster of one member.
 start() {

@@ -6,7 +6,7 @@
 uses oracles controlplane objects
 need_kubernetes || skip "Kubernetes is missing"
 export CLUSTER_A=$WORK/a CLUSTER_B=$WORK/b
-trap 'status=$?; control_plane_down "$CLUSTER_A"; control_plane_down "$CLUSTER_B"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$CLUSTER_A"; control_plane_down "$CLUSTER_B"; end_test $status' EXIT
 
 API_PORT=26440
 for API_DIR in "$CLUSTER_A" "$CLUSTER_B"; do

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpresume "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1
 cluster: {name: lab, kubernetes: "1.36.3"}

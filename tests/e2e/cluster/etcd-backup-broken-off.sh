@@ -4,10 +4,10 @@
 # Needs: root, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-etcd_needs || skip "etcd is missing"
+need_etcd || skip "etcd is missing"
 [ "$(id -u)" = 0 ] || skip "a small file system needs root"
 E=$WORK/etcd B=$WORK/backups
-trap 'status=$?; etcd_down "$E"; umount "$WORK/small" 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; etcd_down "$E"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT
 SAVE=(etcd-check save --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" --endpoints https://127.0.0.1:25610)
 # A part that nobody holds a lock on was left by a run before.
 begun() { [ -s "$B/.a.db.etcd-check" ] && ! flock -n "$B/.a.db.etcd-check" true; }
@@ -23,7 +23,7 @@ etcd_fill "$E" 1 100
 broken_off() {
   "${SAVE[@]}" --out "$B/a.db" >"$OUT" 2>"$ERR" &
   job=$!
-  stopped_when "$job" begun || fail "no backup has begun"
+  pause_when "$job" begun || fail "no backup has begun"
   "$@"
   kill -CONT "$job" 2>/dev/null || true
   status=0
@@ -42,7 +42,7 @@ proved "kill -9: the old backup is there, whole"
 
 broken_off term_job
 [ "$status" = 3 ] || fail "status $status after TERM"
-complains interrupted
+assert_stderr interrupted
 only "$B" a.db
 [ "$(sha256sum <"$B/a.db")" = "$old" ] || fail "the old backup was touched"
 proved "TERM: status 3, nothing is left, and what the killed run left is swept"
@@ -57,7 +57,7 @@ wait_for 20 etcd_ctl "$E" endpoint health || fail "the member does not come back
 mkdir "$WORK/small"
 mount -t tmpfs -o size=50m small "$WORK/small"
 expect 3 "${SAVE[@]}" --out "$WORK/small/a.db"
-complains 'disk is full'
+assert_stderr 'disk is full'
 only "$WORK/small" ""
 proved "a disk too small: status 3, before it is full"
 

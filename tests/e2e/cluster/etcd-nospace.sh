@@ -4,15 +4,15 @@
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-etcd_needs || skip "etcd is missing"
+need_etcd || skip "etcd is missing"
 E=$WORK/etcd
-trap 'status=$?; etcd_down "$E"; story_end $status' EXIT
+trap 'status=$?; etcd_down "$E"; end_test $status' EXIT
 TLS=(--ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key")
 check() { etcd-check check "${TLS[@]}" --endpoints "$(cat "$E/endpoints")"; }
 
 etcd_up "$E" 25700 3 --quota-backend-bytes 50331648 || fail "etcd does not come up"
 expect 0 check
-says 'map(select(.record == "etcd-member")) | all(.quota_bytes == 50331648)'
+assert_records 'map(select(.record == "etcd-member")) | all(.quota_bytes == 50331648)'
 proved "the quota is read from the metrics"
 
 n=0
@@ -28,9 +28,9 @@ for n in $(seq $((n + 1)) 200); do
   head -c 1000000 /dev/urandom | etcd_ctl "$E" put "/registry/fill/$n" >/dev/null 2>&1 || break
 done
 expect 1 check
-says 'any(.check == "nospace" and .severity == "critical")'
-says 'any(.check == "db-size" and .status == "fail")'
-says 'any(.record == "etcd-member" and .alarms == ["nospace"])'
+assert_records 'any(.check == "nospace" and .severity == "critical")'
+assert_records 'any(.check == "db-size" and .status == "fail")'
+assert_records 'any(.record == "etcd-member" and .alarms == ["nospace"])'
 proved "the alarm is reported, with the member that raised it"
 
 expect 0 etcd-check save "${TLS[@]}" --endpoints "$(cat "$E/endpoints")" --out "$WORK/full.db"

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpfiles "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1
 cluster: {name: lab, kubernetes: "1.35.4", runtime: {containerd: "1.6"}}
@@ -36,10 +36,10 @@ expect 0 tool hosts-render apply
 proved "hosts know each other by name, the name with the domain first"
 
 expect 1 tool runtime-config apply --verify
-says 'length == 2 and .[0].path == "/etc/containerd/config.toml" and .[1].check == "restart"'
+assert_records 'length == 2 and .[0].path == "/etc/containerd/config.toml" and .[1].check == "restart"'
 for verb in check plan; do
   expect 1 tool runtime-config "$verb"
-  says 'map(select(.status == "fail").check) == ["restart"]'
+  assert_records 'map(select(.status == "fail").check) == ["restart"]'
 done
 was=$(at systemctl show -p MainPID --value containerd)
 expect 0 tool runtime-config apply --restart
@@ -49,7 +49,7 @@ expect 0 tool runtime-config apply --restart
 expect 0 at /opt/bareplane/runtime-config undo --host w1
 was=$(at systemctl show -p MainPID --value containerd)
 expect 0 tool runtime-config apply --verify --restart
-says 'any(.[]; .step == "restart" and .ok)'
+assert_records 'any(.[]; .step == "restart" and .ok)'
 [ "$was" != "$(at systemctl show -p MainPID --value containerd)" ] || fail "containerd was not restarted"
 [ "$(at systemctl is-active containerd)" = active ] || fail "containerd does not run with it"
 at containerd config dump | grep -q 'SystemdCgroup = true' || fail "containerd reads it differently"
@@ -59,7 +59,7 @@ at sh -c 'mkdir -p /run/systemd/system/containerd.service.d && printf "[Service]
 at systemctl daemon-reload
 expect 1 at systemctl restart containerd
 expect 1 tool runtime-config apply
-says 'map(.why) == ["containerd fails to start"]'
+assert_records 'map(.why) == ["containerd fails to start"]'
 at rm -r /run/systemd/system/containerd.service.d
 at systemctl daemon-reload
 expect 0 tool runtime-config apply --restart
@@ -82,9 +82,9 @@ proved "all of it holds after a reboot, and nothing is left to do"
 
 at sh -c 'echo "10.9.9.9 w1" >>/etc/hosts'
 expect 1 tool hosts-render check
-says 'any(.[]; .check == "hosts-conflict" and .current == "10.9.9.9 w1")'
+assert_records 'any(.[]; .check == "hosts-conflict" and .current == "10.9.9.9 w1")'
 expect 1 at /opt/bareplane/hosts-render undo --host w1
-says 'any(.[]; .error == "changed-since")'
+assert_records 'any(.[]; .error == "changed-since")'
 at sed -i '/^10.9.9.9 w1$/d' /etc/hosts
 for name in hosts-render runtime-config repo-setup; do expect 0 at "/opt/bareplane/$name" undo --host w1; done
 [ "$(contents)" = "$(cat "$WORK/before")" ] || fail "undo: $(diff <(contents) "$WORK/before" | head -5)"

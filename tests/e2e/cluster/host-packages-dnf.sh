@@ -8,7 +8,7 @@ uses oracles kubernetes
 need_kubernetes || skip "Kubernetes is missing"
 need dnf=dnf createrepo_c=createrepo-c rpmbuild=rpm gpg=gpg || skip "dnf or rpm is missing"
 server=
-trap 'status=$?; [ -z "$server" ] || kill "$server"; story_end $status' EXIT
+trap 'status=$?; [ -z "$server" ] || kill "$server"; end_test $status' EXIT
 cd "$WORK"
 printf 'version: 1\ncluster: {name: lab, kubernetes: "%s"}\nnetwork: {node_cidrs: [10.79.4.0/24], pod_cidr: 10.244.0.0/16, service_cidr: 10.96.0.0/16}
 hosts: [{name: cp1, roles: [control-plane, etcd], ip: 10.79.4.21}]\n' "$KUBERNETES_VERSION" >platform.yaml
@@ -64,14 +64,14 @@ aside() {
     rm -f changes/root/usr/bin/apt-get
     exec chroot changes/root "$@"' sh "$@"
 }
-trap 'status=$?; kill "$server"; umount changes; story_end $status' EXIT
+trap 'status=$?; kill "$server"; umount changes; end_test $status' EXIT
 repository() { aside "$BAREPLANE_BIN/repo-setup" "$1" --os rocky-9 --host cp1 --mirror "http://127.0.0.1:$port" --key "$WORK/key.asc" "$WORK/platform.yaml"; }
 packages() { aside bash "$ROOT/scripts/lib/on-host" "$BAREPLANE_BIN" packages "$1" "$KUBERNETES_VERSION"; }
 
 expect 0 repository apply
 expect 1 packages plan
 expect 0 packages apply
-says 'map(.path) == ["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"]'
+assert_records 'map(.path) == ["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"]'
 [ "$(aside rpm -q --qf '%{version}\n' kubelet kubeadm kubectl | sort -u)" = "$KUBERNETES_VERSION" ] || fail "installed are $(aside rpm -q kubelet kubeadm kubectl)"
 aside test -e /etc/systemd/system/multi-user.target.wants/kubelet.service || fail "kubelet does not start at boot"
 expect 0 packages apply
@@ -87,6 +87,6 @@ gpg --batch --quiet --passphrase '' --quick-generate-key other rsa3072 sign 1y
 signed other
 aside sh -c 'rpm -e kubectl && dnf -q clean all' >"$OUT" 2>"$ERR"
 expect 3 packages apply
-complains "GPG"
+assert_stderr "GPG"
 ! aside rpm -q kubectl >/dev/null || fail "a package with another signature was installed"
 proved "packages that another key has signed are not installed"

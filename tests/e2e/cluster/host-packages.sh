@@ -9,7 +9,7 @@ need_kubernetes || skip "Kubernetes is missing"
 need gpg=gpg dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils || skip "apt-utils or dpkg-dev is missing"
 hosts() { LAB=bppkg "$ROOT/tests/labs/hosts-lab" "$@"; }
 server=
-trap 'status=$?; [ -z "$server" ] || kill "$server"; hosts down || true; story_end $status' EXIT
+trap 'status=$?; [ -z "$server" ] || kill "$server"; hosts down || true; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cat >"$WORK/platform.yaml" <<END
 version: 1
@@ -49,10 +49,10 @@ up() {
     --key "$WORK/mirror.asc" --mirror http://10.79.4.254:8099 "$@" "$WORK/platform.yaml"
 }
 expect 1 up --plan
-says 'map(.path) | contains(["/etc/apt/sources.list.d/kubernetes.sources", "/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
+assert_records 'map(.path) | contains(["/etc/apt/sources.list.d/kubernetes.sources", "/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
 hosts exec cp1 sh -c '! command -v kubelet' || fail "a plan installed something"
 expect 0 up
-says 'map(.path) | contains(["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
+assert_records 'map(.path) | contains(["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
 installed() { hosts exec cp1 dpkg-query -W -f '${Package} ${Version}\n' kubeadm kubectl kubelet; }
 [ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "installed are $(installed)"
 grep -q "GET .*InRelease" "$WORK/server.log" || fail "nobody asked the mirror: $(tail -3 "$WORK/server.log")"
@@ -68,11 +68,11 @@ proved "an upgrade of the host leaves them as they are"
 hosts exec cp1 sh -c 'mkdir -p /etc/kubernetes && touch /etc/kubernetes/kubelet.conf && mv /etc/apt/preferences.d/kubernetes /root/pin'
 upgrade() { hosts exec cp1 /opt/bareplane/node-prep "$1" --host cp1 --only packages --upgrade all - <"$WORK/platform.yaml"; }
 expect 0 upgrade apply
-complains "kubelet ${KUBERNETES_VERSION%.*}.99-1.1 is left out"
+assert_stderr "kubelet ${KUBERNETES_VERSION%.*}.99-1.1 is left out"
 [ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "node-prep brought $(installed)"
 hosts exec cp1 rm /etc/kubernetes/kubelet.conf
 expect 1 upgrade plan
-says 'any(.[]; .diff | contains("+kubelet"))'
+assert_records 'any(.[]; .diff | contains("+kubelet"))'
 hosts exec cp1 mv /root/pin /etc/apt/preferences.d/kubernetes
 proved "node-prep --upgrade leaves them as they are once the node has joined"
 

@@ -13,7 +13,7 @@ if [ -z "${IN_NAMESPACE:-}" ]; then
 fi
 PATH=$BAREPLANE_BIN:$PATH
 D=$WORK/plane PORT=26443
-trap 'status=$?; control_plane_down "$D"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$D"; end_test $status' EXIT
 ip link set lo up
 control_plane_up "$D" $PORT || fail "the control plane does not come up"
 kubectl() { "$KUBERNETES/bin/kubectl" --kubeconfig "$D/admin.conf" "$@"; }
@@ -29,7 +29,7 @@ expect 0 kubeadm-join mint-token --endpoint "127.0.0.1:$PORT" --ca "$D/pki/ca.cr
 secret=$(jq -r .token "$WORK/minted.json" | cut -d. -f2)
 ! grep -q "$secret" "$OUT" "$ERR" || fail "the secret was printed"
 expect 1 verify "$WORK/minted.json"
-says '.[0].why | contains("no signature for token")'
+assert_records '.[0].why | contains("no signature for token")'
 proved "a token the cluster does not know yet: cluster-info is not signed with it"
 kubectl apply -f "$WORK/secret.yaml" >/dev/null
 signed() { verify "$WORK/minted.json" >/dev/null 2>&1; }
@@ -39,17 +39,17 @@ proved "once its Secret is applied, the controller signs with it, and kubeadm li
 
 "$KUBERNETES/bin/kubeadm" token create --print-join-command --kubeconfig "$D/admin.conf" >"$WORK/printed" 2>/dev/null
 expect 0 kubeadm-join parse --out "$WORK/parsed.json" "$WORK/printed"
-says ".[0].ca_cert_hash == \"$pin\" and .[0].endpoint == \"127.0.0.1:$PORT\""
+assert_records ".[0].ca_cert_hash == \"$pin\" and .[0].endpoint == \"127.0.0.1:$PORT\""
 parsed() { verify "$WORK/parsed.json" >/dev/null 2>&1; }
 within 30 parsed
 proved "what kubeadm prints becomes credentials that hold"
 
 jq '.token = (.token[0:7] + "0000000000000000")' "$WORK/parsed.json" >"$WORK/wrong.json"
 expect 1 verify "$WORK/wrong.json"
-says '.[0].why | contains("another secret")'
+assert_records '.[0].why | contains("another secret")'
 jq ".ca_cert_hash = \"sha256:$(printf '1%.0s' {1..64})\"" "$WORK/parsed.json" >"$WORK/other.json"
 expect 1 verify "$WORK/other.json"
-says '.[0].why | contains("CA is")'
+assert_records '.[0].why | contains("CA is")'
 proved "another secret, and another authority, are told apart"
 
 id=$(jq -r .token "$WORK/parsed.json" | cut -d. -f1)

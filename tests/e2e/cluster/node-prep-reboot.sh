@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpprep "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 cat >"$WORK/platform.yaml" <<'END'
 version: 1
 cluster: {name: lab, kubernetes: "1.36.3", cni: {calico: v3.31.7, encap: vxlan}}
@@ -25,10 +25,10 @@ is() { [ "$(at "${@:2}")" = "$1" ] || fail "$(at "${@:2}"), not $1: ${*:2}"; }
 contents >"$WORK/before"
 machine=$(cat /proc/sys/net/ipv4/ip_forward)
 expect 1 prep plan
-says 'any(.[]; .path == "/etc/fstab") and any(.[]; .path == "/proc/sys/net/ipv4/ip_forward")'
+assert_records 'any(.[]; .path == "/etc/fstab") and any(.[]; .path == "/proc/sys/net/ipv4/ip_forward")'
 [ "$(contents)" = "$(cat "$WORK/before")" ] || fail "plan touched something"
 expect 0 prep apply
-says 'all(.[]; .record == "change" and .target == "w1")'
+assert_records 'all(.[]; .record == "change" and .target == "w1")'
 is 1 cat /proc/sys/net/ipv4/ip_forward
 is w1 hostname
 is masked systemctl is-enabled swap.target
@@ -50,7 +50,7 @@ proved "all of it holds after a reboot"
 
 at sysctl -qw net.ipv4.ip_forward=0
 expect 1 prep plan
-says 'length == 1 and .[0].path == "/proc/sys/net/ipv4/ip_forward"'
+assert_records 'length == 1 and .[0].path == "/proc/sys/net/ipv4/ip_forward"'
 expect 0 prep apply
 is 1 cat /proc/sys/net/ipv4/ip_forward
 proved "a parameter somebody changed by hand is drift, and is mended alone"
@@ -59,7 +59,7 @@ expect 0 at /opt/bareplane/node-prep undo --host w1
 is 0 cat /proc/sys/net/ipv4/ip_forward
 at sh -c 'echo "# edited" >>/etc/fstab'
 expect 1 at /opt/bareplane/node-prep undo --host w1 1
-says 'any(.[]; .error == "changed-since")'
+assert_records 'any(.[]; .error == "changed-since")'
 at sed -i '/^# edited$/d' /etc/fstab
 expect 0 at /opt/bareplane/node-prep undo --host w1 1
 is debian hostname

@@ -7,13 +7,13 @@ uses oracles controlplane objects etcd
 if [ -z "${IN_NAMESPACE:-}" ]; then
   can_namespace || skip "network namespaces need root"
   need_kubernetes || skip "Kubernetes is missing"
-  { etcd_needs && need curl=curl; } || skip "etcd, jq or curl is missing"
+  { need_etcd && need curl=curl; } || skip "etcd, jq or curl is missing"
   rm -rf "$WORK"
   # Everything happens in a network of its own, so that nobody else has these addresses.
   IN_NAMESPACE=1 exec unshare --net "$BASH" "$0"
 fi
 API_DIR=$WORK/api API_PORT=26443 E=$WORK/etcd
-trap 'status=$?; down; story_end $status' EXIT
+trap 'status=$?; down; end_test $status' EXIT
 down() {
   [ -z "${KUBELETS:-}" ] || kill "$KUBELETS" 2>/dev/null || true
   control_plane_down "$API_DIR"
@@ -26,23 +26,23 @@ mkdir "$E"
 ETCD_SAN=IP:10.77.0.21,IP:10.77.0.22,IP:10.77.0.23 etcd_pki "$E"
 initial=""
 for n in 1 2 3; do
-  etcd_describe "$E" "m$n" "https://10.77.0.2$n:2379" "https://10.77.0.2$n:2380"
+  etcd_configure "$E" "m$n" "https://10.77.0.2$n:2379" "https://10.77.0.2$n:2380"
   sed -i "s/^ETCD_NAME=.*/ETCD_NAME=cp$n/" "$E/m$n.env"
   initial+=${initial:+,}cp$n=https://10.77.0.2$n:2380
 done
-etcd_together "$E" 3 "$initial" || fail "etcd does not come up"
+etcd_bootstrap "$E" 3 "$initial" || fail "etcd does not come up"
 CONTROL_PLANE_ETCD=$(cat "$E/endpoints") CONTROL_PLANE_ETCD_PKI=$E/pki
 # No kubelet reports here: nobody is to be declared dead for it, and nothing of a node that left swept up before we look.
 CONTROL_PLANE_MANAGER_FLAGS=(--node-monitor-grace-period=1h)
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
-for n in 1 2 3; do node_joins "cp$n" "10.77.0.2$n" control; done
-node_joins w1 10.77.0.31
+for n in 1 2 3; do create_node "cp$n" "10.77.0.2$n" control; done
+create_node w1 10.77.0.31
 workload DaemonSet kube-system agent 0 '{"app":"agent"}'
 workload Deployment default web 4 '{"app":"web"}'
 pods() { [ "$(api GET /api/v1/pods | jq "[.items[] | select(.metadata.deletionTimestamp | not)] | length")" = "$1" ]; }
 wait_for 20 pods 8 || fail "the controllers make no pods"
-pods_run
+mark_pods_running
 
 PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
 replace() {
@@ -57,25 +57,25 @@ pods_on() { api GET "/api/v1/pods?fieldSelector=spec.nodeName%3D$1" | jq -r "[.i
 
 # A dead machine: its member is gone, its kubelet silent, its pods confirm nothing.
 etcd_kill "$E" m3
-node_reports cp3 '.conditions[0].status = "Unknown" | .conditions[0].reason = "NodeStatusUnknown"'
+patch_node_status cp3 '.conditions[0].status = "Unknown" | .conditions[0].reason = "NodeStatusUnknown"'
 KUBELETS=""
 (kubelets cp1 cp2 w1) &
 KUBELETS=$!
 [ "$(pods_on cp3)" -gt 0 ] || fail "no pod on cp3 to begin with"
 before=$(member_ids)
 expect 1 replace apply cp3
-says 'any(.record == "step" and .step == "guard" and .error == "guard")'
-complains 'cp3 does not answer'
+assert_records 'any(.record == "step" and .step == "guard" and .error == "guard")'
+assert_stderr 'cp3 does not answer'
 ! cordoned cp3 || fail "a refused apply cordoned"
 expect 1 replace plan cp3 --force
-says 'map(.target) | (.[0] == "node/cp3" and .[-1] == "node/cp3" and any(startswith("etcd-member/")) and any(startswith("pod/default/web")))'
-says 'all(.record == "change")'
+assert_records 'map(.target) | (.[0] == "node/cp3" and .[-1] == "node/cp3" and any(startswith("etcd-member/")) and any(startswith("pod/default/web")))'
+assert_records 'all(.record == "change")'
 ! cordoned cp3 || fail "plan cordoned"
 [ "$(member_ids)" = "$before" ] || fail "plan changed etcd"
 expect 0 replace apply cp3 --force
-says '[.[] | select(.record == "step").step] == ["guard", "cordon", "drain", "etcd-member", "node"]'
-says 'any(.record == "next-step" and (.command | startswith("kubeadm-join renew --out")))'
-says 'any(.record == "next-step" and .on == "cp3" and (.command | startswith("kubeadm-join apply --host cp3")))'
+assert_records '[.[] | select(.record == "step").step] == ["guard", "cordon", "drain", "etcd-member", "node"]'
+assert_records 'any(.record == "next-step" and (.command | startswith("kubeadm-join renew --out")))'
+assert_records 'any(.record == "next-step" and .on == "cp3" and (.command | startswith("kubeadm-join apply --host cp3")))'
 [ "$(members)" = "cp1 cp2" ] || fail "etcd has $(members)"
 ! node_is_there cp3 || fail "cp3 is a node still"
 proved "a dead node: its pods, its member and itself are gone (kubespray#10649)"
@@ -84,7 +84,7 @@ expect 0 replace apply cp3
 [ ! -s "$OUT" ] || fail "a second apply says something"
 expect 0 replace plan cp3
 expect 1 replace undo cp3
-says 'any(.step == "undo" and .error == "guard")'
+assert_records 'any(.step == "undo" and .error == "guard")'
 proved "a second apply does nothing, and undo is refused"
 
 # Its successor has its name and its address.
@@ -94,7 +94,7 @@ rm -rf "$E/m3"
 echo ETCD_INITIAL_CLUSTER_STATE=existing >>"$E/m3.env"
 etcd_start "$E" m3
 wait_for 20 etcd_ctl "$E" endpoint health || fail "the successor does not join etcd: $(tail -2 "$E/m3.log")"
-node_joins cp3 10.77.0.23 control
+create_node cp3 10.77.0.23 control
 after=$(member_ids)
 [ "$after" != "$before" ] || fail "the successor has the id of the dead member"
 untouched() { { node_is_there cp3 && [ "$(member_ids)" = "$after" ]; } || fail "$1"; }
@@ -109,13 +109,13 @@ proved "a successor of the same name and address is left alone, whatever the jou
 
 etcd_kill "$E" m3
 expect 1 replace apply cp2
-says 'any(.step == "guard" and .error == "quorum")'
-complains 'without it 1 of 2'
+assert_records 'any(.step == "guard" and .error == "quorum")'
+assert_stderr 'without it 1 of 2'
 etcd_kill "$E" m2
 within 20 etcd_leaderless "$E" m1
 expect 1 replace apply cp2 --force
-says 'any(.step == "guard" and .error == "quorum")'
-complains 'nothing can be changed'
+assert_records 'any(.step == "guard" and .error == "quorum")'
+assert_stderr 'nothing can be changed'
 expect 1 replace plan cp2
 etcd_start "$E" m2
 etcd_start "$E" m3
@@ -137,8 +137,8 @@ budget() {
 }
 within 20 budget 0
 expect 3 replace apply cp2 --timeout 4s
-says 'any(.step == "drain" and .error == "timeout")'
-complains 'violate the pod'
+assert_records 'any(.step == "drain" and .error == "timeout")'
+assert_stderr 'violate the pod'
 cordoned cp2 || fail "cp2 is not cordoned"
 expect 0 replace undo cp2
 ! cordoned cp2 || fail "undo left cp2 cordoned"
@@ -147,7 +147,7 @@ proved "a budget holds the drain up until time is up; undo uncordons"
 
 api POST /api/v1/namespaces/default/pods '{"metadata":{"name":"alone"},"spec":{"nodeName":"cp2","containers":[{"name":"c","image":"none"}]}}' >/dev/null
 expect 1 replace apply cp2
-complains 'nothing would recreate these pods: default/alone'
+assert_stderr 'nothing would recreate these pods: default/alone'
 api DELETE /api/v1/namespaces/default/pods/alone '{"gracePeriodSeconds":0}' >/dev/null
 proved "a pod nobody makes again is not given up unasked"
 
@@ -203,17 +203,17 @@ within 20 learner_joins
 expect 0 replace apply cp2
 [ ! -s "$OUT" ] || fail "what is done was begun anew unasked"
 expect 0 replace apply cp2 --again
-says '[.[] | select(.record == "change").target] | length == 1 and (.[0] | startswith("etcd-member/"))'
+assert_records '[.[] | select(.record == "change").target] | length == 1 and (.[0] | startswith("etcd-member/"))'
 [ "$(members)" = "cp1 cp3" ] || fail "etcd has $(members)"
 proved "a learner that never started, and has no name, is found by its peer URL (kubeadm#3269)"
 
 expect 2 replace apply w9
-complains 'w9 is not a host of the platform'
+assert_stderr 'w9 is not a host of the platform'
 expect 2 node-replace plan --node cp3 --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/j" --ca "$E/pki/client.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" "$PLATFORM"
-complains 'none answers'
+assert_stderr 'none answers'
 proved "a host nobody has, and an authority that did not sign, are status 2"
 
 control_plane_kill "$API_DIR" kube-apiserver
 expect 3 replace plan w1
-complains 'connection refused'
+assert_stderr 'connection refused'
 proved "an API server that is gone is status 3"

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "hosts need root"
 hosts() { LAB=bpfan "$ROOT/tests/labs/hosts-lab" "$@"; }
-trap 'status=$?; hosts down || true; story_end $status' EXIT
+trap 'status=$?; hosts down || true; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 {
   echo 'version: 1'
@@ -22,7 +22,7 @@ fan() { inventory nodes "$WORK/platform.yaml" | hosts client ssh-fan "$1" --ssh-
 of() { jq -es --arg host "$1" "map(select(.record == \"ssh-result\" and .host == \$host))[0] | $2" "$OUT" >/dev/null || fail "$1: not $2: $(grep "\"host\":\"$1\"" "$OUT" | cut -c1-300)"; }
 
 expect 0 fan run -- hostname
-says 'length == 7 and all(.error == null and .rc == 0)'
+assert_records 'length == 7 and all(.error == null and .rc == 0)'
 proved "seven hosts answer"
 
 # Five faults at once.
@@ -55,7 +55,7 @@ of w3 '.unreachable and .error == "host-key"'
 of w4 '.error == "host-failed" and .rc == 1 and (.stderr | contains("No space left"))'
 of w5 '.error == "timeout" and .timed_out'
 of w6 '.error == "dropped"'
-complains '6 of 7 hosts failed'
+assert_stderr '6 of 7 hosts failed'
 proved "each record says what came of its host: $(jq -rs 'map(select(.record == "ssh-result") | .host + " " + (.error // "done")) | sort | join(", ")' "$OUT"); status 1"
 awake() { ! hosts exec w5 pgrep -f 'sleep 300'; }
 within 10 awake
@@ -76,18 +76,18 @@ hosts exec w4 umount /small
 for name in w1 w2; do within 20 hosts ssh -o ConnectTimeout=2 "$name" true; done
 # shellcheck disable=SC2016
 expect 0 fan run --resume "$WORK/results.ndjson" --raw -- 'echo again'
-says 'map(.host) | sort == ["w1","w2","w3","w4","w5","w6"]'
-says 'all(.error == null and .stdout == "again\n")'
+assert_records 'map(.host) | sort == ["w1","w2","w3","w4","w5","w6"]'
+assert_records 'all(.error == null and .stdout == "again\n")'
 proved "--resume visits the six that failed, and not the one that was done"
 
 # A rolling run stops where too many fail.
 expect 1 fan run --serial 2 --max-fail 0 -- sh -c 'test "$(hostname)" = debian && test ! -e /tmp/stop; exit 1'
-says 'map(select(.record == "ssh-result")) | ([.[] | select(.error == "host-failed")] | length) <= 2 and ([.[] | select(.error == "skipped")] | length) >= 5'
+assert_records 'map(select(.record == "ssh-result")) | ([.[] | select(.error == "host-failed")] | length) <= 2 and ([.[] | select(.error == "skipped")] | length) >= 5'
 proved "--serial 2 --max-fail 0: after the first two failed, nobody else is touched"
 
 # Ten megabytes from each, with a bound.
 expect 0 fan run --limit-output 65536 -- sh -c 'head -c 10000000 /dev/zero | tr "\0" x'
-says 'all(.truncated and (.stdout | length | . > 60000 and . < 66000))'
+assert_records 'all(.truncated and (.stdout | length | . > 60000 and . < 66000))'
 proved "output is bounded, and the record says so"
 
 inventory nodes "$WORK/platform.yaml" >"$WORK/all"

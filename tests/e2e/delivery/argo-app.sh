@@ -9,7 +9,7 @@ need_argocd_crds || skip "Argo CD's definitions are missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$PATH
 API_DIR=$WORK/api API_PORT=26443
-trap 'status=$?; control_plane_down "$API_DIR"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$API_DIR"; end_test $status' EXIT
 cd "$WORK"
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
@@ -20,7 +20,7 @@ render() { argo-app render --name shop --repo https://git.lan/charts.git --dest-
 in_cluster() { argo-app "$1" --kubeconfig "$KUBECONFIG" "${@:2}"; }
 render --path shop --values values-prod.yaml >shop.yaml
 expect 2 in_cluster plan shop.yaml
-complains 'Argo CD is not installed in this cluster'
+assert_stderr 'Argo CD is not installed in this cluster'
 kubectl apply --server-side -f "$ARGOCD_CRDS/application-crd.yaml" >/dev/null
 served() { kubectl get applications --namespace argocd; }
 within 30 served
@@ -34,17 +34,17 @@ for file in shop several; do
 done
 sed 's/targetRevision: .*/targetRevision: 12/; s/valueFiles/valuesFiles/' shop.yaml >wrong.yaml
 expect 2 in_cluster check wrong.yaml
-complains 'unknown field "spec.source.helm.valuesFiles"'
+assert_stderr 'unknown field "spec.source.helm.valuesFiles"'
 grep -v 'destination:\|server:\|namespace: shop' shop.yaml >wrong.yaml
 expect 2 in_cluster plan wrong.yaml
-complains 'spec.destination: Required value'
+assert_stderr 'spec.destination: Required value'
 proved "Argo CD's own definition takes every field, and refuses others by name"
 
 expect 1 in_cluster plan shop.yaml
 expect 0 in_cluster apply --journal journal shop.yaml
-says 'length == 1 and .[0].record == "change"'
+assert_records 'length == 1 and .[0].record == "change"'
 expect 0 in_cluster apply --journal journal shop.yaml
-says 'length == 0'
+assert_records 'length == 0'
 kubectl annotate --namespace argocd application shop others=stay >/dev/null
 expect 0 in_cluster check shop.yaml
 kubectl patch --namespace argocd application shop --type merge --patch '{"spec":{"source":{"helm":{"releaseName":"by-hand"}}}}' >/dev/null
@@ -61,7 +61,7 @@ proved "plan, apply, check and undo: what others added stays, what the file no l
 commit=$(jq -r .status.sync.revision "$ROOT/tests/fixtures/argocd/synced.json")
 status() { kubectl patch --namespace argocd application shop --type merge --patch "$(jq -c "{status: (.status | $2)}" "$ROOT/tests/fixtures/argocd/$1.json")" >/dev/null; }
 expect 1 argo-wait nothing --kubeconfig "$KUBECONFIG"
-says 'last.error == "not_found"'
+assert_records 'last.error == "not_found"'
 argo-wait shop --kubeconfig "$KUBECONFIG" --revision "$commit" >later 2>"$ERR" &
 waits=$!
 told() { jq -es "$1" later >/dev/null; }

@@ -12,8 +12,8 @@ mkdir server
 cp "$RECORDED/synced.json" server/now
 python3 "$ROOT/tests/oracles/argocd.py" "$port" server &
 server=$!
-trap 'status=$?; kill "$server" 2>/dev/null || true; story_end $status' EXIT
-within 20 listens "$port"
+trap 'status=$?; kill "$server" 2>/dev/null || true; end_test $status' EXIT
+within 20 is_listening "$port"
 export TOKEN=of-the-tests
 wait_for_shop() { argo-wait shop --url "http://127.0.0.1:$port" --token env:TOKEN "$@"; }
 # now RECORDED JQ: how the application is from now on.
@@ -24,7 +24,7 @@ new=9e8d7c6b5a4f3e2d1c0b9a8f7e6d5c4b3a2f1e0d
 # Of an application that is quiet no event ever comes (argo-cd#12211).
 echo 2 >server/busy
 expect 0 wait_for_shop --revision "$old"
-says 'length == 1 and (.[0] | .sync == "synced" and .health == "healthy" and .operation == "succeeded")'
+assert_records 'length == 1 and (.[0] | .sync == "synced" and .health == "healthy" and .operation == "succeeded")'
 expect 0 wait_for_shop --revision "${old:0:8}" --sync
 proved "what is there already is told at once, though the server was busy at first"
 
@@ -47,14 +47,14 @@ proved "an older sync proves nothing; a stream that breaks off costs nothing"
 
 now degraded .
 expect 1 wait_for_shop --fail-on-degraded 0s
-says 'last | .error == "degraded" and .bad_resources[0].kind == "Deployment" and .bad_resources[0].name == "api"'
-complains 'Deployment api'
+assert_records 'last | .error == "degraded" and .bad_resources[0].kind == "Deployment" and .bad_resources[0].name == "api"'
+assert_stderr 'Deployment api'
 now synced '.status.operationState.phase = "Failed" | .status.operationState.message = "one or more objects failed to apply"'
 expect 1 wait_for_shop --revision "$old"
-says 'last.error == "failed"'
-complains 'one or more objects failed to apply'
+assert_records 'last.error == "failed"'
+assert_stderr 'one or more objects failed to apply'
 expect 1 argo-wait shopp --url "http://127.0.0.1:$port" --token env:TOKEN
-says '. == [{record: "app", target: "shopp", sync: null, health: null, revisions: [], operation: null, bad_resources: [], error: "not_found"}]'
+assert_records '. == [{record: "app", target: "shopp", sync: null, health: null, revisions: [], operation: null, bad_resources: [], error: "not_found"}]'
 proved "a sync that failed, a release that is ill and a name that is wrong are each a no, with the reason"
 
 # Somebody else's commit is there before Argo CD has looked: it never tells of the one that is waited for.
@@ -70,7 +70,7 @@ theirs=$(commit web)
 at() { now synced "(.status.sync, .status.operationState.syncResult).revision = \"$1\" | $2"; }
 at "$theirs" .
 expect 0 wait_for_shop --revision "$ours" --clone clone
-says "last.revisions == [\"$theirs\"]"
+assert_records "last.revisions == [\"$theirs\"]"
 expect 3 wait_for_shop --revision "$ours" --timeout 1s
 at "$ours" .
 expect 3 wait_for_shop --revision "$theirs" --clone clone --timeout 1s
@@ -79,18 +79,18 @@ expect 0 wait_for_shop --revision "$theirs" --clone clone
 again=$(commit shop)
 at "$again" .
 expect 1 wait_for_shop --revision "$ours" --clone clone
-says 'last.error == "replaced"'
-complains "$again has changed the files again"
+assert_records 'last.error == "replaced"'
+assert_stderr "$again has changed the files again"
 expect 2 wait_for_shop --revision $new --clone clone
-complains "no commit $new in the repository"
+assert_stderr "no commit $new in the repository"
 proved "a clone tells which other commit will do, and which one has replaced what was waited for"
 
 now synced .
 expect 3 wait_for_shop --revision $new --timeout 5s
-says 'last.error == "timeout"'
-complains "it is synced with $old"
+assert_records 'last.error == "timeout"'
+assert_stderr "it is synced with $old"
 expect 2 wait_for_shop --revision main
-complains 'main is not a commit'
+assert_stderr 'main is not a commit'
 TOKEN=other expect 2 wait_for_shop
-complains 'answered 401'
+assert_stderr 'answered 401'
 proved "what does not come in time is told with what is there; a branch or a wrong token is refused"

@@ -17,8 +17,8 @@ for app in cart mail; do echo 'tag: "1"' >person/$app.yaml; done
 git -C person add . && git -C person commit -qm start && git -C person push -q "$REPO" main
 port=$(free_port)
 job python3 "$ROOT/tests/oracles/git_server.py" "$port" "$WORK/repos" oauth2 "$TOKEN" >server.log 2>&1
-trap 'status=$?; end_job "$JOB"; story_end $status' EXIT
-within 20 listens "$port"
+trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
+within 20 is_listening "$port"
 
 tip() { git -C "$REPO" rev-parse "${1:-main}"; }
 # holds BRANCH APP TAG
@@ -49,7 +49,7 @@ holds main cart 3
 for tag in {10..19}; do GIT_COMMIT=$(tip) expect 0 push cart "$tag"; done
 holds main cart 19
 GIT_COMMIT=$(tip) expect 1 push cart 20
-says '.[0].error == "loop"'
+assert_records '.[0].error == "loop"'
 GIT_COMMIT=$(tip) GIT_PREVIOUS_COMMIT=$(tip) expect 0 push cart 20
 holds main cart 20
 proved "a manual pipeline and Jenkins' timer push on top of an own commit; a loop ends"
@@ -62,15 +62,15 @@ expect 0 push cart 30 --merge-request
 by_hand chart-push-main review 1
 by_hand main search 1
 expect 0 push search 2 --merge-request
-says 'last | .branch == "chart-push-main" and (.merge_request | endswith("/1"))'
+assert_records 'last | .branch == "chart-push-main" and (.merge_request | endswith("/1"))'
 proposes chart-push-main 'cart.yaml review.yaml search.yaml'
 proved "an open request gets the target's new files, and keeps a reviewer's commit"
 
 by_hand main cart 22
 before=$(tip chart-push-main)
 expect 1 push mail 2 --merge-request
-says '.[0].error == "conflict"'
-complains cart.yaml
+assert_records '.[0].error == "conflict"'
+assert_stderr cart.yaml
 [ "$(tip chart-push-main)" = "$before" ] || fail "the branch has changed"
 expect 0 push cart 31 --merge-request
 holds chart-push-main cart 31
@@ -80,7 +80,7 @@ proved "a conflict is refused, unless the edit overwrites it"
 end_request close
 before=$(tip chart-push-main)
 expect 0 push mail 2 --merge-request
-says 'last | .branch == "chart-push-main--2" and (.merge_request | endswith("/2"))'
+assert_records 'last | .branch == "chart-push-main--2" and (.merge_request | endswith("/2"))'
 proposes chart-push-main--2 mail.yaml
 [ "$(tip chart-push-main)" = "$before" ] || fail "the closed request's branch has changed"
 proved "a closed request comes back in no later one, and its branch stays"
@@ -90,14 +90,14 @@ end_request merge
 by_hand main mail 2
 by_hand main mail 1
 expect 0 push mail 1 --merge-request
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 push cart 32 --merge-request
 proposes chart-push-main--3 cart.yaml
 end_request merge
 git -C "$REPO" update-ref refs/heads/main chart-push-main--3
 by_hand main cart 22
 expect 0 push cart 32 --merge-request
-says 'last | .branch == "chart-push-main--3" and (.merge_request | endswith("/4"))'
+assert_records 'last | .branch == "chart-push-main--3" and (.merge_request | endswith("/4"))'
 proposes chart-push-main--3 cart.yaml
 proved "after a merge, with or without squash, the next request starts from the target"
 

@@ -32,30 +32,30 @@ server() {
   python3 "$ROOT/tests/oracles/git_server.py" "$PORT" "$WORK/repos" oauth2 "$TOKEN" "$@" >server.log 2>&1 &
   SERVER=$!
   URL=http://127.0.0.1:$PORT/shop/charts.git
-  within 20 listens "$PORT"
+  within 20 is_listening "$PORT"
 }
-trap 'status=$?; [ -z "${SERVER:-}" ] || kill "$SERVER"; story_end $status' EXIT
+trap 'status=$?; [ -z "${SERVER:-}" ] || kill "$SERVER"; end_test $status' EXIT
 
 expect 1 push "$REPO" 1 2 --plan
-says 'length == 1 and .[0].record == "change" and (.[0].diff | test("\\+image: .tag: \"2\"}  # now"))'
+assert_records 'length == 1 and .[0].record == "change" and (.[0].diff | test("\\+image: .tag: \"2\"}  # now"))'
 [ "$(in_repo rev-list --count main)" = 1 ] || fail "a plan was pushed"
 expect 0 push "$REPO" 1 2 --sign --skip-ci
-says '.[-1] | .record == "chart-push" and .tries == 1 and .error == null'
+assert_records '.[-1] | .record == "chart-push" and .tries == 1 and .error == null'
 [ "$(in_repo log -1 --format=%s main)" = "image.tag 2" ] || fail "the message says something else"
 in_repo cat-file commit main | grep -q 'BEGIN SSH SIGNATURE' || fail "it is not signed"
 in_repo log -1 --format=%b main | grep -qxF '[skip ci]' || fail "a pipeline would start"
 expect 0 push "$REPO" 1 2
-says 'length == 0'
+assert_records 'length == 0'
 proved "a plan pushes nothing, an edit is there once, signed"
 
 # A command that never gives the same twice, in the pipeline that its own commit has started.
 stamp() { chart-push --repo "$REPO" --branch main --message stamp -- sh -c 'date +%N >stamp'; }
 expect 0 stamp
 CI_COMMIT_SHA=$(in_repo rev-parse main) expect 0 stamp
-complains "this pipeline was started by a commit"
-says 'length == 0'
+assert_stderr "this pipeline was started by a commit"
+assert_records 'length == 0'
 GIT_COMMIT=$(in_repo rev-parse main) expect 0 push "$REPO" 1 3
-says 'length == 2'
+assert_records 'length == 2'
 proved "a commit of its own does not start another, but may start another edit"
 
 # rivals URL TAG [OPTION…]: three whose first pushes are all there before the server takes one of them.
@@ -79,42 +79,42 @@ proved "three rivals at once, over files and HTTP: nothing is lost, in one line"
 
 server 503 late
 expect 0 push "$URL" 1 6 --token env:TOKEN
-says '.[-1].tries == 3'
+assert_records '.[-1].tries == 3'
 [ "$(in_repo log --format=%s main | grep -c 'image.tag 6')" = 1 ] || fail "it is there twice"
 proved "503 is tried again; a push whose answer was lost is not made twice"
 
 hook 'echo "GitLab: You are not allowed to push code to protected branches on this project."; exit 1'
 expect 1 push "$URL" 1 7 --token env:TOKEN
-says '.[-1] | .tries == 1 and .error == "refused"'
-complains "not allowed to push code to protected branches"
+assert_records '.[-1] | .tries == 1 and .error == "refused"'
+assert_stderr "not allowed to push code to protected branches"
 hook true
 server 403
 expect 2 push "$URL" 1 7 --token env:TOKEN
-says '.[-1] | .tries == 1 and .error == "auth"'
+assert_records '.[-1] | .tries == 1 and .error == "auth"'
 TOKEN=wrong expect 2 push "$URL" 1 7 --token env:TOKEN
-says '.[-1] | .tries == 1 and .error == "auth"'
+assert_records '.[-1] | .tries == 1 and .error == "auth"'
 expect 2 push "$URL" 1 7
 proved "who is refused does not try again"
 
 # Somebody else opens the request while we ask for one.
 server race
 expect 0 push "$URL" 1 8 --token env:TOKEN --merge-request
-says '.[-1] | .branch == "chart-push-main" and (.merge_request | endswith("/merge_requests/1"))'
+assert_records '.[-1] | .branch == "chart-push-main" and (.merge_request | endswith("/merge_requests/1"))'
 expect 0 push "$URL" 2 8 --token env:TOKEN --merge-request
-says '.[-1].merge_request | endswith("/merge_requests/1")'
+assert_records '.[-1].merge_request | endswith("/merge_requests/1")'
 expect 0 push "$URL" 2 8 --token env:TOKEN --merge-request
-says 'length == 0'
+assert_records 'length == 0'
 { tag 1 chart-push-main && tag 2 chart-push-main; } | grep -c '"8"' | grep -qx 2 || fail "the branch lacks an edit"
 tag 1 | grep -q '"6"' || fail "main was touched"
 # As if a run had been killed between its push and its request: this GitLab knows of none.
 server
 expect 0 push "$URL" 2 8 --token env:TOKEN --merge-request
-says 'length == 1 and (.[0].merge_request | endswith("/merge_requests/1"))'
+assert_records 'length == 1 and (.[0].merge_request | endswith("/merge_requests/1"))'
 proved "an open merge request gathers the edits, and one that is missing is opened"
 
 # Killed at any moment: the branch has the edit, or not, and the next run completes it.
 hook 'sleep 0.1'
-killed_often chart-push 600 push "$REPO" 3 "$RANDOM"
+kill_repeatedly chart-push 600 push "$REPO" 3 "$RANDOM"
 in_repo fsck --strict >"$OUT" 2>&1 || fail "the repository is damaged"
 expect 0 push "$REPO" 3 9
 tag 3 | grep -q '"9"' || fail "the next run does not complete it"

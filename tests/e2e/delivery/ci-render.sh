@@ -62,7 +62,7 @@ branch:v2/a/b checkout release
 END
 expect 0 ci-render --target gitlab --out refs refs.yaml
 as_json refs >"$OUT"
-says '.[0] | (.preview.rules[0].if | startswith("$CI_COMMIT_BRANCH && ")) and (.release.rules[1].if | startswith("$CI_COMMIT_TAG && "))'
+assert_records '.[0] | (.preview.rules[0].if | startswith("$CI_COMMIT_BRANCH && ")) and (.release.rules[1].if | startswith("$CI_COMMIT_TAG && "))'
 proved "a stage for branches runs for no tag and no merge request"
 
 # Jenkins gives its script to `sh -xe`; GitLab's shell is told of pipes by its runner.
@@ -81,7 +81,7 @@ sed -i 's/$/\r/' gitlab.yml
 expect 0 ci-render --target gitlab --check gitlab.yml hard.yaml
 sed -i 's/echo/exho/' gitlab.yml
 expect 1 ci-render --target gitlab --check gitlab.yml hard.yaml
-says '.[0].diff | test("-.*exho") and test("\\+.*echo")'
+assert_records '.[0].diff | test("-.*exho") and test("\\+.*echo")'
 proved "somebody's change is found, another editor's line ends are none"
 
 gitlab_takes "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" || fail "GitLab does not take the template: $(cat "$OUT")"

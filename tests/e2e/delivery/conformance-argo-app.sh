@@ -8,7 +8,7 @@ need_kubernetes || skip "Kubernetes is missing"
 need_argocd_crds || skip "Argo CD's definitions are missing"
 need etcd=etcd-server || skip "etcd is missing"
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$PATH
-trap 'status=$?; [ -z "${JOB:-}" ] || end_job "$JOB"; control_plane_down "$WORK/api"; story_end $status' EXIT
+trap 'status=$?; [ -z "${JOB:-}" ] || end_job "$JOB"; control_plane_down "$WORK/api"; end_test $status' EXIT
 cd "$WORK"
 control_plane_up "$WORK/api" || fail "the control plane does not come up"
 # Its garbage collector would delete applications whose ApplicationSet does not exist.
@@ -32,22 +32,22 @@ proved "what an early release set is removed with the file's line, though no ann
 
 expect 0 in_cluster apply --journal journal <(render cascading --cascade)
 expect 0 in_cluster undo --journal journal
-complains 'without its resources'
+assert_stderr 'without its resources'
 # With the finalizer, it would wait for Argo CD to delete them.
 expect 1 live cascading '{.metadata}'
 proved "undo removes an application, and leaves its resources"
 
 expect 0 in_cluster apply --journal journal <(render one --owner web && echo --- && render two --owner web)
 expect 1 in_cluster apply --journal journal <(render one --owner data --revision other)
-says '.[0].current == "it belongs to the file with the owner web"'
+assert_records '.[0].current == "it belongs to the file with the owner web"'
 expect 1 in_cluster apply --journal journal <(render one --owner web)
-says 'map([.check, .target]) == [["left-over", "argocd/two"]]'
+assert_records 'map([.check, .target]) == [["left-over", "argocd/two"]]'
 [ "$(live two '{.metadata.name}')" = two ] || fail "it was deleted"
 render clash >prod.yaml
 sed 's/namespace: shop/namespace: test/' prod.yaml >test.yaml
 expect 0 in_cluster apply --journal journal prod.yaml
 expect 1 in_cluster apply --journal journal test.yaml
-says '.[0].current == "it belongs to the file prod.yaml"'
+assert_records '.[0].current == "it belongs to the file prod.yaml"'
 cp test.yaml prod.yaml
 expect 0 in_cluster apply --journal journal ./prod.yaml
 proved "another file's application is refused, and one that its file has dropped is reported"
@@ -55,10 +55,10 @@ proved "another file's application is refused, and one that its file has dropped
 expect 0 in_cluster apply --journal journal <(render going --cascade)
 kubectl delete --namespace argocd application going --wait=false >/dev/null
 expect 1 in_cluster check <(render going --cascade)
-says '.[0].current == "it is being deleted"'
+assert_records '.[0].current == "it is being deleted"'
 proved "an application that is being deleted does not pass"
 
 port=$(free_port)
 job kubectl proxy --port "$port" >/dev/null
-within 20 listens "$port"
+within 20 is_listening "$port"
 KUBE_PROXY=http://127.0.0.1:$port conformance argo-app

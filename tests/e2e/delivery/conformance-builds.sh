@@ -6,8 +6,8 @@ port=$(free_port)
 export JENKINS_URL=http://127.0.0.1:$port JENKINS_STATE=$WORK/jenkins
 mkdir "$JENKINS_STATE"
 job python3 "$ROOT/tests/oracles/jenkins.py" "$port" "$JENKINS_STATE"
-trap 'status=$?; end_job "$JOB"; story_end $status' EXIT
-within 20 listens "$port"
+trap 'status=$?; end_job "$JOB"; end_test $status' EXIT
+within 20 is_listening "$port"
 
 conformance hook-recv jenkins-run
 
@@ -15,7 +15,7 @@ build() { "$BAREPLANE_BIN/jenkins-run" --url "$JENKINS_URL" --user timer --passw
 export PASSWORD=secret
 expect 0 build --param RUN=7 --param END=SUCCESS
 expect 2 build --param RUN=7 --param END=FAILURE
-complains 'has another END'
+assert_stderr 'has another END'
 expect 0 build --param RUN=8 --empty-param END
 grep -qx 'RUN=8&END=' "$JENKINS_STATE/built" || fail "the empty parameter is not sent"
 proved "a build with the key but other parameters does not pass for the requested one"

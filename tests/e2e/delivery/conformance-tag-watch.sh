@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry
-trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 registry_plain "$WORK"
 export PLAIN_REGISTRY
 

@@ -4,7 +4,7 @@
 # Needs: root, need git=git, need_registry, need_maven, need_kubernetes, need etcd=etcd-server, need_forge HELM kubernetes-helm, need_argocd_crds
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/delivery-stages"
-complains 'hook-recv --token'
+assert_stderr 'hook-recv --token'
 expect 0 "$ROOT/scripts/delivery-pipeline"
 grep -q 'test answered 1: 1 failed' "$OUT" || fail "a failing test did not stop the first push"
 grep -qE ': 1\.0\.[0-9]+ runs as sha256:[0-9a-f]{64}$' "$OUT" || fail "the second one does not run"

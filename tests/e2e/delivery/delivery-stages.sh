@@ -38,7 +38,7 @@ runs() { [ "$(git -C charts.git show main:web/mail/values.yaml)" = "image: image
 
 for ref in refs/merge-requests/4/head refs/heads/draft refs/tags/trunk refs/heads/trunk ''; do
   expect 0 event "$ref" "$unreviewed"
-  complains 'not delivered'
+  assert_stderr 'not delivered'
 done
 expect 0 event refs/merge-requests/4/head "$second"
 expect 0 event refs/heads/draft "$second"
@@ -50,7 +50,7 @@ expect 0 event refs/tags/v1 "$first"
 runs 1.0.1
 NEWEST=1.0.2 expect 0 event refs/heads/trunk "$first"
 NEWEST=1.0.9 expect 1 event refs/heads/trunk "$second"
-complains '1.0.9 is newer'
+assert_stderr '1.0.9 is newer'
 expect 0 event refs/heads/trunk "$second"
 runs 1.0.2
 echo BRANCH=draft >>settings
@@ -60,5 +60,5 @@ proved "a push of the branch is delivered, and a stray newer image does not stop
 
 echo 'IMAGES=' >>settings
 expect 2 event refs/heads/draft "$unreviewed"
-complains 'IMAGES is empty'
+assert_stderr 'IMAGES is empty'
 proved "an empty setting is refused"

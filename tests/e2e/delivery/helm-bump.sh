@@ -32,14 +32,14 @@ END
 helm template shop . >before
 # A version that Helm would read as the number 1.1, were it written without quotes.
 expect 1 helm-bump plan --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
-says '[.[] | select(.record == "chart-value") | .after] == ["0.3.8", "1.10"]'
+assert_records '[.[] | select(.record == "chart-value") | .after] == ["0.3.8", "1.10"]'
 expect 0 helm-bump apply --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
 helm template shop . >after
 diff before after >difference && fail "nothing changed"
 { [ "$(grep -c '^>' difference)" = 1 ] && grep -q '^> .*image: "registry.lan/shop/api:1.10"' difference; } || fail "Helm renders something else: $(cat difference)"
 helm lint . >"$OUT" 2>&1 || fail "helm lint finds fault"
 expect 0 helm-bump apply --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
-says 'length == 0'
+assert_records 'length == 0'
 proved "Helm renders the new image and nothing else; again, nothing changes"
 
 # What one reader or another takes for a number, a boolean or a date is text to Helm as well.
@@ -62,7 +62,7 @@ if need_kubernetes; then
   cd ..
   proved "Kustomize renders the new image and nothing else"
 else
-  lacks kubectl
+  note_missing_oracle kubectl
 fi
 
 # As Windows saves it.

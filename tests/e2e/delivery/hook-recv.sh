@@ -14,7 +14,7 @@ receive() { exec hook-recv --spool spool --listen "127.0.0.1:$PORT" --token env:
 begin() {
   (receive "$@") 2>>err.log &
   HOOKS=$!
-  within 20 listens "$PORT"
+  within 20 is_listening "$PORT"
 }
 finish() {
   local status=0
@@ -136,7 +136,7 @@ rounds=10
 [ -z "${SOAK:-}" ] || rounds=100
 for _ in $(seq "$rounds"); do
   begin -- ./build
-  nap 400
+  random_sleep 400
   killed
 done
 begin -- ./build

@@ -15,8 +15,8 @@ cd "$WORK"
 java_app "$WORK/app" && cd app && touch begun
 maven . verify >../maven.log 2>&1 || fail "Maven does not build: $(tail ../maven.log)"
 expect 1 junit-gate --newer-than begun --junit ../gate.xml target/surefire-reports
-says '.[-1] | .tests == 5 and .passed == 3 and .failed == 1 and .skipped == 1 and .flaky == 1 and .unread == []'
-says '[.[] | select(.outcome) | .name] == ["neverWorks", "worksAtTheSecondTry"]'
+assert_records '.[-1] | .tests == 5 and .passed == 3 and .failed == 1 and .skipped == 1 and .flaky == 1 and .unread == []'
+assert_records '[.[] | select(.outcome) | .name] == ["neverWorks", "worksAtTheSecondTry"]'
 grep neverWorks "$OUT" >known
 expect 0 junit-gate --baseline known target/surefire-reports
 expect 1 junit-gate --baseline known --flaky fail target/surefire-reports
@@ -44,8 +44,8 @@ counted "${reports[@]}" | diff ours - || fail "junitparser counts otherwise"
 proved "junitparser counts as we do in ${#reports[@]} reports, and reads ours"
 
 expect 1 lint-gate target
-says '[.[] | select(.record == "finding") | .check] | contains(["UnusedImports"]) and contains(["NeedBraces"]) and contains(["ES_COMPARING"])'
-says '[.[] | select(.record == "finding") | .file] | unique == ["src/main/java/shop/Basket.java"]'
+assert_records '[.[] | select(.record == "finding") | .check] | contains(["UnusedImports"]) and contains(["NeedBraces"]) and contains(["ES_COMPARING"])'
+assert_records '[.[] | select(.record == "finding") | .file] | unique == ["src/main/java/shop/Basket.java"]'
 cp "$OUT" ../known.ndjson
 expect 0 lint-gate --new-only ../known.ndjson target
 proved "findings of Checkstyle and SpotBugs have one shape, and their file as the checkout knows it"
@@ -55,7 +55,7 @@ sed -i '1i // moved\n// moved\n// moved' src/main/java/shop/Basket.java
 sed -i 's|^import java.util.Map;|&\nimport java.util.Set;|' src/main/java/shop/Basket.java
 maven . checkstyle:check >../maven.log 2>&1 || fail "Checkstyle breaks off: $(tail ../maven.log)"
 expect 1 lint-gate --new-only ../known.ndjson target/checkstyle-result.xml
-says '[.[] | select(.status == "fail") | .current] == ["import java.util.Set;"]'
+assert_records '[.[] | select(.status == "fail") | .current] == ["import java.util.Set;"]'
 proved "lines that moved are no new findings, a new one is"
 
 printf 'import os\nx = 1\nimport sys\n' >odd.py

@@ -6,7 +6,7 @@
 uses oracles hudson
 requires python3 jq curl
 need_hudson || skip "Hudson is missing"
-trap 'status=$?; hudson_down "$WORK"; [ -z "${JENKINS:-}" ] || kill "$JENKINS"; story_end $status' EXIT
+trap 'status=$?; hudson_down "$WORK"; [ -z "${JENKINS:-}" ] || kill "$JENKINS"; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 # Hudson takes its time to be there.
@@ -17,7 +17,7 @@ PORT=$(free_port)
 mkdir state
 python3 "$ROOT/tests/oracles/jenkins.py" "$PORT" state 2>jenkins.log &
 JENKINS=$!
-within 20 listens "$PORT"
+within 20 is_listening "$PORT"
 export PASSWORD=secret
 RUN=(jenkins-run --url "http://127.0.0.1:$PORT" --user story --password env:PASSWORD --every 200ms --patience 30s --timeout 5m --job)
 run() { "${RUN[@]}" "$@"; }
@@ -29,7 +29,7 @@ ONE=$!
 within 20 grep -q queue/item/101/ state/asked
 # Somebody presses "Retry" while it runs.
 expect 0 run shop/api --param RUN=1 --once RUN --follow --out log2
-says 'length == 1 and .[0].attached and .[0].result == "success" and .[0].number == 1'
+assert_records 'length == 1 and .[0].attached and .[0].result == "success" and .[0].number == 1'
 cmp log2 state/log || fail "the second log is not the build's"
 wait "$ONE" || fail "status $?: $(cat err1)"
 cmp log1 state/log || fail "the log is not the build's"
@@ -41,7 +41,7 @@ proved "through 503, closed connections and answers that break off each byte of 
 ends() {
   OUT=$WORK/out-$2$1 ERR=$WORK/err-$2$1
   expect "$1" run shop/api --param "RUN=$2$1" --param "END=$3" --once RUN --follow --out "log-$2$1" "${@:4}"
-  says ".[0].result == \"$2\""
+  assert_records ".[0].result == \"$2\""
 }
 ends 1 failure FAILURE &
 ENDS=$!
@@ -51,16 +51,16 @@ ends 0 unstable UNSTABLE --allow-unstable &
 ENDS+=" $!"
 for pid in $ENDS; do wait "$pid" || fail "a build ended with another status"; done
 expect 2 run shop/none --follow
-complains 'no such job'
+assert_stderr 'no such job'
 expect 2 run shop/off
-complains 'the job is disabled'
+assert_stderr 'the job is disabled'
 expect 2 run shop/api --param RUM=1
-complains 'hint: it has END, RUN'
+assert_stderr 'hint: it has END, RUN'
 proved "each end has its status, and a job or a parameter that is not there is told"
 
 # The server takes a build, and its answer is lost.
 expect 3 run shop/api --param RUN=5 --param END=LOST
-complains 'the build may have started'
+assert_stderr 'the build may have started'
 expect 0 run shop/api --param RUN=6 --param END=LOST --once RUN
 [ "$(asked 'RUN=6')" = 2 ] || fail "asked $(asked 'RUN=6') times"
 proved "an answer that is lost starts no second build where --once names what makes it this one"
@@ -86,9 +86,9 @@ expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --param 'WHO=a & 
 cmp log "$WORK/hudson/jobs/lines/builds/1/log" || fail "the log is not the build's"
 grep -qxF '5: grün → €€€ a & b "c"' log || fail "$(cat log)"
 expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --once RUN --timeout 5m --follow
-says '.[0].attached and .[0].number == 1'
+assert_records '.[0].attached and .[0].number == 1'
 cmp "$ERR" log || fail "standard error has another log"
 hudson_job broken 'exit 4'
 expect 1 jenkins-run --url "$HUDSON" --job broken --param RUN=1 --once RUN --every 300ms --timeout 5m --follow --out log
-says '.[0].result == "failure"'
+assert_records '.[0].result == "failure"'
 proved "a real Hudson: its log, byte for byte, with letters cut in the middle, and how its builds end"

@@ -12,7 +12,7 @@ requires docker-registry
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$PATH
 API_DIR=$WORK/api API_PORT=26443
 KUBELET=''
-trap 'status=$?; [ -z "$KUBELET" ] || kill "$KUBELET" 2>/dev/null || true; registry_down "$WORK"; control_plane_down "$API_DIR"; story_end $status' EXIT
+trap 'status=$?; [ -z "$KUBELET" ] || kill "$KUBELET" 2>/dev/null || true; registry_down "$WORK"; control_plane_down "$API_DIR"; end_test $status' EXIT
 cd "$WORK"
 registry_plain "$WORK"
 echo layer >file && tar -cf layer.tar file && LAYER=$(blob layer.tar)
@@ -29,12 +29,12 @@ OTHER=$(pushed other other shop/api)
 
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
-node_joins w1 10.77.0.31
+create_node w1 10.77.0.31
 # The node lives. Of its pods those of the queue are ready, unless their image has a typo, and go when they are asked to.
 kubelet() {
   local pods pod path
   while :; do
-    node_lives w1
+    renew_node_lease w1
     pods=$(api GET '/api/v1/pods?labelSelector=app%3Dqueue' | jq -c --arg id "$PLAIN_REGISTRY/shop/api@$DIGEST" '.items[]
       | (.spec.containers[0].image | endswith(":typo")) as $typo
       | def told: map({name, image: "x", restartCount: 0} + if $typo
@@ -71,33 +71,33 @@ runs() { kubelets_say "{ready: true, imageID: \"$1\", state: {running: {}}}"; }
 check() { rollout-check --kubeconfig "$KUBECONFIG" --deployment "${DEPLOYMENT:-api}" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@${WANTED:-$DIGEST}" "$@"; }
 
 expect 3 check --timeout 5s
-says 'last | .error == "timeout" and .running == false and .pass == false'
-complains 'of 2 new pods are ready'
+assert_records 'last | .error == "timeout" and .running == false and .pass == false'
+assert_stderr 'of 2 new pods are ready'
 kubelets_say '{ready: false, imageID: "", state: {waiting: {reason: "ImagePullBackOff", message: "no such host"}}}'
 expect 1 check
-says 'last.error == "stuck" and .[0].why == "ImagePullBackOff"'
-complains 'ImagePullBackOff: no such host'
+assert_records 'last.error == "stuck" and .[0].why == "ImagePullBackOff"'
+assert_stderr 'ImagePullBackOff: no such host'
 proved "an image that cannot be pulled is a no at once, with the reason"
 
-pods_run app=api
+mark_pods_running app=api
 # As recorded of a kubelet with containerd (tests/fixtures/image-ids.json): by the index, and for one platform; without a name,
 # where an image was imported; and by the name of another one with the same config.
 for id in "$PLAIN_REGISTRY/shop/api@$DIGEST" "$PLAIN_REGISTRY/shop/api@$(cat manifest.digest)" "$(cat config.digest)" "$PLAIN_REGISTRY/shop/twin@$TWIN"; do
   runs "$id"
   expect 0 check
-  says 'length == 3 and last.running and last.pass and last.pushed == null'
+  assert_records 'length == 3 and last.running and last.pass and last.pushed == null'
 done
 # The other way round: one platform is asked for, and the node tells the index.
 runs "$PLAIN_REGISTRY/shop/api@$DIGEST"
 WANTED=$(cat manifest.digest) expect 0 check
 runs "$PLAIN_REGISTRY/shop/api@$OTHER"
 expect 1 check
-says 'last.error == "other_image" and ([.[] | select(.record == "running-image").pass] == [false, false])'
+assert_records 'last.error == "other_image" and ([.[] | select(.record == "running-image").pass] == [false, false])'
 (sleep 2 && runs "$PLAIN_REGISTRY/shop/api@$DIGEST") &
 expect 0 check --wait 5m
 wait $!
 DEPLOYMENT=apii expect 1 check --wait 1s
-says 'last.error == "not_found"'
+assert_records 'last.error == "not_found"'
 proved "a pod runs what was pushed, whatever its digest is called there; another image is told"
 
 # Sets count in words of their own.
@@ -109,22 +109,22 @@ set_of() {
 check_set() { rollout-check --kubeconfig "$KUBECONFIG" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@$DIGEST" "$@"; }
 set_of DaemonSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 0 check_set --daemonset queue
-says 'map(.container // .unjudged) == ["migrate", "queue", ["proxy"]]'
+assert_records 'map(.container // .unjudged) == ["migrate", "queue", ["proxy"]]'
 expect 1 check_set --statefulset queue
-complains 'there is something else of this name: --daemonset queue'
+assert_stderr 'there is something else of this name: --daemonset queue'
 kubectl delete daemonset queue >/dev/null
 set_of StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 0 check_set --statefulset queue
-says 'length == 5 and last.pass and last.unjudged == ["proxy"]'
+assert_records 'length == 5 and last.pass and last.unjudged == ["proxy"]'
 proved "a daemon set and a stateful set are judged alike, with what runs before the others; who runs something else is named"
 
 # kubernetes#67250: a set that waits for a broken pod does not replace it by a good one.
 set_of StatefulSet "$PLAIN_REGISTRY/shop/api:typo" | kubectl apply -f - >/dev/null
 expect 1 check_set --statefulset queue
-says 'last.error == "stuck"'
+assert_records 'last.error == "stuck"'
 set_of StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 1 check_set --statefulset queue
-complains 'stays until you delete it'
+assert_stderr 'stays until you delete it'
 kubectl delete pod queue-1 >/dev/null
 expect 0 check_set --statefulset queue
 proved "an old pod that keeps a stateful set waiting is a no at once, with its name"
@@ -154,13 +154,13 @@ phase() {
 }
 phase Paused CanaryPauseStep
 expect 3 check_set --rollout queue --timeout 5s
-complains 'it is paused: CanaryPauseStep'
+assert_stderr 'it is paused: CanaryPauseStep'
 phase Healthy ''
 expect 0 check_set --rollout queue
-says 'length == 5 and last.pass'
+assert_records 'length == 5 and last.pass'
 phase Degraded 'RolloutAborted: aborted by the analysis'
 expect 1 check_set --rollout queue
-complains 'aborted by the analysis'
+assert_stderr 'aborted by the analysis'
 proved "a rollout of Argo Rollouts is where its controller says"
 
 runs "$PLAIN_REGISTRY/shop/api@$DIGEST"
@@ -173,14 +173,14 @@ scanned() {
 }
 scanned "$DIGEST" >verdict
 expect 0 check api.push verdict signature
-says 'last | .pushed and .scanned and .signed and .running and .pass'
+assert_records 'last | .pushed and .scanned and .signed and .running and .pass'
 scanned "$(cat manifest.digest)" >half
 expect 1 check api.push half signature
-says 'last | .scanned == false and .signed and .error == "not_scanned" and .running == null'
+assert_records 'last | .scanned == false and .signed and .error == "not_scanned" and .running == null'
 expect 1 check api.push verdict
-says 'last.error == "not_signed"'
-complains 'no record says that it is signed'
+assert_records 'last.error == "not_signed"'
+assert_stderr 'no record says that it is signed'
 expect 1 check other.push verdict signature
-says 'last.error == "not_pushed"'
+assert_records 'last.error == "not_pushed"'
 expect 2 check policy
 proved "pushed = scanned = signed = running, or the link that is missing"

@@ -4,13 +4,13 @@
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kill "$SONAR" 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; kill "$SONAR" 2>/dev/null || true; end_test $status' EXIT
 
 port=$(free_port)
 export TOKEN=squ_of-the-tests WRONG=squ_of-somebody
 python3 "$ROOT/tests/oracles/sonar.py" "$port" "$TOKEN" >sonar.log 2>&1 &
 SONAR=$!
-within 20 listens "$port"
+within 20 is_listening "$port"
 
 sonar() { sonar-gate --url "http://127.0.0.1:$port" --token env:TOKEN "$@"; }
 # What a scanner leaves. The server it names is not asked.
@@ -20,35 +20,35 @@ submitted() {
 }
 
 expect 0 sonar --report-task <(submitted good)
-says '.[0] | .status == "ok" and .analysis_id == "good" and .conditions[0].metric == "new_violations"'
+assert_records '.[0] | .status == "ok" and .analysis_id == "good" and .conditions[0].metric == "new_violations"'
 proved "a passed gate passes, though the server was starting and an answer broke off"
 
 expect 0 sonar --project shop
 expect 1 sonar --report-task <(submitted bad) --junit junit.xml
-says '.[0] | .status == "error" and .analysis_id == "bad" and (.conditions[0] | .metric == "code_smells" and .current == "5" and .threshold == "0")'
+assert_records '.[0] | .status == "error" and .analysis_id == "bad" and (.conditions[0] | .metric == "code_smells" and .current == "5" and .threshold == "0")'
 grep -q 'message="code_smells is 5, more than 0"' junit.xml || fail "the report does not say why"
 proved "the gate is that of this analysis, not of the project's last one"
 
 for task in failed canceled; do
   expect 1 sonar --report-task <(submitted $task)
-  says ".[0].status == \"$task\" and .[0].analysis_id == null"
+  assert_records ".[0].status == \"$task\" and .[0].analysis_id == null"
 done
 expect 1 sonar --report-task <(submitted unjudged)
-complains 'shop has no gate'
+assert_stderr 'shop has no gate'
 expect 0 sonar --none pass --report-task <(submitted unjudged)
 expect 1 sonar --project new
 proved "an analysis that failed or was cancelled is a no, one without a gate what the user says"
 
 expect 3 sonar --timeout 5s --report-task <(submitted endless)
-complains "it is still IN_PROGRESS"
+assert_stderr "it is still IN_PROGRESS"
 expect 2 sonar-gate --url "http://127.0.0.1:$port" --token env:WRONG --project shop --junit junit.xml
-complains "answered 401"
+assert_stderr "answered 401"
 grep -q '<error ' junit.xml || fail "the report takes a wrong token for a failed gate"
 expect 2 sonar --project nobody
 expect 2 sonar --report-task <(submitted nobody)
-complains 'left by an earlier run'
+assert_stderr 'left by an earlier run'
 expect 2 sonar --project secret
-complains 'the permission Browse'
+assert_stderr 'the permission Browse'
 expect 0 sonar-gate --url "http://127.0.0.1:$port/sonar/" --token env:TOKEN --project shop
 ! grep -rq "$TOKEN\|$WRONG" "$OUT" "$ERR" junit.xml sonar.log || fail "a token is in what was written"
 proved "a pending analysis is 3; a wrong token, task or project is 2, and never a failed gate"

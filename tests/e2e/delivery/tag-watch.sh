@@ -1,12 +1,12 @@
 # Weight: 0.75
-# Needs: need_registry, judge constraints ., need_olareg
+# Needs: need_registry, need_go_oracle constraints ., need_olareg
 # shellcheck shell=bash
 # tag-watch on real registries: Masterminds/semver chooses the same versions; what runs is not left
 # without a reason, and one image in trouble does not stop the others.
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry htpasswd jq python3 curl
-trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 registry_plain "$WORK"
@@ -40,7 +40,7 @@ def constraint():
 open("constraints", "w").write("".join(constraint() + "\n" for _ in range(50)))
 END
 sed 's/$/ 2026-01-31T12:00:00Z linux\/amd64/' tags | tagged shop/many
-if judge constraints .; then
+if need_go_oracle constraints .; then
   "$ORACLES/constraints" tags <constraints >theirs
   while read -r -u 3 line; do
     words=(--constraint "${line#pre }")
@@ -51,7 +51,7 @@ if judge constraints .; then
   [ ! -s wrong ] || fail "SEED=$SEED: constraint, theirs, ours: $(head -5 wrong)"
   [ "$(sort -u theirs | wc -l)" -gt 10 ] || fail "the constraints tell nothing"
 else
-  lacks Masterminds/semver
+  note_missing_oracle Masterminds/semver
 fi
 proved "Masterminds/semver chooses the same of $(wc -l <tags) versions by $(wc -l <constraints) constraints"
 
@@ -67,32 +67,32 @@ main-0a-100 2026-01-03T01:00:00+01:00 linux/amd64
 latest 2026-01-04T00:00:00Z linux/amd64
 END
 [ "$(chosen "$api:latest")" = 1.21.0 ] || fail "latest is left for a version"
-says '.[0] | .changed and (.digest | startswith("sha256:")) and .candidates + ([.skipped[]] | add) == 9'
+assert_records '.[0] | .changed and (.digest | startswith("sha256:")) and .candidates + ([.skipped[]] | add) == 9'
 [ "$(chosen --constraint '<1.21' "$api:1.20")" = 1.20 ] || fail "1.20 becomes 1.20.0, and 1.20 again"
 [ "$(chosen --constraint '<1.21' "$api")" = 1.20.0 ] || fail "the tag that says less was chosen"
 [ "$(chosen --require-platform linux/arm64 "$api")" = 1.20.0 ] || fail "nothing there for the platform"
 [ "$(chosen --prereleases "$api")" = 1.22.0-rc9 ] || fail "not by SemVer"
-complains 'newer than 1.22.0-rc10'
+assert_stderr 'newer than 1.22.0-rc10'
 main=(--allow '^main-' --extract '(\d+)$')
 [ "$(chosen --strategy numeric "${main[@]}" "$api")" = main-0a-100 ] || fail "99 is not more than 100"
 [ "$(chosen --strategy newest --ignore '20*' "$api")" = 1.22.0-rc10 ] || fail "not the newest"
 echo 'repeated 2026-01-07T00:00:00Z linux/arm64' | tagged shop/api
 expect 0 tag-watch --strategy newest --ignore '20*' "$api"
-complains 'have the same creation time'
+assert_stderr 'have the same creation time'
 [ "$(chosen --strategy lexical --allow '^main' "$api")" = main-9f-99 ] || fail "not the last of the alphabet"
 proved "each strategy takes its own best tag"
 
 # Whoever runs a hotfix that no rule allows keeps it.
 expect 1 tag-watch --constraint '<1.21' "$api:1.21.0"
-says '.[0] | .selected == "1.21.0" and .error == "older" and (.changed | not)'
-complains --allow-downgrade
+assert_records '.[0] | .selected == "1.21.0" and .error == "older" and (.changed | not)'
+assert_stderr --allow-downgrade
 expect 1 tag-watch --strategy newest --allow '^main' "$api:1.21.0"
-says '.[0].error == "older"'
+assert_records '.[0].error == "older"'
 [ "$(chosen --allow-downgrade --constraint '<1.21' "$api:1.21.0")" = 1.20.0 ] || fail "it may be older"
 expect 1 tag-watch --constraint '>2' "$api:1.20.0"
-says '.[0] | .selected == "1.20.0" and .error == "no_match"'
+assert_records '.[0] | .selected == "1.20.0" and .error == "no_match"'
 expect 1 tag-watch --strategy newest --max-inspect 3 "$api:1.20.0"
-says '.[0].error == "too_many"'
+assert_records '.[0].error == "too_many"'
 proved "what runs stays where nothing better is known"
 
 # A collector of garbage that took too much leaves the tag behind.
@@ -100,13 +100,13 @@ chosen "$api" >/dev/null
 hex=$(jq -r '.digest | ltrimstr("sha256:")' "$OUT")
 rm -r "open/docker/registry/v2/repositories/shop/api/_manifests/revisions/sha256/$hex"
 [ "$(chosen "$api")" = 1.20.0 ] || fail "an image that is gone was chosen"
-says '.[0].skipped.gone == 1'
+assert_records '.[0].skipped.gone == 1'
 proved "a tag without an image is not chosen"
 
 # The state remembers what was told, and what images say of themselves.
 expect 1 tag-watch --check --state state "$api"
 expect 0 tag-watch --check --state state "$api"
-says '.[0].current == "1.20.0"'
+assert_records '.[0].current == "1.20.0"'
 echo '1.30.0 2026-02-01T00:00:00Z linux/amd64' | tagged shop/api
 expect 1 tag-watch --check --state state "$api"
 watch=(--strategy digest --check --state digests "$api:latest")
@@ -114,7 +114,7 @@ expect 1 tag-watch "${watch[@]}"
 expect 0 tag-watch "${watch[@]}"
 echo 'latest 2026-02-02T00:00:00Z linux/amd64' | tagged shop/api
 expect 1 tag-watch "${watch[@]}"
-says '.[0] | .selected == "latest" and .current != .digest'
+assert_records '.[0] | .selected == "latest" and .current != .digest'
 proved "what is new is told once"
 
 # A registry that asks to wait for an hour is asked once, whatever is wanted of it.
@@ -132,23 +132,23 @@ class Busy(http.server.BaseHTTPRequestHandler):
 http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Busy).serve_forever()
 END
 echo $! >busy.registry-pid
-registry_answers "http://127.0.0.1:$port/v2/"
+registry_wait "http://127.0.0.1:$port/v2/"
 : >asked
 expect 1 tag-watch --timeout 20m "127.0.0.1:$port/a:1.0.0" "$PLAIN_REGISTRY/none:1.0.0" "127.0.0.1:$port/b:1.0.0" "$api:1.20.0"
-says 'map(.selected) == ["1.0.0", "1.0.0", "1.0.0", "1.30.0"] and map(.error) == ["remote", "not_found", "remote", null]'
+assert_records 'map(.selected) == ["1.0.0", "1.0.0", "1.0.0", "1.30.0"] and map(.error) == ["remote", "not_found", "remote", null]'
 [ "$(grep -c tags "$WORK/asked")" = 1 ] || fail "it was asked again: $(cat asked)"
 expect 3 tag-watch --timeout 20m "127.0.0.1:$port/a:1.0.0"
-complains 429
+assert_stderr 429
 proved "an image in trouble does not stop the others, and a busy registry is left alone"
 
 registry_up "$WORK"
 secure=(tag-watch --auth-file config.json "$REGISTRY/none:1.0.0")
 for nobody in /dev/null ""; do
   env ${nobody:+SSL_CERT_FILE=$nobody SSL_CERT_DIR=$WORK/none} "${secure[@]}" >"$OUT" 2>"$ERR" && fail "a stranger is believed"
-  complains certificate
+  assert_stderr certificate
 done
 SSL_CERT_FILE=ca.crt expect 1 "${secure[@]}"
-says '.[0].error == "not_found"'
+assert_records '.[0].error == "not_found"'
 SSL_CERT_FILE=/dev/null SSL_CERT_DIR=$WORK/none expect 0 tag-watch "$api:1.0.0"
 proved "the machine's authorities are believed, and no others; plain HTTP needs none"
 
@@ -171,10 +171,10 @@ json.dump({"imageLayoutVersion": "1.0.0"}, open(f"{folder}/oci-layout", "w"))
 END
   registry_modern "$WORK"
   [ "$(chosen --auth-file config.json "$MODERN_REGISTRY/shop/api:1.9.0")" = 1.4999.0 ] || fail "not the last of 5,000"
-  says '.[0].candidates == 5000'
+  assert_records '.[0].candidates == 5000'
   expect 2 tag-watch "$MODERN_REGISTRY/shop/api:1.9.0"
-  complains --login
+  assert_stderr --login
   proved "5,000 tags come in pages, to who has a password"
 else
-  lacks olareg
+  note_missing_oracle olareg
 fi

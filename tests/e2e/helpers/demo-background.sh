@@ -20,7 +20,7 @@ END
 # driver SCRIPT [SECONDS]: starts the script as a job, and ends it.
 cat >driver <<'END'
 set -euo pipefail
-. "$ROOT/scripts/lib/say.sh"
+. "$ROOT/scripts/lib/common.sh"
 trap -p INT >sigint
 job bash "$1"
 echo "$JOB" >"$1.group"

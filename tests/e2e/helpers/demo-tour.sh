@@ -7,14 +7,14 @@ can_namespace || skip "network namespaces need root"
 requires haproxy keepalived socat docker-registry htpasswd git jq python3
 
 expect 2 "$ROOT/scripts/demo" --only nothing
-complains "no such chapter"
+assert_stderr "no such chapter"
 expect 2 "$ROOT/scripts/demo" --runs 0
-complains "expected a positive number"
+assert_stderr "expected a positive number"
 
 mkdir "$WORK/tmp"
 TMPDIR=$WORK/tmp nohup "$ROOT/scripts/demo" --page "$WORK/page.html" >"$OUT" 2>"$ERR" &
 demo=$!
-trap 'status=$?; has_exited $demo || { kill $demo && wait_child 120 $demo; } || true; story_end $status' EXIT
+trap 'status=$?; has_exited $demo || { kill $demo && wait_child 120 $demo; } || true; end_test $status' EXIT
 wait_child 600 $demo || fail "the tour ended with status $?"
 
 [ "$(grep -cE ' ms, [0-9]+ failed .* from lb[12] to lb[12]$' "$OUT")" = 3 ] || fail "the address did not fail over three times"

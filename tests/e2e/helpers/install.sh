@@ -9,7 +9,7 @@
 uses oracles registry images
 need_registry || skip "no registry, buildah or skopeo"
 requires dpkg-shlibdeps lintian objdump
-trap 'ended=$?; registry_down "$WORK"; trees_gone; story_end $ended' EXIT
+trap 'ended=$?; registry_down "$WORK"; unmount_trees; end_test $ended' EXIT
 TREE=$(tree host)
 
 mkdir "$WORK/packages" "$TREE/packages"
@@ -25,25 +25,25 @@ proved "lintian has nothing to say"
 everything() {
   find "$TREE" -regextype egrep -regex "$TREE/(packages|var/(log|cache|lib/(apt|dpkg)))" -prune -o \( -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %s %l\n' \) | LC_ALL=C sort
 }
-apt() { expect 0 inside "$TREE" env DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends "$@"; }
+apt() { expect 0 in_tree "$TREE" env DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends "$@"; }
 everything >"$WORK/before"
 apt install "/$(cd "$TREE" && echo packages/bareplane-ha_*)"
-expect 0 inside "$TREE" lb-render --node lb1 <"$ROOT/tests/fixtures/examples/platform.yaml"
-says 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.content | contains("=/usr/bin/ha-vipcheck")))'
+expect 0 in_tree "$TREE" lb-render --node lb1 <"$ROOT/tests/fixtures/examples/platform.yaml"
+assert_records 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.content | contains("=/usr/bin/ha-vipcheck")))'
 proved "a balancer has what it needs, and finds it"
 
 apt install "/$(cd "$TREE" && echo packages/bareplane_*)"
 # The examples of Getting started: each prompt, and what it prints.
 awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/docs/getting-started.md" >"$WORK/readme"
 [ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "Getting started has no examples"
-sed -n 's/^\$ //p' "$WORK/readme" | expect 0 inside "$TREE" bash -c 'cp -r /usr/share/bareplane/examples /tmp/bareplane && cd /tmp/bareplane &&
+sed -n 's/^\$ //p' "$WORK/readme" | expect 0 in_tree "$TREE" bash -c 'cp -r /usr/share/bareplane/examples /tmp/bareplane && cd /tmp/bareplane &&
   while IFS= read -r line; do printf "$ %s\n" "$line"; bash -c "$line" </dev/null 2>&1; done'
 diff "$WORK/readme" "$OUT" >&2 || fail "the examples print something else"
 proved "the examples of Getting started print what it shows"
 
-expect 2 inside "$TREE" cluster-up
-complains "cluster-up takes a platform document"
-echo '{"record":"page-part","title":"Orders"}{"n":1}' | expect 0 inside "$TREE" stream-page Shop
+expect 2 in_tree "$TREE" cluster-up
+assert_stderr "cluster-up takes a platform document"
+echo '{"record":"page-part","title":"Orders"}{"n":1}' | expect 0 in_tree "$TREE" stream-page Shop
 grep -q '<title>Shop' "$OUT" || fail "stream-page makes no page"
 expect 0 systemd-analyze verify --root="$TREE" --man=no bareplane-logs.service bareplane-bmc.timer
 proved "flows and units find their parts"
@@ -71,7 +71,7 @@ openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$WOR
 openssl pkey -in "$WORK/key.pem" -pubout -out "$WORK/key.pub"
 PACKAGES=$WORK/small BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" --db "$WORK/vulns.db" --policy "$WORK/policy.yaml" --key "$WORK/key.pem" \
   --reports "$WORK/reports" "$REGISTRY/bareplane:1" -- "${access[@]}"
-says 'any(.record == "verdict" and .pass)'
+assert_records 'any(.record == "verdict" and .pass)'
 digest=$(jq -r 'select(.record == "push").digest' "$OUT")
 jq -es 'any(.name == "bareplane-ha")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the list of the image's packages lacks ours"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/bareplane@$digest"

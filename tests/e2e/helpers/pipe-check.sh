@@ -9,7 +9,7 @@ cd "$ROOT"
 
 mapfile -t scripts < <(grep -rlE --exclude='*.y*ml' --exclude='*.groovy' '^#!/bin/(ba)?sh' scripts tests/{demo,labs} tests/e2e/*/*.sh)
 expect 0 pipe-check "${scripts[@]}"
-says 'all(.status != "fail" and .status != "unknown")'
+assert_records 'all(.status != "fail" and .status != "unknown")'
 proved "${#scripts[@]} scripts fit"
 
 # The recipes, as somebody copies them from the page.

@@ -9,7 +9,7 @@
 uses oracles registry images
 PATH=$BAREPLANE_BIN:$PATH
 need_registry || skip "no registry, buildah or skopeo"
-trap 'status=$?; registry_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
 
 registry_up "$WORK"
 store_up "$WORK"
@@ -36,15 +36,15 @@ status_of() { curl -s -o /dev/null -w '%{http_code}' --cacert "$WORK/ca.crt" -u 
 
 debian_recipe "$WORK/context" 3.0.11-1~deb12u2
 expect 1 pipeline
-says 'any(.record == "verdict" and .pass == false and .violations[0].check == "CVE-2024-0727")'
-says 'all(.record != "push")'
+assert_records 'any(.record == "verdict" and .pass == false and .violations[0].check == "CVE-2024-0727")'
+assert_records 'all(.record != "push")'
 [ "$(status_of shop/api/manifests/1.4)" = 404 ] || fail "the registry has an image that did not pass"
 proved "an image with a known fault does not reach the registry"
 
 debian_recipe "$WORK/context" 3.0.13-1~deb12u1
 expect 0 pipeline
 digest=$(jq -r 'select(.record == "push").digest' "$OUT")
-says 'any(.record == "signature" and .valid)'
+assert_records 'any(.record == "signature" and .valid)'
 [ "$(skopeo_do "$WORK" inspect --format '{{.Digest}}' "docker://$reference")" = "$digest" ] || fail "skopeo sees another image than $digest"
 [ "$(skopeo_do "$WORK" inspect --format '{{index .Labels "org.opencontainers.image.version"}}' "docker://$reference")" = 1.4 ] || fail "the label is missing"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/shop/api@$digest"

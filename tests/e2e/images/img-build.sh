@@ -7,7 +7,7 @@
 uses oracles registry
 requires buildah skopeo docker-registry jq busybox
 [ "$(id -u)" = 0 ] || skip "buildah's chroot needs root"
-trap 'status=$?; registry_down "$WORK"; docker_down "$WORK"; buildkit_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; registry_down "$WORK"; docker_down "$WORK"; buildkit_down "$WORK"; end_test "$status"' EXIT
 
 cd "$WORK"
 store_up "$WORK"
@@ -22,8 +22,8 @@ printf 'hunter2' >token
 
 recipe 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
 expect 0 img-build --source-date-epoch 1700000000 --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -t localhost/app:1 -o oci:made/app:1 ctx
-complains 'STEP'
-says '.[0] | .record == "image" and .reproducible == null and .tags == ["1"] and .platform == "linux/amd64" and (.layers | length) >= 2'
+assert_stderr 'STEP'
+assert_records '.[0] | .record == "image" and .reproducible == null and .tags == ["1"] and .platform == "linux/amd64" and (.layers | length) >= 2'
 digest=$(jq -r .digest "$OUT")
 skopeo_do "$WORK" inspect --raw oci:made/app:1 | sha256sum | grep -q "^${digest#sha256:}" || fail "skopeo reads another digest"
 skopeo_do "$WORK" inspect --config oci:made/app:1 | jq -e '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
@@ -34,31 +34,31 @@ done
 [ "$(files_in made)" = app ] || fail "something was left behind: $(files_in made)"
 registry_plain "$WORK"
 expect 0 img-push oci:made/app:1 "$PLAIN_REGISTRY/app:1"
-says ".[0].digest == \"$digest\""
+assert_records ".[0].digest == \"$digest\""
 proved "a label, a time, a secret that leaves no trace, and one digest everywhere"
 
 recipe 'RUN mkdir /d && echo same > /d/f'
 expect 0 img-build --source-date-epoch 1700000000 --verify-reproducible -o oci-archive:same.tar:1 ctx
-says '.[0].reproducible == true'
+assert_records '.[0].reproducible == true'
 skopeo_do "$WORK" inspect --raw oci-archive:same.tar:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another archive"
 recipe 'RUN echo same > /same' 'RUN cat /proc/sys/kernel/random/uuid > /other'
 expect 1 img-build --source-date-epoch 1700000000 --verify-reproducible -o oci:other:1 ctx
-says '.[0].reproducible == false'
-complains 'not reproducible: .*random/uuid'
+assert_records '.[0].reproducible == false'
+assert_stderr 'not reproducible: .*random/uuid'
 ! grep -q 'not reproducible: .*same' "$ERR" || fail "a step that is reproducible is blamed"
 proved "two builds without a cache and with one time are the same image; where they are not, the step is named"
 
 if command -v dockerd >/dev/null && docker_up "$WORK"; then
   recipe 'RUN echo built by another > /who'
   expect 0 img-build --driver docker --label a=b=c -t app:1 -o oci:engine:1 ctx -- --network none
-  says '.[0] | .digest != null and (.layers | length) == 2'
+  assert_records '.[0] | .digest != null and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:engine:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
   skopeo_do "$WORK" inspect --config oci:engine:1 | jq -e '.config.Labels.a == "b=c"' >/dev/null || fail "the label is missing"
   docker image inspect app:1 >/dev/null || fail "the engine did not keep it under its name"
   docker_down "$WORK"
   proved "Docker's engine builds for us as well"
 else
-  lacks "Docker's engine ($(tail -2 docker.log))"
+  note_missing_oracle "Docker's engine ($(tail -2 docker.log))"
 fi
 
 # The sleep has a length nobody else sleeps.
@@ -69,15 +69,15 @@ if need_buildkit; then
   kit=(img-build --driver buildkit --source-date-epoch 1700000000)
   recipe 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
   expect 0 "${kit[@]}" --verify-reproducible --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -o oci:kit:1 ctx
-  says '.[0] | .reproducible and (.layers | length) == 2'
+  assert_records '.[0] | .reproducible and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:kit:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
   skopeo_do "$WORK" inspect --config oci:kit:1 | jq -e '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
   recipe 'RUN cat /proc/sys/kernel/random/uuid > /other'
   expect 1 "${kit[@]}" --verify-reproducible -o oci:kit:2 ctx
-  complains 'not reproducible: .*random/uuid'
+  assert_stderr 'not reproducible: .*random/uuid'
   recipe 'RUN echo the log && false'
   expect 2 "${kit[@]}" -o oci:broken:1 ctx
-  complains 'the log'
+  assert_stderr 'the log'
   recipe 'RUN sleep 98765'
   "${kit[@]}" -o oci:late:1 ctx >/dev/null 2>late.log &
   pid=$!
@@ -87,20 +87,20 @@ if need_buildkit; then
   within 10 eval '! sleepers'
   buildkit_down "$WORK"
   expect 3 "${kit[@]}" -o oci:broken:1 ctx
-  complains 'the service of buildctl does not answer'
+  assert_stderr 'the service of buildctl does not answer'
   proved "BuildKit's daemon builds for us as well, twice the same; it stops when we do, and is missed when it is gone"
 else
-  lacks BuildKit
+  note_missing_oracle BuildKit
 fi
 
 recipe 'RUN echo the log && false'
 expect 2 img-build -o oci:broken:1 ctx
-complains 'the log'
+assert_stderr 'the log'
 [ ! -e broken ] || fail "a build that failed left a layout"
 expect 2 img-build --verify-reproducible -o oci:x:1 ctx
-complains 'hint: --source-date-epoch'
+assert_stderr 'hint: --source-date-epoch'
 PATH=${BAREPLANE_BIN:?}:/nowhere expect 3 img-build --driver buildkit -o oci:x:1 ctx
-complains 'hint: install buildctl'
+assert_stderr 'hint: install buildctl'
 proved "a build that fails is 2, a builder that is missing 3"
 
 recipe 'RUN echo asleep && sleep 98765'
@@ -114,6 +114,6 @@ wait "$pid" || status=$?
 within 10 eval '! sleepers'
 [ -z "$(find . -maxdepth 1 -name late -o -maxdepth 1 -name '.img-build*')" ] || fail "something was left behind"
 expect 3 img-build --timeout 3s -o oci:late:1 ctx
-complains 'timeout reached'
+assert_stderr 'timeout reached'
 within 10 eval '! sleepers'
 proved "on a signal, or when the time is up, the builder ends with all it has started"

@@ -24,7 +24,7 @@ relabel() {
   digest=$(jq -s 'map(select(.record == "image"))[-1].digest' "$OUT")
   [ "$(state "$2")" = "$before" ] || fail "plan has changed $2"
   expect 0 img-label apply "$1" "${wish[@]}"
-  says ".[-1] | .record == \"image\" and .digest == $digest"
+  assert_records ".[-1] | .record == \"image\" and .digest == $digest"
   before=$(state "$2")
   expect 0 img-label apply "$1" "${wish[@]}"
   [ ! -s "$OUT" ] || fail "a second apply of $1 says something"
@@ -56,7 +56,7 @@ umoci config --image gzipped:1 --tag 2 --config.label old=2 >"$OUT" 2>"$ERR"
 relabel oci:gzipped:2 gzipped
 looked oci:gzipped:2 "$labelled"
 expect 2 img-label check gzipped
-complains "several images in it, give one by name: 1, 2"
+assert_stderr "several images in it, give one by name: 1, 2"
 proved "an image that umoci has written beside another one is labelled alone"
 
 skopeo_local copy -q oci:gzipped:2 oci-archive:app.oci.tar:app:2
@@ -75,10 +75,10 @@ wish=(--set team=orders)
 relabel docker-archive:app.tar app.tar
 looked docker-archive:app.tar:example/app:1 "$labelled"
 expect 2 img-label apply app.tar --annotation a=b
-complains "Docker's archives have no annotations"
+assert_stderr "Docker's archives have no annotations"
 gzip -k app.tar
 expect 2 img-label apply app.tar.gz --set team=other
-complains "compressed as a whole"
+assert_stderr "compressed as a whole"
 proved "an archive as docker save writes it takes labels, and says why it takes no annotations"
 
 IMAGE_PLATFORM=linux/amd64 image_make several a "$(image_layer several gzip more)"
@@ -109,5 +109,5 @@ buildah rm "$container" >/dev/null
 relabel oci:built:1 built
 looked oci:built:1 "$labelled"
 expect 1 img-label check oci:built:1 --require team --require "$key"
-says 'map(select(.check == "label-required").status) == ["pass", "fail"]'
+assert_records 'map(select(.check == "label-required").status) == ["pass", "fail"]'
 proved "what buildah has built is judged and labelled"

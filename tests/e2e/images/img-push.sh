@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry skopeo htpasswd jq
-trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 
 # layout DIR MEGABYTES: an OCI layout with an image `1` of one gzipped layer and one plain one, that much each.
 layout() {
@@ -46,19 +46,19 @@ digest=$(digest_in image)
 ours=(--ca-file ca.crt --auth-file config.json)
 
 expect 0 img-push "${ours[@]}" --digest-file digest oci:image:1 "$REGISTRY/team/app:1"
-says ".[0] | .digest == \"$digest\" and .uploaded == 3 and .skipped == 0 and .transferred_bytes > 16000000 and .error == null"
+assert_records ".[0] | .digest == \"$digest\" and .uploaded == 3 and .skipped == 0 and .transferred_bytes > 16000000 and .error == null"
 [ "$(cat digest)" = "$digest" ] || fail "the file has another digest"
 skopeo_do "$WORK" inspect --raw "docker://$REGISTRY/team/app:1" | sha256sum | grep -q "^${digest#sha256:}" || fail "skopeo sees another manifest"
 skopeo_do "$WORK" copy -q --preserve-digests "docker://$REGISTRY/team/app:1" oci:theirs:1
 [ "$(digest_in theirs)" = "$digest" ] || fail "skopeo pulled another digest"
 expect 0 img-push "${ours[@]}" oci:image:1 "$REGISTRY/team/app:1"
-says '.[0] | .uploaded == 0 and .skipped == 3 and .transferred_bytes == 0'
+assert_records '.[0] | .uploaded == 0 and .skipped == 3 and .transferred_bytes == 0'
 proved "skopeo pulls what we pushed, with its digest; a second push sends nothing"
 
 expect 0 img-push "${ours[@]}" --mount-from team/app oci:image:1 "$REGISTRY/team/other:1"
-says '.[0] | .mounted == 3 and .uploaded == 0 and .transferred_bytes == 0'
+assert_records '.[0] | .mounted == 3 and .uploaded == 0 and .transferred_bytes == 0'
 expect 0 img-push "${ours[@]}" "$REGISTRY/team/app@$digest" "$PLAIN_REGISTRY/copy:1" oci:back:1 oci-archive:back.tar:1
-says "length == 3 and all(.digest == \"$digest\" and .error == null)"
+assert_records "length == 3 and all(.digest == \"$digest\" and .error == null)"
 [ "$(digest_in back)" = "$digest" ] || fail "another digest came back"
 skopeo_do "$WORK" inspect --raw oci-archive:back.tar:1 | sha256sum | grep -q "^${digest#sha256:}" || fail "skopeo reads another archive"
 proved "one repository takes from another; registry to registry, layout and archive at once"
@@ -70,19 +70,19 @@ expect 0 img-push "$PLAIN_REGISTRY/theirs:1" oci:pulled:1
 proved "we pull what skopeo pushed, with its digest"
 
 expect 1 img-push "${ours[@]}" --if-absent oci:second:1 "$REGISTRY/team/app:1"
-says ".[0].error == \"digest_mismatch\""
+assert_records ".[0].error == \"digest_mismatch\""
 expect 1 img-push oci:second:1 "$PLAIN_REGISTRY/copy:2@$digest"
-says ".[0].error == \"digest_mismatch\" and .[0].uploaded == 0"
+assert_records ".[0].error == \"digest_mismatch\" and .[0].uploaded == 0"
 expect 0 img-push "${ours[@]}" --if-absent oci:image:1 "$REGISTRY/team/app:1"
 expect 2 img-push --ca-file ca.crt --auth-file <(echo '{}') oci:image:1 "$REGISTRY/team/app:2"
-says '.[0].error == "denied"'
-complains 'hint: use --login'
+assert_records '.[0].error == "denied"'
+assert_stderr 'hint: use --login'
 PASSWORD=wrong expect 2 img-push --ca-file ca.crt --login "$REGISTRY_USER@$REGISTRY=env:PASSWORD" oci:image:1 "$REGISTRY/team/app:2"
 expect 0 img-push --ca-file ca.crt --login "$REGISTRY_USER@$REGISTRY=env:REGISTRY_PASSWORD" oci:image:1 "$REGISTRY/team/app:2"
 expect 2 img-push "${ours[@]:2}" oci:image:1 "$REGISTRY/team/app:2"
-complains certificate
+assert_stderr certificate
 expect 2 img-push "$PLAIN_REGISTRY/nobody:1" oci:none:1
-complains 'no such image'
+assert_stderr 'no such image'
 proved "taken tags, other digests, wrong passwords, unknown authorities: each says what it is"
 
 # A helper, as `docker login` leaves it: it gets the registry's name, and has a bound.
@@ -115,16 +115,16 @@ if need_olareg; then
   expect 0 img-push --auth-file config.json --jobs 1 oci:image:1 "$CUT_REGISTRY/cut:1"
   # Had the blob begun anew, five million bytes would have gone twice.
   whole=$(jq '[.layers[], .config | .size] | add' "image/blobs/sha256/${digest#sha256:}")
-  says ".[0] | .transferred_bytes < $whole + 4000000"
+  assert_records ".[0] | .transferred_bytes < $whole + 4000000"
   grep -q cut cut.log || fail "the connection was not cut"
   expect 0 img-push --auth-file config.json "$MODERN_REGISTRY/cut:1" oci:uncut:1
   [ "$(digest_in uncut)" = "$digest" ] || fail "another image arrived"
   proved "where the registry keeps what has arrived, the upload goes on there; tokens open the door"
 else
-  lacks olareg
+  note_missing_oracle olareg
 fi
 
 registry_down "$WORK"
 expect 3 img-push --tries 2 oci:image:1 "$PLAIN_REGISTRY/copy:1"
-says '.[0].error == "remote"'
+assert_records '.[0].error == "remote"'
 proved "nobody there is 3"

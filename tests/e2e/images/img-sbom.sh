@@ -1,14 +1,14 @@
 #!/bin/bash
 # What img-sbom finds is what the tools say that installed it: dpkg, rpm, pip, npm, go, in trees and in images.
 # Weight: 0.75
-# Needs: root, need_debian_tree, need gpg=gpg, need_registry, need_packages, need_sbom_judges, need_go
+# Needs: root, need_debian_tree, need gpg=gpg, need_registry, need_packages, need_sbom_validators, need_go
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry
-{ need_registry && need_packages && need_sbom_judges; } || skip "the packages are missing"
+{ need_registry && need_packages && need_sbom_validators; } || skip "the packages are missing"
 debian=$(packages_debian) || skip "the Debian tree is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; registry_down "$WORK"; story_end "$ended"' EXIT
+trap 'ended=$?; registry_down "$WORK"; end_test "$ended"' EXIT
 
 # same WHAT FILTER: the filter over the packages found gives the lines of `wanted`, in any order.
 same() {
@@ -38,8 +38,8 @@ modules "$PACKAGES/node/node_modules/esbuild-linux-64/bin/esbuild" >wanted
 echo "stdlib 1.16.3" >>wanted
 same "Go before 1.18" 'select(.type == "golang") | "\(.name) \(.version)"'
 expect 0 img-sbom "tree:$PACKAGES/go"
-says 'any(.name == "example.com/dep" and .version == "(devel)" and .replace == "example.com/dep v1.0.0 => ../dep")'
-says "any(.name == \"stdlib\" and .version == \"$(go_said "$PACKAGES/go/app" | sed -n '1s/.*: go//p')\")"
+assert_records 'any(.name == "example.com/dep" and .version == "(devel)" and .replace == "example.com/dep v1.0.0 => ../dep")'
+assert_records "any(.name == \"stdlib\" and .version == \"$(go_said "$PACKAGES/go/app" | sed -n '1s/.*: go//p')\")"
 proved "npm's packages; Go's modules, old and new, one replaced"
 
 for form in sqlite:rpm bdb_ro:rpm-bdb; do
@@ -47,7 +47,7 @@ for form in sqlite:rpm bdb_ro:rpm-bdb; do
     --qf '%{NAME} %{EPOCHNUM}:%{VERSION}-%{RELEASE} %{ARCH} %{SOURCERPM}\n' 2>/dev/null | grep -v ^gpg-pubkey | sed 's/ 0:/ /' >wanted
   expect 0 img-sbom "tree:$PACKAGES/${form#*:}"
   same "rpm ${form%:*}" '"\(.name) \(.version) \(.purl | capture("arch=(?<a>[^&]+)").a) \(.source_name)-\(.source_version).src.rpm"'
-  says 'all(.[]; .distro == "rocky-9.3")'
+  assert_records 'all(.[]; .distro == "rocky-9.3")'
 done
 proved "rpm's packages in SQLite and Berkeley DB, with epoch and source"
 
@@ -61,10 +61,10 @@ docker_archive image base.tar app.tar
 expect 0 img-sbom --cache cache docker-archive:image/app.docker.tar
 cp "$OUT" first
 same dpkg 'select(.type == "deb") | "\(.name) \(.version) \(.purl | capture("arch=(?<a>[^&]+)").a) \(.source_name) \(.source_version)"'
-says 'all(.[] | select(.type == "deb"); .layer.index == 0 and .distro == "debian-12")'
-says 'all(.[] | select(.type == "cargo" or .type == "maven"); .layer.index == 1 and .layer.created_by == "app.tar")'
-says '[.[] | select(.name == "org.apache.logging.log4j:log4j-core") | .location] == ["java/app.jar!/BOOT-INF/lib/log4j-core-2.14.1.jar", "java/lib/log4j-core-2.14.1.jar"]'
-says 'any(.name == "javax.inject:javax.inject" and .confidence == "low")'
+assert_records 'all(.[] | select(.type == "deb"); .layer.index == 0 and .distro == "debian-12")'
+assert_records 'all(.[] | select(.type == "cargo" or .type == "maven"); .layer.index == 1 and .layer.created_by == "app.tar")'
+assert_records '[.[] | select(.name == "org.apache.logging.log4j:log4j-core") | .location] == ["java/app.jar!/BOOT-INF/lib/log4j-core-2.14.1.jar", "java/lib/log4j-core-2.14.1.jar"]'
+assert_records 'any(.name == "javax.inject:javax.inject" and .confidence == "low")'
 proved "$(wc -l <wanted) packages of dpkg in an image, each with its layer; every archive of Java at each of its places"
 
 expect 0 img-sbom --cache cache docker-archive:image/app.docker.tar
@@ -74,7 +74,7 @@ for form in cyclonedx spdx; do
   cp "$OUT" "app.$form.json"
   expect 0 img-sbom --cache cache --format "$form" docker-archive:image/app.docker.tar
   cmp -s "app.$form.json" "$OUT" || fail "$form: other bytes the second time"
-  sbom_judge "$form" "app.$form.json" >differ || fail "$form: $(head -3 differ)"
+  validate_sbom "$form" "app.$form.json" >differ || fail "$form: $(head -3 differ)"
 done
 proved "the same from the cache; CycloneDX and SPDX keep their own rules, with the same bytes each time"
 
@@ -84,5 +84,5 @@ expect 0 img-sbom --auth-file config.json --ca-file ca.crt "docker://$REGISTRY/t
 diff <(jq -c 'select(.record == "package")' first) <(jq -c 'select(.record == "package")' "$OUT") >differ || fail "from a registry: $(head -3 differ)"
 echo '{}' >nobody.json
 expect 2 img-sbom --auth-file nobody.json --ca-file ca.crt "docker://$REGISTRY/team/app:1"
-complains 'hint: use --login'
+assert_stderr 'hint: use --login'
 proved "the same packages out of a registry, compressed; nothing without its password"

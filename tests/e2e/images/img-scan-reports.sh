@@ -1,11 +1,11 @@
 #!/bin/bash
 # img-scan's reports are what those who read them expect: GitHub's code scanning, GitLab, Jenkins.
 # Weight: 1
-# Needs: need_registry, need_images, need_packages, need_report_judges
+# Needs: need_registry, need_images, need_packages, need_report_validators
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages registry images scanners
 [ "$(id -u)" = 0 ] || skip "only root can take the network from a validator"
-need_report_judges || skip "the judges of reports are missing"
+need_report_validators || skip "the judges of reports are missing"
 cd "$WORK"
 
 # reports NAME STATUS WORD…: scans for each of them.
@@ -39,7 +39,7 @@ echo 'no archive' >image/root/app/broken.jar
 reports unread 2 tree:image/root
 
 for form in sarif gitlab junit; do
-  report_judge "$form" ./*."$form" >wrong || fail "$form: $(grep -m 3 . wrong)"
+  validate_report "$form" ./*."$form" >wrong || fail "$form: $(grep -m 3 . wrong)"
 done
 proved "reports keep the rules of SARIF, code scanning, GitLab and Jenkins: with findings, without, of half a scan"
 

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry skopeo openssl jq
-trap 'status=$?; registry_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 
 cd "$WORK"
 export DOCKER_CONFIG=$WORK COSIGN_PASSWORD=of-the-tests
@@ -16,11 +16,11 @@ if need_olareg; then
   registry_modern "$WORK"
   registries+=("$MODERN_REGISTRY")
 else
-  lacks olareg
+  note_missing_oracle olareg
 fi
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out plain.key 2>/dev/null
 openssl pkey -in plain.key -pubout -out plain.pub
-need_cosign || lacks cosign
+need_cosign || note_missing_oracle cosign
 # In signatures as registries keep them, without Sigstore's services.
 cosign() { "$COSIGN" "$1" --new-bundle-format=false --key "${@:2}" >>cosign.log 2>&1; }
 # The same as cosign 3 does by itself.
@@ -33,12 +33,12 @@ for registry in "${registries[@]}"; do
   digest=$(jq -r .digest "$OUT")
   image=$registry/team/app@$digest
   expect 1 img-sign verify --key plain.pub "$image"
-  says '.[0] | .valid == false and .error == "unsigned" and .signature_digest == null'
+  assert_records '.[0] | .valid == false and .error == "unsigned" and .signature_digest == null'
   expect 0 img-sign sign --key plain.key "$image"
-  says '.[0] | .valid and .error == null'
+  assert_records '.[0] | .valid and .error == null'
   first=$(jq -r .signature_digest "$OUT")
   expect 0 img-sign sign --key plain.key "$image"
-  says ".[0].signature_digest == \"$first\""
+  assert_records ".[0].signature_digest == \"$first\""
   expect 0 img-sign verify --key plain.pub "$image"
 
   # What was signed, read by others: by the published format, with openssl alone.
@@ -56,7 +56,7 @@ for registry in "${registries[@]}"; do
     cosign_verify plain.pub --experimental-oci11 "$image" || fail "cosign does not find it by what refers to the image: $(tail -3 cosign.log)"
     ! cosign_verify cosign.pub "$image" || fail "cosign verifies a key that signed nothing"
     expect 1 img-sign verify --key cosign.pub "$image"
-    says '.[0] | .valid == false and .error == "invalid"'
+    assert_records '.[0] | .valid == false and .error == "invalid"'
     expect 0 img-sign sign --key cosign.key "$image"
     cosign_verify cosign.pub "$image" || fail "cosign does not verify its own key's signature: $(tail -3 cosign.log)"
     cosign_verify plain.pub "$image" || fail "the second signature replaced the first: $(tail -3 cosign.log)"
@@ -69,7 +69,7 @@ for registry in "${registries[@]}"; do
     cosign3 sign cosign.key --use-signing-config=false --tlog-upload=false --yes "$registry/team/bundled@$digest" || fail "cosign 3 does not sign: $(tail -3 cosign.log)"
     expect 0 img-sign verify --key cosign.pub "$registry/team/bundled@$digest"
     expect 1 img-sign verify --key plain.pub "$registry/team/bundled@$digest"
-    says '.[0].error == "invalid"'
+    assert_records '.[0].error == "invalid"'
     proved "bundles of cosign 3, both ways ($registry)"
 
     expect 0 img-push "$ROOT/tests/fixtures/examples/images/app" "$registry/team/theirs:1"
@@ -82,12 +82,12 @@ for registry in "${registries[@]}"; do
 done
 
 COSIGN_PASSWORD=wrong expect 2 img-sign sign --key "$ROOT/tools/images/img-sign/tests/keys/cosign.key" "$image"
-complains 'wrong password'
+assert_stderr 'wrong password'
 expect 2 img-sign sign --key plain.key "$PLAIN_REGISTRY/team/app@sha256:$(printf '%064d' 0)"
-complains 'no image'
+assert_stderr 'no image'
 # A signature of another image, put where this one's belongs.
 hex=$(printf other | sha256sum | cut -c1-64)
 skopeo_do "$WORK" copy -q --src-tls-verify=false --dest-tls-verify=false "docker://$PLAIN_REGISTRY/team/app:${digest/:/-}.sig" "docker://$PLAIN_REGISTRY/team/app:sha256-$hex.sig"
 expect 1 img-sign verify --key plain.pub "$PLAIN_REGISTRY/team/app@sha256:$hex"
-says '.[0].error == "invalid"'
+assert_records '.[0].error == "invalid"'
 proved "wrong passwords, missing images, borrowed signatures"

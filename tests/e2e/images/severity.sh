@@ -23,7 +23,7 @@ scan() {
 # rated PURL SEVERITY…: the severities of the package's findings, by their IDs.
 rated() {
   scan "$1"
-  says "map(select(.record == \"finding\")) | sort_by(.check) | map(.severity) | join(\" \") == \"${*:2}\""
+  assert_records "map(select(.record == \"finding\")) | sort_by(.check) | map(.severity) | join(\" \") == \"${*:2}\""
 }
 gate() { printf 'version: 1\n%b\n' "$2" >policy.yaml && expect "$1" scan-gate --at 2026-06-02T00:00:00Z policy.yaml scan; }
 deb() { echo "pkg:deb/${1%-*}/$2@1.0-1?distro=$1&upstream=$2"; }
@@ -62,7 +62,7 @@ expect 0 vulndb-build -o db --osv feed.ndjson --debian-tracker tracker.json --ds
 
 for name in by-{id,alias,cwe,title,origin,category,other-feed}; do
   rated "pkg:npm/$name@1.0.0" critical
-  says ".[0] | .malware and .fix == \"remove $name\""
+  assert_records ".[0] | .malware and .fix == \"remove $name\""
   gate 1 'max: {critical: 0, high: 0}\nonly_fixed: true'
 done
 rated pkg:npm/victim@1.0.0 low
@@ -85,7 +85,7 @@ proved "a distribution's rating counts wherever it is, and so does every kind of
 
 rated pkg:npm/unrated@1.0.0 unknown
 gate 0 'max: {critical: 0, high: 0}'
-complains "unknown severity, to which no limit of the policy applies: 1"
+assert_stderr "unknown severity, to which no limit of the policy applies: 1"
 gate 0 'max: {critical: 0, unknown: 1}'
 [ ! -s "$ERR" ] || fail "a policy that allows it still warns"
 gate 1 'max: {critical: 0, unknown: 0}'
@@ -102,6 +102,6 @@ echo 'cveID,vendorProject' >kev.csv
 : >epss.csv
 for list in kev epss; do
   expect 2 vulndb-build -o db --osv feed.ndjson "--$list" "$list.csv"
-  complains "lists no CVE"
+  assert_stderr "lists no CVE"
 done
 proved "an empty list of exploited vulnerabilities or scores is refused"

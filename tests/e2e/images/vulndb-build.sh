@@ -50,7 +50,7 @@ proved "a broken entry ends the run before anything is written"
 
 rm -r two/advisories/broken.json two/advisories/github-reviewed/2026/0[1-3]
 expect 1 vulndb-build -o one.db --ghsa ghsa=two
-complains "the feed ghsa has shrunk from 2000 to 1499 entries"
+assert_stderr "the feed ghsa has shrunk from 2000 to 1499 entries"
 cmp one.db kept.db || fail "an incomplete feed replaced the database"
 expect 0 vulndb-build -o one.db --ghsa ghsa=two --allow-shrink
 find two -name '*.json' -exec sed -i '/"Maven"/s/"modified"/"withdrawn"/' {} +
@@ -59,7 +59,7 @@ proved "an incomplete feed needs --allow-shrink; withdrawn entries do not"
 
 mkdir small
 mount -t tmpfs -o size=64k none small 2>/dev/null || skip "no small disk can be mounted"
-trap 'status=$?; umount "$WORK/small"; story_end $status' EXIT
+trap 'status=$?; umount "$WORK/small"; end_test $status' EXIT
 echo old >small/v.db
 status=0
 vulndb-build -o small/v.db --ghsa ghsa=one >"$OUT" 2>"$ERR" || status=$?

@@ -12,6 +12,6 @@ down() { on "$1" lb-stats show --socket "$STATS" | jq -es 'map(select(.record ==
 for node in lb1 lb2; do within 10 down "$node"; done
 proved "haproxy asked /readyz, got 500 and took cp1 out"
 
-for _ in $(seq 20); do vip_answers || fail "a client got the 500"; done
+for _ in $(seq 20); do vip_responds || fail "a client got the 500"; done
 proved "twenty clients got 200"
-healthy
+heal_lab

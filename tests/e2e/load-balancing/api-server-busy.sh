@@ -5,7 +5,7 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
-node=$(holder)
+node=$(vip_holder)
 # How often this balancer has taken a server out.
 downs() { echo '@1 show stat -1 4 -1' | on "$node" socat - "$MASTER" | awk -F, '/^apiservers/ {n += $23} END {print n + 0}'; }
 # The kernel goes on accepting connections; the handshakes of TLS wait.
@@ -29,4 +29,4 @@ proved "eight stalls of half a second took no server out"
 stall 5
 within 10 eval '[ "$(downs)" -gt "$before" ]'
 proved "a server that hangs for five seconds is taken out"
-healthy
+heal_lab

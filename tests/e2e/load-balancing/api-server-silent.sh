@@ -9,6 +9,6 @@ lab break api-silent cp2
 down() { on "$1" lb-stats show --socket "$STATS" | jq -es 'map(select(.record == "lb-server" and .server == "cp2"))[0].status == "down"'; }
 # Each balancer finds out by itself, and either may hold the address.
 for node in lb1 lb2; do within 10 down "$node"; done
-for _ in $(seq 20); do vip_answers || fail "a request failed after cp2 was taken out"; done
+for _ in $(seq 20); do vip_responds || fail "a request failed after cp2 was taken out"; done
 proved "cp2 was taken out within seconds, and no request after that failed"
-healthy
+heal_lab

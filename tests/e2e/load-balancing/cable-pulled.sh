@@ -6,13 +6,13 @@
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
-first=$(holder) second=$(other "$first")
+first=$(vip_holder) second=$(other_balancer "$first")
 
 lab break carrier "$first"
-within 5 held_by "$second"
-within 5 ask_vip
+within 5 vip_held_by "$second"
+within 5 probe_vip
 proved "the address moved from $first to $second, and the API answers"
 
-healthy
-held_by "$second" || fail "the address is on: $(holders "$VIP4" | xargs)"
+heal_lab
+vip_held_by "$second" || fail "the address is on: $(vip_holders "$VIP4" | xargs)"
 proved "plugged in again, $first leaves the address where it is"

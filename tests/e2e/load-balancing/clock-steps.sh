@@ -17,7 +17,7 @@ LD_PRELOAD=$library FAKETIME_TIMESTAMP_FILE=$WORK/clock FAKETIME_NO_CACHE=1 FAKE
 pid=$!
 # What runs in the background here is its way there.
 end_watcher() { on lb1 pkill -f stepped.track || true; }
-trap 'status=$?; end_watcher; story_end $status' EXIT
+trap 'status=$?; end_watcher; end_test $status' EXIT
 value() { on lb1 cat /run/bareplane/stepped.track; }
 is_good() { [ "$(value)" = 0 ]; }
 within 5 is_good
@@ -38,4 +38,4 @@ proved "steps of an hour, forth and back: no change, and the heartbeat goes on"
 
 end_watcher
 wait "$pid" || true
-healthy
+heal_lab

@@ -38,12 +38,12 @@ mkdir root
 config idle >root/haproxy.cfg
 haproxy -W -S "$WORK/master.sock" -f root/haproxy.cfg >haproxy.log 2>&1 &
 haproxy=$!
-trap 'status=$?; kill "$haproxy" || true; wait; story_end $status' EXIT
+trap 'status=$?; kill "$haproxy" || true; wait; end_test $status' EXIT
 within 60 serves idle
 
 conformance lb-stats
 expect 1 lb-stats ready api/idle --socket admin.sock
-says 'map(.check) == ["server-state"] and .[0].current == "maint"'
+assert_records 'map(.check) == ["server-state"] and .[0].current == "maint"'
 proved "a server that tracks one in maintenance is not called ready"
 
 daemon=(--root root --haproxy-master "$WORK/master.sock" --verify-timeout 1m)
@@ -62,7 +62,7 @@ expect 0 lb-apply apply "${daemon[@]}" third.json
 expect 137 strace -qq -f --output=/dev/null --trace=connect --inject=connect:signal=KILL lb-apply undo "${daemon[@]}"
 { grep -q 'server second' root/haproxy.cfg && serves third; } || fail "undo was not killed between the files and the reload"
 expect 1 lb-apply plan --root root second.json
-says 'map(.check) == ["unfinished-change"]'
+assert_records 'map(.check) == ["unfinished-change"]'
 expect 0 lb-apply apply "${daemon[@]}" second.json
 serves second || fail "haproxy still runs with the change that was undone"
 expect 0 lb-apply plan --root root second.json

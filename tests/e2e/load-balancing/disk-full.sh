@@ -5,13 +5,13 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
-spare=$(other "$(holder)")
+spare=$(other_balancer "$(vip_holder)")
 # One file system of 64 kB for both, filled but for one page.
 on "$spare" sh -ec 'cp -a /etc/haproxy /run/haproxy.kept
   mount -t tmpfs -o size=64k small /etc/haproxy
   cp -a /run/haproxy.kept/. /etc/haproxy/
   dd if=/dev/zero of=/etc/haproxy/ballast bs=4096 2>/dev/null || true'
-trap 'status=$?; on "$spare" umount /etc/haproxy || true; story_end $status' EXIT
+trap 'status=$?; on "$spare" umount /etc/haproxy || true; end_test $status' EXIT
 sums() { on "$spare" sh -c 'cat /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf' | sha256sum; }
 before=$(sums)
 
@@ -28,5 +28,5 @@ expect 0 on "$spare" lb-apply undo --haproxy-master "$MASTER" --keepalived-pid /
 [ "$(sums)" = "$before" ] || fail "undo did not restore"
 proved "undo restores it byte for byte"
 on "$spare" umount /etc/haproxy
-trap 'story_end $?' EXIT
-healthy
+trap 'end_test $?' EXIT
+heal_lab

@@ -25,14 +25,14 @@ said() {
 
 foreign version-3
 for fault in haproxy-killed haproxy-hung carrier host-killed keepalived-stopped; do
-  held_by lb1 || fail "$fault: it begins on $(holders "$VIP4" | xargs)"
+  vip_held_by lb1 || fail "$fault: it begins on $(vip_holders "$VIP4" | xargs)"
   [ "$(said $fault)" = lb2 ] || fail "$fault: lint says $(said $fault)"
   lab break $fault lb1
-  served_by_lb2() { [[ " $(holders "$VIP4" | xargs) " == *" lb2 "* ]] && ask_vip; }
+  served_by_lb2() { [[ " $(vip_holders "$VIP4" | xargs) " == *" lb2 "* ]] && probe_vip; }
   within 20 served_by_lb2
   # It preempts: healed, the better one takes the address back.
   [ "$(said failback)" = lb1 ] || fail "failback: lint says $(said failback)"
-  healthy
+  heal_lab
 done
 proved "of a pair with VRRP version 3: the address moves in each failure, and back"
 lab down
@@ -45,7 +45,7 @@ lowered() { grep -q 'Changing effective priority from 150 to 130' "$STATE/lb1/ke
 within 20 lowered
 # Longer than three adverts and the skew: by then the other one would have it, if it wanted it.
 sleep 5
-held_by lb1 || fail "the address is on $(holders "$VIP4" | xargs)"
-! ask_vip 2>/dev/null || fail "somebody answers"
+vip_held_by lb1 || fail "the address is on $(vip_holders "$VIP4" | xargs)"
+! probe_vip 2>/dev/null || fail "somebody answers"
 proved "a weight smaller than the distance leaves the address where haproxy is dead, as lint said"
 lab down

@@ -6,7 +6,7 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
-spare=$(other "$(holder)")
+spare=$(other_balancer "$(vip_holder)")
 sums() { on "$spare" sha256sum /etc/haproxy/haproxy.cfg /etc/keepalived/keepalived.conf; }
 before=$(sums)
 lb-render "$STATE/platform.yaml" --node "$spare" --json >"$WORK/good"
@@ -23,7 +23,7 @@ install() { on "$spare" lb-apply apply --haproxy-master "$MASTER" --keepalived-p
 for file in haproxy.cfg keepalived.conf; do
   cut_short "$file" >"$WORK/cut"
   expect 2 install <"$WORK/cut"
-  says 'map(select(.record == "step" and .error == "validate")) | length == 1'
+  assert_records 'map(select(.record == "step" and .error == "validate")) | length == 1'
   [ "$(sums)" = "$before" ] || fail "half a $file was installed"
   proved "half a $file does not validate, and nothing was touched"
 done
@@ -59,4 +59,4 @@ expect 0 install <"$WORK/good"
 [ "$(sums)" = "$before" ] || fail "the next run did not repair"
 expect 0 on "$spare" lb-apply plan <"$WORK/good"
 proved "the next run repairs, and there is nothing left to change"
-healthy
+heal_lab

@@ -5,17 +5,17 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
-first=$(holder) second=$(other "$first")
+first=$(vip_holder) second=$(other_balancer "$first")
 
 lab break haproxy-hung "$first"
-within 10 held_by "$second"
-within 5 ask_vip
+within 10 vip_held_by "$second"
+within 5 probe_vip
 proved "the address moved from $first to $second, and the API answers"
 
-expect 1 check_on "$first" --timeout 300ms
-says '.[0] | .ok == false and any(.checks[]; .error == "timeout")'
+expect 1 vipcheck_on "$first" --timeout 300ms
+assert_records '.[0] | .ok == false and any(.checks[]; .error == "timeout")'
 proved "ha-vipcheck on $first gives up when its time is over, and says no"
 
-healthy
-held_by "$second" || fail "the address went back to $first"
+heal_lab
+vip_held_by "$second" || fail "the address went back to $first"
 proved "$first answers again and leaves the address on $second"

@@ -6,30 +6,30 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready vip-status
-first=$(holder) second=$(other "$first")
+first=$(vip_holder) second=$(other_balancer "$first")
 
 lab break keepalived-killed "$first"
-within 5 both_hold
+within 5 both_hold_vip
 expect 1 on cl vip-status --vip "$VIP4" --iface eth0 --arp
-says '.[0] | .record == "vip" and .verdict == "duplicate" and (.holders | length) == 2'
+assert_records '.[0] | .record == "vip" and .verdict == "duplicate" and (.holders | length) == 2'
 proved "a client sees two holders: duplicate"
 
 expect 1 on "$first" vip-status --vip "$VIP4" --iface eth0
-says '.[0] | (.verdict == "duplicate" or .verdict == "stale") and .local'
+assert_records '.[0] | (.verdict == "duplicate" or .verdict == "stale") and .local'
 proved "$first sees that it holds an address no keepalived owns"
 
 expect 1 on "$second" vip-status release plan --vip "$VIP4" --iface eth0
 proved "release refuses on $second, whose keepalived lives"
 
 expect 1 on "$first" vip-status release plan --vip "$VIP4" --iface eth0
-says 'map(select(.record == "change")) | length == 1'
-held_by "lb1 lb2" || fail "plan changed something"
+assert_records 'map(select(.record == "change")) | length == 1'
+vip_held_by "lb1 lb2" || fail "plan changed something"
 expect 0 on "$first" vip-status release apply --vip "$VIP4" --iface eth0
-held_by "$second" || fail "the address is on: $(holders "$VIP4" | xargs)"
+vip_held_by "$second" || fail "the address is on: $(vip_holders "$VIP4" | xargs)"
 expect 0 on "$first" vip-status release apply --vip "$VIP4" --iface eth0
-says 'length == 0'
+assert_records 'length == 0'
 proved "release took it off $first; the second time there is nothing to do"
 
 expect 0 on cl vip-status --vip "$VIP4" --iface eth0 --arp
-says '.[0] | .verdict == "one" and (.holders | length) == 1'
-healthy
+assert_records '.[0] | .verdict == "one" and (.holders | length) == 1'
+heal_lab

@@ -5,13 +5,13 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
-first=$(holder) second=$(other "$first")
+first=$(vip_holder) second=$(other_balancer "$first")
 
 lab break keepalived-stopped "$first"
-within 5 held_by "$second"
-vip_answers || fail "the API does not answer"
+within 5 vip_held_by "$second"
+vip_responds || fail "the API does not answer"
 proved "the address moved from $first to $second, and the API answers"
 
-healthy
-held_by "$second" || fail "the address went back to $first"
+heal_lab
+vip_held_by "$second" || fail "the address went back to $first"
 proved "started again, $first leaves the address on $second"

@@ -5,16 +5,16 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready ha-vipcheck
-first=$(holder) second=$(other "$first")
+first=$(vip_holder) second=$(other_balancer "$first")
 
 lab break partition "$first"
 within 5 on cl sh -c "curl -fsS -o /dev/null --max-time 0.5 --cacert $STATE/pki/ca.crt https://$VIP4:6443/readyz"
-[[ " $(holders "$VIP4" | xargs) " == *" $second "* ]] || fail "$second did not take the address"
+[[ " $(vip_holders "$VIP4" | xargs) " == *" $second "* ]] || fail "$second did not take the address"
 proved "$second took the address, and the API answers"
 
-within 15 held_by "$second"
+within 15 vip_held_by "$second"
 proved "$first, which reaches no API server, gave it up by itself"
 
-healthy
-[ "$(holders "$VIP4" | wc -l)" = 1 ] || fail "two holders after the partition"
+heal_lab
+[ "$(vip_holders "$VIP4" | wc -l)" = 1 ] || fail "two holders after the partition"
 proved "one holder after the partition"

@@ -6,17 +6,17 @@
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
-spare=$(other "$(holder)")
+spare=$(other_balancer "$(vip_holder)")
 sum() { on "$spare" sh -c 'sha256sum /etc/haproxy/*.cfg /etc/keepalived/*.conf' | sha256sum; }
 before=$(sum)
 daemons=(--haproxy-master "$MASTER" --keepalived-pid /run/keepalived.pid --min-up 2)
 sed 's/^load_balancing: {/&health_port: 8405, /' "$STATE/platform.yaml" | lb-render --node "$spare" --json >"$WORK/new"
 
 expect 1 on "$spare" lb-apply plan <"$WORK/new"
-says 'map(select(.record == "change")) | length >= 1 and all(.diff != null)'
+assert_records 'map(select(.record == "change")) | length >= 1 and all(.diff != null)'
 [ "$(sum)" = "$before" ] || fail "plan changed something"
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" <"$WORK/new"
-says 'map(select(.record == "step")) | all(.ok) and any(.step == "reload") and any(.step == "verify")'
+assert_records 'map(select(.record == "step")) | all(.ok) and any(.step == "reload") and any(.step == "verify")'
 [ "$(sum)" != "$before" ] || fail "apply changed nothing"
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" <"$WORK/new"
 [ ! -s "$OUT" ] || fail "the second apply said something"
@@ -29,17 +29,17 @@ proved "undo restored every file byte for byte"
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" <"$WORK/new"
 on "$spare" sh -c 'echo "# by hand" >>/etc/haproxy/haproxy.cfg'
 expect 1 on "$spare" lb-apply undo "${daemons[@]}"
-says 'any(.error == "changed-since")'
+assert_records 'any(.error == "changed-since")'
 on "$spare" sed -i '$d' /etc/haproxy/haproxy.cfg
 expect 0 on "$spare" lb-apply undo "${daemons[@]}"
 proved "undo refuses where somebody else changed the file since"
 
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 2s <"$WORK/new"
 # The files may be back before they are looked at.
-says 'any(.record == "change")'
+assert_records 'any(.record == "change")'
 restored() { [ "$(sum)" = "$before" ]; }
 within 10 restored
-within 15 gone "$spare" lb-apply
+within 15 not_running "$spare" lb-apply
 proved "not confirmed, the change was taken back by itself"
 
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 10s <"$WORK/new"
@@ -55,7 +55,7 @@ lb-render "$STATE/platform.yaml" --node "$spare" --json | jq -r 'select(.record 
 jq -c --rawfile content "$WORK/dead.cfg" --arg sum "$(sha256sum <"$WORK/dead.cfg" | cut -d' ' -f1)" \
   'if .record == "file" and (.path | endswith("haproxy.cfg")) then .content = $content | .sha256 = $sum else . end' "$WORK/new" >"$WORK/dead"
 expect 1 on "$spare" lb-apply apply "${daemons[@]}" --verify-timeout 5s <"$WORK/dead"
-says 'any(.error == "rolled-back")'
+assert_records 'any(.error == "rolled-back")'
 [ "$(sum)" = "$before" ] || fail "not rolled back"
 proved "a configuration without a living backend was rolled back"
-healthy
+heal_lab

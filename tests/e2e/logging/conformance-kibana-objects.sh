@@ -4,14 +4,14 @@
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; end_test $status' EXIT
 export PASSWORD=kibana-secret KIBANA
 
 stand_in() {
   local port
   port=$(free_port)
   python3 "$ROOT/tests/oracles/kibana.py" "$port" "$1" &
-  within 20 listens "$port"
+  within 20 is_listening "$port"
   KIBANA=http://127.0.0.1:$port
 }
 objects() { kibana-objects "$1" --url "$KIBANA" --user admin --password env:PASSWORD "${@:2}"; }
@@ -30,9 +30,9 @@ sed -i 's/"Revenue"/"Revenue in euros"/' revenue.ndjson
 import europe revenue.ndjson
 before=$(saved europe)
 expect 1 objects plan --space europe sales.ndjson
-says 'length == 2 and all(.record == "finding")'
+assert_records 'length == 2 and all(.record == "finding")'
 expect 1 objects apply --space europe --overwrite --journal undo sales.ndjson
-says '.[0].current | test("Revenue in euros")'
+assert_records '.[0].current | test("Revenue in euros")'
 [ "$(saved europe)" = "$before" ] || fail "the copy was changed: $(saved europe)"
 expect 1 objects apply --space asia --journal undo sales.ndjson
 [ -z "$(saved asia)" ] || fail "a dashboard without its chart is left: $(saved asia)"
@@ -55,13 +55,13 @@ saved default | jq -c 'select(.id == "bareplane.ops.main") | .id = "saved-as"' >
 import default copy.ndjson
 sed -i '/Hosts/d; s/show: number/&, query: "a:b"/' ops.yaml
 expect 1 objects apply --prune --overwrite --journal undo ops.yaml
-says 'map(select(.record == "finding") | "\(.target): \(.current)") == ["visualization/bareplane.ops.main.hosts: dashboard/saved-as (Ops) refers to it"]'
+assert_records 'map(select(.record == "finding") | "\(.target): \(.current)") == ["visualization/bareplane.ops.main.hosts: dashboard/saved-as (Ops) refers to it"]'
 saved default >"$OUT"
-says 'map(.id) | contains(["saved-as", "bareplane.ops.main.hosts"])'
-says 'any(.attributes.uiStateJSON == "{\"colors\":1}")'
+assert_records 'map(.id) | contains(["saved-as", "bareplane.ops.main.hosts"])'
+assert_records 'any(.attributes.uiStateJSON == "{\"colors\":1}")'
 api default dashboard/saved-as -X DELETE >/dev/null
 expect 0 objects apply --prune --journal undo ops.yaml
-says 'map("\(.action) \(.target)") == ["delete visualization/bareplane.ops.main.hosts"]'
+assert_records 'map("\(.action) \(.target)") == ["delete visualization/bareplane.ops.main.hosts"]'
 proved "--prune leaves a dashboard that was saved as new and the chart it shows, and an update keeps a user's colours"
 
 sed 's/logs-\*/logs-ops-*/' ops.yaml >narrow.yaml
@@ -70,7 +70,7 @@ jq 'del(.target, .moves[].read_back)' undo >old-journal
 api default index-pattern/bareplane.ops.logs -X PUT --data '{"attributes": {"fieldFormatMap": "{\"ms\":1}"}}' >/dev/null
 expect 0 objects undo --journal old-journal
 expect 0 objects export Ops
-says 'map(select(.type == "index-pattern").attributes | [.title, .fieldFormatMap]) == [["logs-*", "{\"ms\":1}"]]'
+assert_records 'map(select(.type == "index-pattern").attributes | [.title, .fieldFormatMap]) == [["logs-*", "{\"ms\":1}"]]'
 proved "undo by a journal without a target keeps the formats that were added since"
 
 conformance kibana-objects
@@ -79,7 +79,7 @@ stand_in osd
 expect 0 objects apply --header securitytenant=red --journal red ops.yaml
 expect 0 objects apply --header securitytenant=blue --journal blue ops.yaml
 expect 1 objects undo --header securitytenant=blue --journal red
-says '.[0].error == "other-target"'
+assert_records '.[0].error == "other-target"'
 expect 0 objects undo --header securitytenant=red --journal red
 expect 0 objects check --header securitytenant=blue ops.yaml
 proved "undo refuses another tenant"

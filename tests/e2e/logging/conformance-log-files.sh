@@ -44,7 +44,7 @@ echo stays >stays.log
 prints 0 whole,stays gone.log stays.log
 rm gone.log
 prints 1 '' gone.log stays.log
-complains '10 bytes were deleted before they were read'
+assert_stderr '10 bytes were deleted before they were read'
 prints 0 '' gone.log stays.log
 proved "a loss is reported by one run"
 
@@ -53,7 +53,7 @@ spool() { efk-ship --spool spool --url http://127.0.0.1:1 --index logs --patienc
 expect 3 spool <<<'{"message":"waiting"}'
 seq -f '{"message":"event %.0f"}' 1000000 >events
 expect 3 spool <events
-complains '(1000001 rows) are waiting'
+assert_stderr '(1000001 rows) are waiting'
 proved "efk-ship spools all input that is ready, also when the batch of an earlier run fails again"
 
 conformance log-tail log-parse fluent-in

@@ -8,7 +8,7 @@ need_elasticsearch || skip "Elasticsearch is missing"
 requires jq curl openssl faketime
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; elastic_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; elastic_down "$WORK"; end_test $status' EXIT
 elastic_up "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 ship() { efk-ship --user ship --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "$ELASTIC" "$@"; }
@@ -29,7 +29,7 @@ elastic_start "$WORK" 3>&- || fail "Elasticsearch does not come back"
 exec 3>&-
 wait "$shipping" || fail "status $?: $(tail -3 "$ERR")"
 # A server that is just starting may write a batch and not answer in time: then it is there already.
-complains "60000 in = .* + 0 rejected + 0 not sent"
+assert_stderr "60000 in = .* + 0 rejected + 0 not sent"
 holds logs-killed-x 60000 || fail "$(count logs-killed-x) documents"
 proved "the server was killed and came back: each of 60,000 documents is there once"
 
@@ -45,7 +45,7 @@ shown() { cmp -s new.crt <(openssl s_client -connect "${ELASTIC#https://}" </dev
 signed_for 1 faketime -f -3d
 rows 1 1000 >some
 expect 2 ship --index logs-expired-x --spool kept <some
-complains 'certificate.*expired'
+assert_stderr 'certificate.*expired'
 signed_for 2
 expect 0 ship --index logs-expired-x --spool kept </dev/null
 holds logs-expired-x 1000 || fail "$(count logs-expired-x) documents"

@@ -13,7 +13,7 @@ ROUNDS=10 LINES=60000
 [ -z "${SOAK:-}" ] || ROUNDS=600 LINES=600000
 cd "$WORK"
 PIDS=()
-trap 'status=$?; kill "${PIDS[@]}" 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kill "${PIDS[@]}" 2>/dev/null || true; elastic_down "$WORK"; end_test $status' EXIT
 elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 ship() { efk-ship --user ship --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "${TO:-$ELASTIC}" "$@"; }
@@ -27,7 +27,7 @@ faults() {
   port=$(free_port)
   python3 "$ROOT/tests/oracles/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt "$1" >"$1.faults" &
   PIDS+=($!)
-  within 20 listens "$port"
+  within 20 is_listening "$port"
   AWRY=http://127.0.0.1:$port
 }
 # events COUNT: the kubelet's lines as log-parse makes events of them.
@@ -36,16 +36,16 @@ events() { python3 "$ROOT/tests/oracles/rotating.py" rename "$1.log" "$1" 100000
 events 20000 >rows
 expect 0 ship --index logs-plain-x rows
 expect 0 ship --index logs-plain-x --gzip -v rows
-complains "20000 in = 0 put + 20000 there already"
+assert_stderr "20000 in = 0 put + 20000 there already"
 [ "$(count logs-plain-x)" = 20000 ] || fail "$(count logs-plain-x) documents"
 proved "20,000 events are there, and the same again does nothing"
 
 expect 2 efk-ship --ca-file elastic/tls/ca.crt --url "$ELASTIC" --index logs-plain-x rows
-complains "answered 401"
+assert_stderr "answered 401"
 expect 2 ship --index other rows
-complains "auth: security_exception"
+assert_stderr "auth: security_exception"
 expect 2 efk-ship --url "$ELASTIC" --index logs-plain-x rows
-complains certificate
+assert_stderr certificate
 proved "who is nobody, or may not, is told so, and a certificate nobody knows is not believed"
 
 # One in a thousand does not fit.
@@ -57,12 +57,12 @@ jq -es 'all(.row.n == "x" and (.error | test("document_parsing_exception.*failed
 jq -c '.row | .n = 7' dead | ship --index logs-bad-x
 [ "$(count logs-bad-x)" = 20000 ] || fail "$(count logs-bad-x) documents"
 expect 2 ship --index logs-bad-x some
-complains "line 8: document_parsing_exception"
+assert_stderr "line 8: document_parsing_exception"
 proved "each bad document is put aside once, with the server's reason, and comes back mended"
 
 faults mixed
 TO=$AWRY expect 0 ship --index logs-faults-x --bulk 50KiB --attempt 5s -v rows
-complains "+ 0 rejected + 0 not sent"
+assert_stderr "+ 0 rejected + 0 not sent"
 [ "$(count logs-faults-x)" = 20000 ] || fail "$(count logs-faults-x) documents"
 [ "$(cut -d' ' -f2 mixed.faults | sort -u | wc -l)" = 5 ] || fail "not every fault came: $(sort -k2 mixed.faults | uniq -c -f1)"
 proved "$(wc -l <mixed.faults) requests refused, cut or not answered: each document is there once"
@@ -75,7 +75,7 @@ elastic_do PUT /logs-full-x/_settings '{"index.blocks.write":false}' >/dev/null
 wait $! || fail "status $?"
 [ "$(count logs-full-x)" = 20000 ] || fail "$(count logs-full-x) documents"
 TO=http://127.0.0.1:1 expect 3 ship --index logs-full-x --patience 1s rows
-complains "20000 in = 0 put"
+assert_stderr "20000 in = 0 put"
 proved "a server that is away and an index that is read-only are waited for"
 
 # Every stage is killed while the log is written and rotated.
@@ -91,7 +91,7 @@ python3 "$ROOT/tests/oracles/rotating.py" rename web.log "$LINES" 400000 99 0.3 
 writer=$!
 for ((round = 0; round < ROUNDS; round++)); do
   kind=${kinds[round % 3]} victim='' pid='' until=$((SECONDS + 5))
-  nap 300
+  random_sleep 300
   # In the end nobody has anything to do.
   while [ -z "$victim" ] && [ -e "/proc/$writer" ] && [ "$SECONDS" -lt "$until" ]; do
     # What a killed one has left finishes by itself, and holds the state until then.

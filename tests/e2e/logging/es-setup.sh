@@ -10,12 +10,12 @@ need_elasticsearch || skip "Elasticsearch is missing"
 requires python3 jq curl openssl javac
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_test $status' EXIT
 elastic_shared "$WORK" || fail "Elasticsearch does not come up"
 export PASSWORD=elastic-secret
 port=$(free_port)
 python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
-within 20 listens "$port"
+within 20 is_listening "$port"
 setup() {
   local verb=$1
   shift
@@ -29,17 +29,17 @@ streams:
 END
 
 expect 1 setup plan logs.yaml
-says 'map(.target) == ["_component_template/bareplane-logs", "_ilm/policy/bareplane-orders", "_index_template/bareplane-orders", "_ilm/policy/bareplane-web", "_index_template/bareplane-web"]'
+assert_records 'map(.target) == ["_component_template/bareplane-logs", "_ilm/policy/bareplane-orders", "_index_template/bareplane-orders", "_ilm/policy/bareplane-web", "_index_template/bareplane-web"]'
 expect 0 setup apply --journal undo logs.yaml
 expect 0 setup undo --journal undo
-says 'map(.action) | unique == ["delete"]'
+assert_records 'map(.action) | unique == ["delete"]'
 expect 1 setup check logs.yaml
-says 'all(.status == "fail")'
+assert_records 'all(.status == "fail")'
 expect 0 setup apply --journal undo logs.yaml
 expect 0 setup apply --journal undo logs.yaml
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 setup check logs.yaml
-says 'length == 5 and all(.status == "pass")'
+assert_records 'length == 5 and all(.status == "pass")'
 for name in web orders; do curl -sS "http://127.0.0.1:$port/_ilm/policy/bareplane-$name" | jq ".[] | {policy}" >"$name.json"; done
 home=$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION
 java -cp "$home/lib/*:$home/modules/x-pack-core/*" "$ROOT/tests/oracles/Lifecycles.java" web.json orders.json >"$OUT" 2>"$ERR" || fail "Elasticsearch cannot read a lifecycle"
@@ -72,13 +72,13 @@ proxy() {
   curl -sSf -u "admin:$PASSWORD" -X "$1" "http://127.0.0.1:$port$2" ${3:+-H 'content-type: application/json' --data "$3"}
 }
 # failing JSON: the checks that fail, each with its target.
-failing() { says "map(select(.status == \"fail\") | \"\\(.check) \\(.target)\") == $1"; }
+failing() { assert_records "map(select(.status == \"fail\") | \"\\(.check) \\(.target)\") == $1"; }
 expect 0 setup check logs.yaml
 sed 's/keep: 30d/rollover: {age: 1d}/' logs.yaml >for-ever.yaml
 expect 1 setup check for-ever.yaml
 expect 0 setup apply --journal undo for-ever.yaml
 proxy GET /_ilm/policy/bareplane-web >"$OUT"
-says '.[0][].policy.phases | keys == ["hot"]'
+assert_records '.[0][].policy.phases | keys == ["hot"]'
 expect 0 setup undo --journal undo
 expect 0 setup check logs.yaml
 proved "without keep the delete phase goes, and undo brings it back"
@@ -86,7 +86,7 @@ proved "without keep the delete phase goes, and undo brings it back"
 sed '/orders:/s/replicas: 0/shards: 2/; s/, client: ip//' logs.yaml >later.yaml
 expect 1 setup apply --journal undo later.yaml
 failing '["index-settings logs-orders-shop", "index-settings logs-orders-shop", "index-mapping logs-orders-shop"]'
-complains "1 fixed, 3 need you"
+assert_stderr "1 fixed, 3 need you"
 # The findings' own requests remove them.
 jq -r 'select(.record == "finding").fix' "$OUT" | sort -u >fixes
 while read -r -u 3 method path body; do proxy "$method" "$path" "$body" >/dev/null; done 3<fixes
@@ -100,7 +100,7 @@ failing '["priority _index_template/bareplane-web"]'
 proxy POST /logs-web-shop/_rollover >/dev/null
 proxy DELETE /_index_template/vendor >/dev/null
 expect 1 setup check logs.yaml
-says 'any(.check == "index-policy" and .target == "logs-web-shop" and (.current | test("000002: none")))'
+assert_records 'any(.check == "index-policy" and .target == "logs-web-shop" and (.current | test("000002: none")))'
 proxy PUT /logs-web-shop/_settings '{"index.lifecycle.name": "bareplane-web"}' >/dev/null
 proxy PUT /logs-web-shop/_settings '{"index.number_of_replicas": 0}' >/dev/null
 proxy POST /logs-web-shop/_rollover >/dev/null
@@ -111,7 +111,7 @@ proxy PUT /logs-early >/dev/null
 printf 'version: 1\nstreams:\n  early: {names: [logs-early*]}\n' >early.yaml
 expect 1 setup apply --journal undo early.yaml
 failing '["data-stream logs-early*"]'
-says 'map(select(.check == "left-over") | "\(.status) \(.target)") | sort == ["warn _index_template/bareplane-orders", "warn _index_template/bareplane-web"]'
+assert_records 'map(select(.check == "left-over") | "\(.status) \(.target)") | sort == ["warn _index_template/bareplane-orders", "warn _index_template/bareplane-web"]'
 expect 0 setup undo --journal undo
 printf 'version: 1\nstreams:\n  web: {names: [logs-blog-*], keep: 1d}\n' >blog.yaml
 expect 1 setup apply --journal undo blog.yaml
@@ -121,7 +121,7 @@ proved "a plain index is a finding, and another document cannot shorten the life
 
 sed -i 's/keep: 30d/keep: 7d/; s/  orders: .*/  orders:/' logs.yaml
 expect 1 setup check logs.yaml
-says 'map(select(.status == "fail").target) == ["_index_template/bareplane-orders", "_ilm/policy/bareplane-web"]'
+assert_records 'map(select(.status == "fail").target) == ["_index_template/bareplane-orders", "_ilm/policy/bareplane-web"]'
 expect 2 setup apply --journal undo logs.yaml
-complains "in use by a data stream"
+assert_stderr "in use by a data stream"
 proved "what differs is told, and a template that data streams live by stays"

@@ -16,7 +16,7 @@ begin() {
   : >got
   (listen "$@") 2>in.err &
   IN=$!
-  within 20 listens "$PORT"
+  within 20 is_listening "$PORT"
 }
 finish() {
   local status=0
@@ -51,7 +51,7 @@ proved "Docker's logger of Go, which waits for each acknowledgement, and Python'
 # What people send there, each by a connection of its own: what is answered, and what comes out.
 begin --max-chunk 1MiB
 expect 0 "$FLUENT_PYTHON" "$ROOT/tests/oracles/fluent_odd.py" "$PORT"
-says 'all(.[]; .got == .want)'
+assert_records 'all(.[]; .got == .want)'
 for why in 'this is text' 'this is TLS' 'this is JSON' 'in the middle of a message, after 9 bytes' 'not a list of a time and a record' \
   'longer than 1048576 bytes' 'compressed with lz4' 'declares 7 events, but has 1' 'raise --max-chunk'; do
   grep -q -- "$why" in.err || fail "it does not say: $why: $(cat in.err)"
@@ -72,9 +72,9 @@ begin --shared-key env:KEY --login web=env:PASSWORD --cert-file tls.crt --key-fi
 LOGIN=web CA=tls.crt expect 0 fluent_js send "$PORT" PackedForward 10
 [ "$(cat "$OUT")" = 10 ] || fail "$(cat "$OUT") of 10 are acknowledged"
 LOGIN=web CA=tls.crt KEY=guess expect 1 fluent_js send "$PORT" PackedForward 10
-complains "shared_key mismatch"
+assert_stderr "shared_key mismatch"
 LOGIN=web CA=tls.crt PASSWORD=guess expect 1 fluent_js send "$PORT" PackedForward 10
-complains "username/password mismatch"
+assert_stderr "username/password mismatch"
 within 10 grep -q 'username/password mismatch (js-client)' in.err
 finish
 holds 10 .text

@@ -14,14 +14,14 @@ PORT=$(free_port)
 OTHER=$(free_port)
 export KEY=secret PASSWORD=hunter2
 JS=
-trap 'status=$?; [ -z "$JS" ] || kill "$JS" 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; [ -z "$JS" ] || kill "$JS" 2>/dev/null || true; end_test $status' EXIT
 
 # receive PORT: npm's server. Events go to the file `got`.
 receive() {
   : >got
   (NODE_PATH=$FLUENT_JS/node_modules exec node "$ROOT/tests/oracles/fluent.js" receive "$1") >>got 2>&1 &
   JS=$!
-  within 20 listens "$1"
+  within 20 is_listening "$1"
 }
 leave() {
   kill "$JS"
@@ -39,7 +39,7 @@ KEY='' receive "$PORT"
 for mode in packed gzip forward message; do
   : >got
   expect 0 send --mode "$mode" --chunk 20KiB --tag "app.$mode" -v rows
-  complains "3000 in = 3000 acknowledged + 0 rejected + 0 not sent; 0 sent again"
+  assert_stderr "3000 in = 3000 acknowledged + 0 rejected + 0 not sent; 0 sent again"
   within 10 eval '[ "$(wc -l <got)" = 3000 ]'
   # What stands in the record, the tag and the time are what was given.
   jq -es --slurpfile rows rows "map(.[3]) == \$rows and all(.[]; .[0] == \"app.$mode\" and
@@ -55,18 +55,18 @@ secured() { send --tls --ca-file tls.crt --shared-key env:KEY --user web --passw
 expect 0 secured
 within 10 eval '[ "$(wc -l <got)" = 3000 ]'
 KEY=guess expect 2 secured
-complains "login refused: shared key mismatch"
+assert_stderr "login refused: shared key mismatch"
 PASSWORD=guess expect 2 secured
-complains "login refused: username/password mismatch"
+assert_stderr "login refused: username/password mismatch"
 expect 2 send --tls --ca-file tls.crt rows
-complains "it requires a user and a password"
+assert_stderr "it requires a user and a password"
 expect 2 send --tls --shared-key env:KEY rows
-complains certificate
+assert_stderr certificate
 expect 3 send --shared-key env:KEY --attempt 1s --patience 0s rows
-complains "3000 in = 0 acknowledged + 0 rejected + 3000 not sent"
+assert_stderr "3000 in = 0 acknowledged + 0 rejected + 3000 not sent"
 leave
 expect 3 send --patience 1s rows
-complains "connection refused"
+assert_stderr "connection refused"
 proved "a wrong key or password is told in the server's words, and who is not there is not waited for"
 
 # The first of two takes events and acknowledges none.
@@ -79,13 +79,13 @@ while True:
         pass
 END
 JS=$!
-within 20 listens "$OTHER"
+within 20 is_listening "$OTHER"
 (exec fluent-in --listen "127.0.0.1:$PORT" --state one --roll-age 100ms --into 'cat >>taken') 2>in.err &
 IN=$!
-within 20 listens "$PORT"
+within 20 is_listening "$PORT"
 expect 0 fluent-out --to "127.0.0.1:$OTHER,127.0.0.1:$PORT" --attempt 5s -v rows
-complains "no answer in time"
-complains "3000 acknowledged + 0 rejected + 0 not sent; 3000 sent again"
+assert_stderr "no answer in time"
+assert_stderr "3000 acknowledged + 0 rejected + 0 not sent; 3000 sent again"
 leave
 within 10 grep -qs '"n": *2999' taken
 { kill "$IN" && wait "$IN"; } || fail "fluent-in: $(tail -3 in.err)"
@@ -98,9 +98,9 @@ openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=we
 openssl x509 -req -in web1.csr -CA ca.crt -CAkey ca.key -set_serial 7 -days 2 -extfile <(echo basicConstraints=CA:FALSE) -out web1.crt 2>/dev/null
 (exec fluent-in --listen "127.0.0.1:$PORT" --cert-file tls.crt --key-file tls.key --ca-file ca.crt >rows2) 2>in.err &
 IN=$!
-within 20 listens "$PORT"
+within 20 is_listening "$PORT"
 expect 2 send --tls --ca-file tls.crt rows
-complains CertificateRequired
+assert_stderr CertificateRequired
 expect 0 send --tls --ca-file tls.crt --cert-file web1.crt --key-file web1.key --mode gzip rows
 { kill "$IN" && wait "$IN"; } || fail "fluent-in: $(tail -3 in.err)"
 [ "$(wc -l <rows2)" = 3000 ] || fail "$(wc -l <rows2) of 3000 events were printed"
@@ -120,7 +120,7 @@ python3 "$ROOT/tests/oracles/rotating.py" rename web.log 60000 400000 99 0.3 >ro
 writer=$!
 for ((round = 0; round < ROUNDS; round++)); do
   kind=${kinds[round % 5]} victim='' until=$((SECONDS + 5))
-  nap 300
+  random_sleep 300
   while [ -z "$victim" ] && [ -e "/proc/$writer" ] && [ "$SECONDS" -lt "$until" ]; do
     for side in there here; do
       # What a killed one has left finishes by itself, and holds the state until then.
@@ -142,7 +142,7 @@ wait "${SIDE[@]}" 2>/dev/null || true
 begin_there() {
   (there) 2>>there.err &
   IN=$!
-  wait_for 5 listens "$PORT"
+  wait_for 5 is_listening "$PORT"
 }
 within 60 begin_there
 through() { (here --until end) 2>"$ERR"; }
@@ -150,7 +150,7 @@ within 60 through
 { kill "$IN" && wait "$IN"; } || fail "fluent-in: $(tail -3 there.err)"
 (there) 2>>there.err &
 IN=$!
-within 20 listens "$PORT"
+within 20 is_listening "$PORT"
 within 20 eval '! grep -q "\"crc32\"" came'
 { kill "$IN" && wait "$IN"; } || fail "fluent-in: $(tail -3 there.err)"
 read -r all one < <(cat batch.* | jq -r .message | sort | awk '{all++} $0 != last {one++} {last = $0} END {print all + 0, one + 0}')

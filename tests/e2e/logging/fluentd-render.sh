@@ -11,17 +11,17 @@ requires python3
 PATH=$BAREPLANE_BIN:$KUBERNETES/bin:$PATH
 API_DIR=$WORK/api API_PORT=26443
 sink=""
-trap 'status=$?; [ -z "$sink" ] || kill "$sink" 2>/dev/null || true; control_plane_down "$API_DIR"; story_end $status' EXIT
+trap 'status=$?; [ -z "$sink" ] || kill "$sink" 2>/dev/null || true; control_plane_down "$API_DIR"; end_test $status' EXIT
 cd "$WORK"
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
-node_joins w1 10.77.0.31
-node_joins cp1 10.77.0.21 control
+create_node w1 10.77.0.31
+create_node cp1 10.77.0.21 control
 export KUBECONFIG=$API_DIR/super-admin.conf
 port=$(free_port)
 python3 "$ROOT/tests/oracles/bulk_sink.py" "$port" &
 sink=$!
-within 20 listens "$port"
+within 20 is_listening "$port"
 
 PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
 render() { fluentd-render --url "http://127.0.0.1:$port" "$@" "$PLATFORM"; }
@@ -53,7 +53,7 @@ proved "every node gets a pod, control planes too; it may read pods and namespac
 workload Deployment default web 1 '{"app":"web"}'
 web() { kubectl get pods --selector app=web --output json | jq -re '.items[0].metadata | "\(.namespace)_\(.name)_\(.uid)"'; }
 within 30 web >/dev/null
-pods_run app=web
+mark_pods_running app=web
 NODE_NAME=$(kubectl get pods --selector app=web --output json | jq -r '.items[0].spec.nodeName')
 mkdir -p log/pods/"$(web)"/c state account
 for n in $(seq 500); do echo "2026-01-31T12:00:00.${n}Z stdout F line $n"; done >"log/pods/$(web)/c/0.log"

@@ -36,7 +36,7 @@ SyncIntervalSec=1s
 END
 "$DAEMON" 2>journald.err &
 daemon=$!
-trap 'status=$?; kill $daemon 2>/dev/null || true; wait $daemon 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; kill $daemon 2>/dev/null || true; wait $daemon 2>/dev/null || true; end_test $status' EXIT
 within 20 test -S /run/systemd/journal/io.systemd.journal
 
 # say_lines NAME FROM TO [PAUSE]: numbered entries by journald's own protocol.
@@ -83,7 +83,7 @@ while [ -e "/proc/$writer" ]; do
   # What a killed one has left finishes by itself, and holds the state until then.
   setsid bash -c follow 2>>"$ERR" &
   tail=$!
-  nap 700
+  random_sleep 700
   ! kill -KILL "$tail" 2>/dev/null || killed=$((killed + 1))
   wait "$tail" 2>/dev/null || true
   journalctl --rotate
@@ -109,7 +109,7 @@ journalctl -o export | grep -a ^__CURSOR= | sort >after
 gone=$(comm -23 before after | wc -l)
 [ "$gone" -ge 500 ] || fail "journald has dropped $gone"
 expect 1 through
-complains "$gone entries between .* were deleted before they were read"
+assert_stderr "$gone entries between .* were deleted before they were read"
 [ "$(numbers kept)" = "10 10" ] || fail "what came later: $(numbers kept)"
 within 20 through
 proved "journald dropped $gone entries before they were read: that is told, and reading goes on"
@@ -133,9 +133,9 @@ END
 "$REMOTE" --output=units.journal units.export 2>/dev/null
 expect 0 journal-tail --file units.journal --until end --unit kubelet,kublet
 [ "$(jq -r .message "$OUT")" = "$(journalctl --file units.journal --unit kubelet -o cat)" ] || fail "journalctl has others of the unit: $(jq -c .message "$OUT" | xargs)"
-complains 'no entry of kublet'
+assert_stderr 'no entry of kublet'
 expect 0 journal-tail --file units.journal --until end --unit kernel
-says 'length == 1 and .[0].message == "7"'
+assert_records 'length == 1 and .[0].message == "7"'
 # A file of a newer systemd, and one with a hole in it.
 mkdir odd
 cp units.journal odd/newer.journal
@@ -149,11 +149,11 @@ with open("odd/broken.journal", "wb") as file:
     file.write(whole)
 END
 expect 1 journal-tail --until end --directory odd
-complains 'newer.journal uses an unsupported feature'
-complains ' is damaged and skipped'
+assert_stderr 'newer.journal uses an unsupported feature'
+assert_stderr ' is damaged and skipped'
 [ "$(wc -l <"$OUT")" = 4999 ] || fail "$(wc -l <"$OUT") events, and not all but one"
 proved "a file that cannot be read, and an entry that is damaged, hold up nothing else, and are told"
 
 expect 1 journal-tail --until end --directory /var/lib
-complains 'no entries'
+assert_stderr 'no entries'
 proved "a unit has the entries that journalctl finds for it; one without any is told, and so is an empty journal"

@@ -9,7 +9,7 @@ need_elasticsearch || skip "Elasticsearch is missing"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_test $status' EXIT
 export PASSWORD=elastic-secret
 # It takes a while; the stand-ins need nobody.
 (if elastic_shared "$WORK"; then touch ready; else touch away; fi) >elastic.said 2>&1 &
@@ -19,7 +19,7 @@ stand_in() {
   local port
   port=$(free_port)
   python3 "$ROOT/tests/oracles/kibana.py" "$port" "$@" >>stand-in.log 2>&1 &
-  within 20 listens "$port"
+  within 20 is_listening "$port"
   URL=http://127.0.0.1:$port
 }
 objects() {
@@ -51,46 +51,46 @@ for kind in kibana osd; do
   cp shop shop.yaml
   stand_in $kind migrating=2
   expect 1 objects plan shop.yaml
-  says 'map("\(.action) \(.target)") == ["create index-pattern/bareplane.shop.logs", "create search/bareplane.shop.errors",
+  assert_records 'map("\(.action) \(.target)") == ["create index-pattern/bareplane.shop.logs", "create search/bareplane.shop.errors",
     "create visualization/bareplane.shop.overview.requests", "create visualization/bareplane.shop.overview.events-by-level",
     "create visualization/bareplane.shop.overview.traffic", "create dashboard/bareplane.shop.overview"]'
   expect 0 objects apply --journal $kind.undo shop.yaml
-  says 'length == 6'
+  assert_records 'length == 6'
   expect 0 objects apply --journal $kind.undo shop.yaml
-  says 'length == 0'
+  assert_records 'length == 0'
   expect 0 objects check shop.yaml
-  says 'length == 6 and all(.status == "pass")'
+  assert_records 'length == 6 and all(.status == "pass")'
   expect 0 objects undo --journal $kind.undo
-  says 'map(.action) | unique == ["delete"]'
+  assert_records 'map(.action) | unique == ["delete"]'
   expect 1 objects export
   [ ! -s "$OUT" ] || fail "something is left"
   expect 0 objects apply --journal $kind.undo shop.yaml
   sed 's/title: Errors, query/columns: [log.level], title: Errors, query/' shop.yaml >more.yaml
   expect 1 objects plan more.yaml
-  says 'map(.target) == ["search/bareplane.shop.errors"] and (.[0].diff | test("\\+ +\"log.level\""))'
+  assert_records 'map(.target) == ["search/bareplane.shop.errors"] and (.[0].diff | test("\\+ +\"log.level\""))'
   proved "$kind: objects come and go, a second apply changes nothing, and a change is shown line by line"
 
   by_hand visualization/bareplane.shop.overview.traffic '{"title": "Mine"}'
   by_hand index-pattern/bareplane.shop.logs '{"fieldFormatMap": "{}"}'
   expect 1 objects check shop.yaml
-  says 'map(select(.status == "fail")) | length == 1 and (.[0].current | test("changed since")) and (.[0].fix | test("--overwrite"))'
+  assert_records 'map(select(.status == "fail")) | length == 1 and (.[0].current | test("changed since")) and (.[0].fix | test("--overwrite"))'
   sed -i 's/query: "log.level:error"/query: "log.level:warn"/; s/logs-\*/logs-shop-*/; /Events by level/d' shop.yaml
   expect 1 objects apply --journal $kind.undo shop.yaml
-  says 'map("\(.record) \(.target)") == ["change search/bareplane.shop.errors", "change dashboard/bareplane.shop.overview",
+  assert_records 'map("\(.record) \(.target)") == ["change search/bareplane.shop.errors", "change dashboard/bareplane.shop.overview",
     "finding index-pattern/bareplane.shop.logs", "finding visualization/bareplane.shop.overview.traffic",
     "finding visualization/bareplane.shop.overview.events-by-level"] and .[-1].status == "warn"'
-  complains "no longer has visualization/bareplane.shop.overview.events-by-level"
+  assert_stderr "no longer has visualization/bareplane.shop.overview.events-by-level"
   expect 0 objects apply --journal $kind.undo --overwrite --prune shop.yaml
-  says 'map("\(.action) \(.target)") == ["update index-pattern/bareplane.shop.logs", "update visualization/bareplane.shop.overview.traffic",
+  assert_records 'map("\(.action) \(.target)") == ["update index-pattern/bareplane.shop.logs", "update visualization/bareplane.shop.overview.traffic",
     "delete visualization/bareplane.shop.overview.events-by-level"]'
   expect 0 objects check --prune shop.yaml
   expect 0 objects export
-  says 'map(select(.type == "index-pattern").attributes.fieldFormatMap) == ["{}"]'
+  assert_records 'map(select(.type == "index-pattern").attributes.fieldFormatMap) == ["{}"]'
   expect 0 objects undo --journal $kind.undo
   expect 0 objects export
-  says 'map(.attributes.title) | contains(["Mine", "logs-*"])'
+  assert_records 'map(.attributes.title) | contains(["Mine", "logs-*"])'
   expect 1 objects check shop.yaml
-  complains "no longer has visualization/bareplane.shop.overview.events-by-level"
+  assert_stderr "no longer has visualization/bareplane.shop.overview.events-by-level"
   expect 0 objects apply --overwrite --prune --journal $kind.undo shop.yaml
   proved "$kind: what somebody changed by hand stays until it is said, and comes back"
 
@@ -100,29 +100,29 @@ for kind in kibana osd; do
   expect 0 objects export Shop
   cmp -s "$OUT" $kind.ndjson || fail "an export changes by itself"
   expect 1 objects export Nothing
-  complains "no dashboard .Nothing."
+  assert_stderr "no dashboard .Nothing."
   proved "$kind: an export differs only when somebody changed something"
 done
 
 cp shop shop.yaml
 stand_in kibana taken=bareplane.shop.errors
 expect 1 objects apply --journal taken shop.yaml
-says 'map(select(.record == "finding")) | map("\(.target) \(.current)") == ["search/bareplane.shop.errors conflict"]'
+assert_records 'map(select(.record == "finding")) | map("\(.target) \(.current)") == ["search/bareplane.shop.errors conflict"]'
 stand_in kibana
 expect 0 objects apply --journal ops --space ops shop.yaml
 expect 0 objects apply --journal first shop.yaml
 expect 0 objects check --space ops shop.yaml
 expect 0 objects export --space ops
-says 'all(.id | endswith("@ops"))'
+assert_records 'all(.id | endswith("@ops"))'
 # What is refused while another way is open keeps all others from being written.
 jq -c 'if .type == "search" then .references = [] | .attributes.wrong = 1 else . end' kibana.ndjson >wrong.ndjson
 stand_in kibana
 expect 1 objects apply --journal wrong wrong.ndjson
-says 'map(select(.record == "finding").current) | length == 1 and (.[0] | test("unknown: .*attributes.wrong"))'
+assert_records 'map(select(.record == "finding").current) | length == 1 and (.[0] | test("unknown: .*attributes.wrong"))'
 echo '{"type": "lens", "id": "l", "attributes": {"title": "L"}}' >lens.ndjson
 expect 0 objects apply --journal lens lens.ndjson
 expect 1 objects apply --journal lens --space other lens.ndjson
-says 'length == 1 and (.[0].current | test("another space"))'
+assert_records 'length == 1 and (.[0].current | test("another space"))'
 expect 1 objects export --space other
 [ ! -s "$OUT" ] || fail "a copy is left"
 proved "what a server refuses is a record each, and spaces have objects of their own"
@@ -132,32 +132,32 @@ stand_in kibana
 expect 0 objects apply --journal taken lens.ndjson
 sed 's/"L"/"M"/' lens.ndjson >lens2.ndjson
 expect 0 objects apply --journal taken lens2.ndjson
-says 'map(.action) == ["update"]'
+assert_records 'map(.action) == ["update"]'
 expect 0 objects check lens2.ndjson
 by_hand lens/l '{"state": {"color": "blue"}}'
 expect 1 objects apply --journal taken lens.ndjson
-says 'map(.current) == ["it was changed since kibana-objects wrote it"]'
+assert_records 'map(.current) == ["it was changed since kibana-objects wrote it"]'
 jq -c 'select(.type != "index-pattern")' kibana.ndjson >part.ndjson
 expect 2 objects apply part.ndjson
-complains "refers to index-pattern/bareplane.shop.logs, which does not exist"
+assert_stderr "refers to index-pattern/bareplane.shop.logs, which does not exist"
 proved "a file of objects is kept as a document is, and nothing is sent that leads nowhere"
 
 stand_in osd
 expect 2 objects apply --journal new kibana.ndjson
-complains "the objects are from version 8.8.0, but the server is 2.19.0"
+assert_stderr "the objects are from version 8.8.0, but the server is 2.19.0"
 jq -c 'del(.coreMigrationVersion)' kibana.ndjson >sly.ndjson
 expect 2 objects apply --journal new sly.ndjson
-complains "belongs to a more recent version"
-complains "not newer than this one"
+assert_stderr "belongs to a more recent version"
+assert_stderr "not newer than this one"
 expect 1 objects apply --journal new lens.ndjson
-says 'map(.current) == ["unsupported_type"]'
+assert_records 'map(.current) == ["unsupported_type"]'
 expect 2 kibana-objects check --url "$URL" shop.yaml
-complains "answered 401"
+assert_stderr "answered 401"
 AS=reader expect 2 objects apply --journal reader shop.yaml
-complains "answered 403: .*Unable to bulk_create"
+assert_stderr "answered 403: .*Unable to bulk_create"
 stand_in kibana migrating=99
 expect 3 objects check --tries 2 shop.yaml
-complains "not ready yet"
+assert_stderr "not ready yet"
 proved "a newer format, somebody who may not, and a server that is not ready are told apart"
 
 # The dashboard that is shipped, by events as they come.
@@ -166,7 +166,7 @@ within 240 test -e ready -o -e away
 ELASTIC=https://127.0.0.1:$(cat elastic/port)
 port=$(free_port)
 python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
-within 20 listens "$port"
+within 20 is_listening "$port"
 printf 'version: 1\nstreams: {web: {names: [logs-web-*], replicas: 0}}\n' >logs.yaml
 expect 0 es-setup apply --journal setup --url "http://127.0.0.1:$port" --user admin --password env:PASSWORD logs.yaml
 mkdir -p pods/shop_web-1_11111111-2222-3333-4444-555555555555/web
@@ -196,9 +196,9 @@ while read -r panel; do
   elastic_do POST "/$(jq -r .index <<<"$panel")/_search" "$(jq -c .question <<<"$panel")" |
     jq -c --arg title "$title" '{title: $title, hits: .hits.total.value, buckets: [.aggregations[]?.buckets? | length]}'
 done <panels >"$OUT"
-says 'map({(.title): .hits}) | add == {"Events": 1000, "Errors": 250, "Requests": 500, "Requests that failed": 100, "Events by level": 1000,
+assert_records 'map({(.title): .hits}) | add == {"Events": 1000, "Errors": 250, "Requests": 500, "Requests that failed": 100, "Events by level": 1000,
   "Requests by status": 500, "Pods that log most": 1000, "What fails": 100}'
-says 'all(.buckets == [] or .buckets[0] > 0)'
+assert_records 'all(.buckets == [] or .buckets[0] > 0)'
 # How the objects of a document are found again, in a text as servers keep descriptions.
 elastic_do PUT /descriptions '{"mappings": {"properties": {"description": {"type": "text"}}}}' >/dev/null
 jq -c 'select(.attributes.description) | {create: {}}, {description: .attributes.description}' shipped.ndjson >described

@@ -9,15 +9,15 @@ need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"
 PATH=$BAREPLANE_BIN:$PATH
 API_DIR=$WORK/api API_PORT=26443
-trap 'status=$?; control_plane_down "$API_DIR"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$API_DIR"; end_test $status' EXIT
 cd "$WORK"
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
-node_joins w1 10.77.0.31
+create_node w1 10.77.0.31
 workload Deployment default web 2 '{"app":"web","tier":"front"}'
 pods() { [ "$(api GET /api/v1/namespaces/default/pods | jq '.items | length')" = 2 ]; }
 wait_for 30 pods || fail "the controllers make no pods"
-pods_run
+mark_pods_running
 
 # logged POD UID: a line, where the kubelet has it.
 logged() {
@@ -31,25 +31,25 @@ echo '{"message":"of no pod"}' >>some
 enrich() { kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state known "$@"; }
 WHOLE='map(select(."kubernetes.deployment.name" == "web" and ."kubernetes.node.name" == "w1" and ."kubernetes.labels".tier == "front" and .app.ms == 7)) | length == 2'
 expect 0 enrich --node w1 -v some
-says "length == 3 and ($WHOLE)"
-says '.[2] == {message: "of no pod"}'
-complains '2 events of known pods, 0 of unknown pods'
+assert_records "length == 3 and ($WHOLE)"
+assert_records '.[2] == {message: "of no pod"}'
+assert_stderr '2 events of known pods, 0 of unknown pods'
 { cat some && head -c 17M /dev/zero | tr '\0' x; } >long
 expect 2 enrich long
-complains 'reading line 4: it is longer than 16 MiB'
-says 'length == 3'
+assert_stderr 'reading line 4: it is longer than 16 MiB'
+assert_records 'length == 3'
 rm known
 expect 0 enrich --node nobody --labels tier some
-complains "is --node the node's name"
-says 'length == 3'
+assert_stderr "is --node the node's name"
+assert_records 'length == 3'
 rm known
 expect 0 enrich --labels app,teir some
-complains 'no pod has the label teir'
-says '.[0]."kubernetes.labels" == {app: "web"}'
+assert_stderr 'no pod has the label teir'
+assert_records '.[0]."kubernetes.labels" == {app: "web"}'
 proved "events say whose they are; names that match nothing are told"
 
 expect 0 enrich --labels tier some
-says '.[0]."kubernetes.labels" == {tier: "front"}'
+assert_records '.[0]."kubernetes.labels" == {tier: "front"}'
 proved "a state that was saved with other --labels is refreshed"
 
 KUBECONFIG_FILE=$API_DIR/super-admin.conf POD_UID=$(jq -rs '.[0]."kubernetes.pod.uid"' some) conformance kube-enrich
@@ -65,11 +65,11 @@ in_a_pod() {
     mount -t tmpfs none /run && mkdir -p /run/secrets/kubernetes.io && cp -r account /run/secrets/kubernetes.io/serviceaccount && exec kube-enrich some'
 }
 expect 0 in_a_pod
-complains 'forbidden'
-says 'length == 3'
+assert_stderr 'forbidden'
+assert_records 'length == 3'
 api POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings '{"metadata":{"name":"logs"},"roleRef":{"apiGroup":"rbac.authorization.k8s.io","kind":"ClusterRole","name":"logs"},
   "subjects":[{"kind":"ServiceAccount","name":"default","namespace":"default"}]}' >/dev/null
-allowed() { in_a_pod >"$OUT" 2>"$ERR" && says "$WHOLE"; }
+allowed() { in_a_pod >"$OUT" 2>"$ERR" && assert_records "$WHOLE"; }
 within 20 allowed
 proved "a pod is let in by its service account, once that may list pods"
 
@@ -80,6 +80,6 @@ logged new 00000000-0000-4000-8000-000000000000
 events >"$WORK/later"
 jq '.asked = 0' known >older && mv older known
 expect 0 enrich --wait 1s later
-says "length == 3 and ($WHOLE)"
-complains 'asking https://'
+assert_records "length == 3 and ($WHOLE)"
+assert_stderr 'asking https://'
 proved "without the server what was known is added, and nothing is lost"

@@ -91,5 +91,5 @@ rotations=$(python3 "$ROOT/tests/oracles/rotating.py" copytruncate copytruncate.
 finish copytruncate 1
 read -r all one < <(numbers copytruncate)
 [ "$all" = "$one" ] || fail "copytruncate: $((all - one)) lines came twice"
-ERR=copytruncate.err complains "was truncated: lines written between"
+ERR=copytruncate.err assert_stderr "was truncated: lines written between"
 proved "copytruncate: nothing twice in $rotations rotations, $((150000 - one)) lines lost, and it says so"

@@ -4,7 +4,7 @@
 # Needs: need_elasticsearch
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/logs-up"
-complains "--url is missing"
+assert_stderr "--url is missing"
 expect 0 "$ROOT/tests/demo/logs-demo"
 [ "$(grep -c '^kill -9' "$OUT")" = 3 ] || fail "not every command was killed"
 grep -q '^200000 documents are there: each line once' "$OUT" || fail "lines are missing"

@@ -8,13 +8,13 @@ need_opensearch || skip "OpenSearch is missing"
 requires python3 jq curl openssl
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; opensearch_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; opensearch_down "$WORK"; end_test $status' EXIT
 opensearch_up "$WORK" || fail "OpenSearch does not come up"
 export PASSWORD=elastic-secret
 # It lacks lifecycles; what stands before it has them.
 port=$(free_port)
 python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$OPENSEARCH" opensearch/tls/ca.crt &
-within 20 listens "$port"
+within 20 is_listening "$port"
 setup() {
   local verb=$1
   shift
@@ -32,20 +32,20 @@ streams:
 END
 
 expect 1 setup plan logs.yaml
-says 'map(.target) == ["_component_template/bareplane-logs", "_plugins/_ism/policies/bareplane-orders", "_index_template/bareplane-orders", "_plugins/_ism/policies/bareplane-web", "_index_template/bareplane-web"]'
+assert_records 'map(.target) == ["_component_template/bareplane-logs", "_plugins/_ism/policies/bareplane-orders", "_index_template/bareplane-orders", "_plugins/_ism/policies/bareplane-web", "_index_template/bareplane-web"]'
 expect 0 setup apply --journal undo logs.yaml
 expect 0 setup undo --journal undo
-says 'map(.action) | unique == ["delete"]'
+assert_records 'map(.action) | unique == ["delete"]'
 expect 0 setup apply --journal undo logs.yaml
 expect 0 setup apply --journal undo logs.yaml
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 setup check logs.yaml
-says 'length == 5 and all(.status == "pass")'
+assert_records 'length == 5 and all(.status == "pass")'
 expect 2 es-setup plan --url "$OPENSEARCH" --ca-file opensearch/tls/ca.crt --user admin --password env:PASSWORD logs.yaml
-complains "hint: if it is the other kind of server, use --kind opensearch"
+assert_stderr "hint: if it is the other kind of server, use --kind opensearch"
 sed -i 's/keep: 30d/keep: 7d/' logs.yaml
 expect 1 setup plan logs.yaml
-says 'map(.target) == ["_plugins/_ism/policies/bareplane-web"]'
+assert_records 'map(.target) == ["_plugins/_ism/policies/bareplane-web"]'
 expect 0 setup apply --journal undo logs.yaml
 expect 0 setup check logs.yaml
 proved "templates and lifecycles come and go, a second apply changes nothing, and a lifecycle is replaced"
@@ -65,7 +65,7 @@ expect 0 ship --index logs-web-shop --reject dead rows
 [ "$(jq -r 'select(.error | test("immense term in field=.app")) | .row._id' dead | sort -u | wc -l)" = "$long" ] || fail "not all long words are told: $(cut -c1-300 dead | head -2)"
 expect 0 ship --index logs-orders-shop rows
 expect 0 ship --index logs-orders-shop -v rows
-complains "3000 in = 0 put + 3000 there already"
+assert_stderr "3000 in = 0 put + 3000 there already"
 expect 0 found logs-web-shop $((3000 - long)) 'message:order'
 expect 0 found logs-web-shop 1 'app.name7:7'
 expect 0 found logs-web-shop $((3000 - long)) 'kubernetes.labels.app:b'
@@ -87,7 +87,7 @@ expect 0 setup undo --journal undo
 [ "$(kept)" = 7d,7d ] || fail "after undo they are kept for $(kept)"
 proxy PUT /_test '{"ism_paused": true}' >/dev/null
 expect 1 setup apply --journal undo longer.yaml
-says '.[-1] | .check == "index-policy" and (.current | test("keep 7d")) and (.want | test("keep 400d"))'
+assert_records '.[-1] | .check == "index-policy" and (.current | test("keep 7d")) and (.want | test("keep 400d"))'
 expect 1 setup check longer.yaml
 proxy PUT /_test '{"ism_paused": false}' >/dev/null
 expect 0 setup check longer.yaml
@@ -99,11 +99,11 @@ expect 0 setup check logs.yaml
 proved "existing indexes follow a new keep and its undo, and are findings until ISM has switched them"
 
 expect 2 efk-ship --ca-file opensearch/tls/ca.crt --url "$OPENSEARCH" --index logs-web-shop rows
-complains "answered 401"
+assert_stderr "answered 401"
 expect 2 ship --index other rows
-complains "auth: security_exception"
+assert_stderr "auth: security_exception"
 expect 2 efk-ship --user ship --password env:PASSWORD --url "$OPENSEARCH" --index logs-web-shop rows
-complains certificate
+assert_stderr certificate
 proved "who is nobody, or may not, is told so, and a certificate nobody knows is not believed"
 
 echo 'ready' >web.log

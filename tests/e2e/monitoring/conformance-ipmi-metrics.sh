@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses ipmi
 requires ipmitool ipmi_sim
-trap 'status=$?; ipmi_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; ipmi_down "$WORK"; end_test "$status"' EXIT
 
 ipmi_up "$WORK"
 export IPMI

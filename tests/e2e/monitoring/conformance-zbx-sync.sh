@@ -9,7 +9,7 @@ uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"
 PATH=$BAREPLANE_BIN:$PATH
 export ZABBIX_6=$WORK/6.0 ZABBIX_7=$WORK/7.0 PASSWORD=$ZABBIX_PASSWORD
-trap 'status=$?; zabbix_down "$ZABBIX_6"; zabbix_down "$ZABBIX_7"; story_end $status' EXIT
+trap 'status=$?; zabbix_down "$ZABBIX_6"; zabbix_down "$ZABBIX_7"; end_test $status' EXIT
 cd "$WORK" && chmod a+x .
 
 # The API needs no server.
@@ -33,7 +33,7 @@ secret() { zabbix_sql "$zabbix" "SELECT value FROM hostmacro WHERE macro = '{\$B
 for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   hosts db1 >one && hosts db1 db2 >two
   expect 2 apply --group 'Racks/{rack}' two
-  complains 'db2: the group `Racks/` has an empty part'
+  assert_stderr 'db2: the group `Racks/` has an empty part'
   expect 2 apply --macro '{$BMC}=' one
   BMC='' expect 2 apply --macro '{$BMC}=env:BMC' one
   [ "$(api host.get '{"filter": {"host": "db1"}}')" = '[]' ] || fail "a refused apply has created a host"
@@ -43,27 +43,27 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   BMC=second expect 0 apply --macro '{$BMC}=env:BMC' one
   [ "$(secret)" = first ] || fail "a secret is written that the plan does not show"
   BMC=second expect 0 apply --macro '{$BMC}=env:BMC' --renew-secrets one
-  says '.[0].diff | contains("renew")'
+  assert_records '.[0].diff | contains("renew")'
   [ "$(secret)" = second ] || fail "the secret is not renewed"
   expect 0 apply one
   expect 1 sync undo --journal journal
-  says '.[0].current == "restored without {$BMC}"'
+  assert_records '.[0].current == "restored without {$BMC}"'
   proved "${zabbix##*/}: a secret is written when the plan shows it, and one that undo cannot restore is a finding"
 
   expect 0 apply two
   edit db2 '{description: "ask Kim", ipmi_username: "monitor", inventory_mode: 0, inventory: {location: "Hall 2"}}'
   expect 0 apply one
-  says 'map([.target, .check, .status]) == [["db2", "left-over", "warn"]]'
+  assert_records 'map([.target, .check, .status]) == [["db2", "left-over", "warn"]]'
   expect 0 apply --prune one
   expect 0 sync undo --journal journal
   api host.get '{"filter": {"host": "db2"}, "selectInventory": ["location"]}' >"$OUT"
-  says '.[0][0] | [.description, .ipmi_username, .inventory.location] == ["ask Kim", "monitor", "Hall 2"]'
+  assert_records '.[0][0] | [.description, .ipmi_username, .inventory.location] == ["ask Kim", "monitor", "Hall 2"]'
   edit db2 '{tls_accept: 2, tls_psk_identity: "db2", tls_psk: ("ab" * 16)}'
   expect 0 apply --prune one
   expect 1 sync undo --journal journal
-  says '.[0].current | contains("pre-shared key")'
+  assert_records '.[0].current | contains("pre-shared key")'
   expect 1 sync check --reach snmp two
-  says 'map(select(.status == "fail") | [.target, .check]) == [["db2", "monitored"]]'
+  assert_records 'map(select(.status == "fail") | [.target, .check]) == [["db2", "monitored"]]'
   proved "${zabbix##*/}: a pruned host comes back with its settings, disabled if its key is lost; a disabled host is a finding"
 
   expect 0 apply --prune one
@@ -71,7 +71,7 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   api item.create "{\"hostid\": $template, \"name\": \"Free\", \"key_\": \"disk.free\", \"type\": 2, \"value_type\": 3}" >/dev/null
   expect 0 apply --template Disks one
   expect 1 apply one
-  says 'map(.action // .current) == ["update", "item disk.free"]'
+  assert_records 'map(.action // .current) == ["update", "item disk.free"]'
   expect 1 sync check --reach snmp one
   api item.delete "$(api item.get '{"host": "db1"}' | jq -c 'map(.itemid)')" >/dev/null
   expect 0 sync check --reach snmp one
@@ -81,10 +81,10 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   jq 'del(.target, .moves[].read_back)' journal >old
   touch -d '2 days ago' old
   expect 1 sync undo --journal old
-  says '.[0].error == "other-target"'
+  assert_records '.[0].error == "other-target"'
   api item.create "$(api host.get '{"filter": {"host": "db3"}}' | jq -c '.[0] | {hostid, name: "Own", key_: "own", type: 2, value_type: 3}')" >/dev/null
   expect 1 sync undo --journal journal
-  says '.[0].current == "added by hand since: item own"'
+  assert_records '.[0].current == "added by hand since: item own"'
   proved "${zabbix##*/}: undo deletes no host that has an item of its own, or that an old journal cannot have created"
 done
 

@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses ipmi
 requires ipmitool ipmi_sim jq python3
-trap 'status=$?; ipmi_down "$WORK"; story_end "$status"' EXIT
+trap 'status=$?; ipmi_down "$WORK"; end_test "$status"' EXIT
 cd "$WORK"
 export MONITOR=monpw WRONG=wrong
 
@@ -55,41 +55,41 @@ all_same() {
 ipmi_up "$WORK"
 expect 0 ask "$IPMI" --groups sensors,power,system,logs
 all_same "$IPMI"
-says 'any(.labels.name == "Riser Temp" and .value == 31)'
-says '.[-1] | .record == "scrape" and .complete and .missed == []'
+assert_records 'any(.labels.name == "Riser Temp" and .value == 31)'
+assert_records '.[-1] | .record == "scrape" and .complete and .missed == []'
 proved "all sensors, limits, states and log entries are those of ipmitool, also behind another controller"
 
 expect 0 ask "$IPMI" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 5'
+assert_records 'map(select(.record == "hardware-event")) | length == 5'
 expect 0 ask "$IPMI" --groups logs --state state
-says 'length == 1'
+assert_records 'length == 1'
 echo '0x04 0x04 0x04 0x01 0x52 0x00 0xff # a fan' >event
 admin() { IPMI_USER=admin IPMI_PASSWORD=adminpw IPMI_LEVEL=administrator ipmi_tool "$IPMI" "$@" >said 2>&1 || fail "ipmitool $*: $(cat said)"; }
 admin sel add event
 expect 0 ask "$IPMI" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 1 and .[0].message == "fan: lower critical going low" and .[0].severity == "critical"'
+assert_records 'map(select(.record == "hardware-event")) | length == 1 and .[0].message == "fan: lower critical going low" and .[0].severity == "critical"'
 admin sel clear
 admin sel add event
 expect 0 ask "$IPMI" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 1'
+assert_records 'map(select(.record == "hardware-event")) | length == 1'
 rm state
-ipmi_odd_up "$WORK" repeats
-expect 0 ask "$ODD" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 5'
-ipmi_odd_up "$WORK" forgets
-expect 0 ask "$ODD" --groups logs --state state
-says 'length == 1'
+ipmi_faulty_up "$WORK" repeats
+expect 0 ask "$FAULTY_IPMI" --groups logs --state state
+assert_records 'map(select(.record == "hardware-event")) | length == 5'
+ipmi_faulty_up "$WORK" forgets
+expect 0 ask "$FAULTY_IPMI" --groups logs --state state
+assert_records 'length == 1'
 proved "each log entry is told once, also after the log was cleared, or hid one for a moment"
 
-ipmi_odd_up "$WORK" only-17
-expect 0 ask "$ODD" --groups sensors,power,system,logs
-CIPHER=17 all_same "$ODD"
-says 'any(.labels.id == "dcmi" and .name == "power_watts" and .value == 285)'
-CIPHER=17 ipmi_tool "$ODD" dcmi power reading | grep -q 'Instantaneous power reading: *285 Watts' || fail "ipmitool has another power"
-says 'any(.labels.name == "Cooler2" and .state == "redundancy_lost" and .health == "warning")'
-says 'map(select(.labels.name == "PSU3") | .value) == [2, 110]'
-says 'any(.labels.name == "Vendor" and .value == null and .state == "state_1" and .health == null)'
-says 'map(select(.labels.name? // "" | test("(Absent|Asleep|Disabled) Temp")) | [.value, .state]) == [[null, "absent"], [null, "unavailable"], [null, "disabled"]]'
+ipmi_faulty_up "$WORK" only-17
+expect 0 ask "$FAULTY_IPMI" --groups sensors,power,system,logs
+CIPHER=17 all_same "$FAULTY_IPMI"
+assert_records 'any(.labels.id == "dcmi" and .name == "power_watts" and .value == 285)'
+CIPHER=17 ipmi_tool "$FAULTY_IPMI" dcmi power reading | grep -q 'Instantaneous power reading: *285 Watts' || fail "ipmitool has another power"
+assert_records 'any(.labels.name == "Cooler2" and .state == "redundancy_lost" and .health == "warning")'
+assert_records 'map(select(.labels.name == "PSU3") | .value) == [2, 110]'
+assert_records 'any(.labels.name == "Vendor" and .value == null and .state == "state_1" and .health == null)'
+assert_records 'map(select(.labels.name? // "" | test("(Absent|Asleep|Disabled) Temp")) | [.value, .state]) == [[null, "absent"], [null, "unavailable"], [null, "disabled"]]'
 proved "the same over cipher suite 17, with DCMI; what is absent, asleep or the maker's own has no value"
 
 # fault STATUS FILTER FAULT… [-- OPTION…]: what is said of a controller with these faults.
@@ -97,9 +97,9 @@ fault() {
   local status=$1 filter=$2 faults=()
   shift 2
   while [ $# -gt 0 ] && [ "$1" != -- ]; do faults+=("$1") && shift; done
-  ipmi_odd_up "$WORK" "${faults[@]}"
-  expect "$status" ask "$ODD" --attempt 500ms "${@:2}"
-  says ".[-1] | $filter"
+  ipmi_faulty_up "$WORK" "${faults[@]}"
+  expect "$status" ask "$FAULTY_IPMI" --attempt 500ms "${@:2}"
+  assert_records ".[-1] | $filter"
   [ "$(cat sessions)" = 0 ] || fail "a session is left: ${faults[*]}"
 }
 whole='.complete and .metrics == 27'
@@ -113,41 +113,41 @@ fault 3 '.error == "busy"' full
 fault 3 '.error == "timeout"' half
 fault 2 '.error == "protocol"' old
 fault 2 '.error == "auth"' kg
-complains '--kg'
+assert_stderr '--kg'
 echo 'the key' >kg
 fault 0 "$whole" kg -- --kg file:kg
 fault 1 '(.complete | not) and .error == null and .metrics == 26 and [.missed[].id] == ["0x05"]' stuck
-expect 2 ipmi-metrics --target "m=$ODD" --user monitor --password env:WRONG
-says '.[-1].error == "auth"'
-complains 'wrong password'
-expect 2 ipmi-metrics --target "m=$ODD" --user nobody --password env:MONITOR
-complains 'unknown user'
+expect 2 ipmi-metrics --target "m=$FAULTY_IPMI" --user monitor --password env:WRONG
+assert_records '.[-1].error == "auth"'
+assert_stderr 'wrong password'
+expect 2 ipmi-metrics --target "m=$FAULTY_IPMI" --user nobody --password env:MONITOR
+assert_stderr 'unknown user'
 [ "$(cat sessions)" = 0 ] || fail "a refused login left a session"
 expect 3 ask "127.0.0.1:$(ipmi_port)"
-says '.[-1].error == "refused"'
+assert_records '.[-1].error == "refused"'
 proved "a wrong password, a dead host, a full, an old and a stuck controller are told apart"
 
 # What hangs is the fifth sensor: those before it are there.
-expect 1 ask "$ODD" --groups sensors --attempt 1h --timeout 8s
-says '.[-1] | .error == "deadline" and .metrics == 4'
+expect 1 ask "$FAULTY_IPMI" --groups sensors --attempt 1h --timeout 8s
+assert_records '.[-1] | .error == "deadline" and .metrics == 4'
 [ "$(cat sessions)" = 0 ] || fail "the deadline left a session"
-ask "$ODD" --groups sensors --attempt 1h --timeout 1h >"$OUT" 2>"$ERR" &
+ask "$FAULTY_IPMI" --groups sensors --attempt 1h --timeout 1h >"$OUT" 2>"$ERR" &
 within 30 grep -q 1 sessions
 # The function is a shell of its own, and the command a child of it.
 pkill -TERM -P $! -x ipmi-metrics || kill -TERM $!
 status=0 && wait $! || status=$?
 [ "$status" = 1 ] || [ "$status" = 3 ] || fail "status $status after SIGTERM"
-says '.[-1].error == "interrupted"'
+assert_records '.[-1].error == "interrupted"'
 [ "$(cat sessions)" = 0 ] || fail "SIGTERM left a session"
 proved "a deadline and a signal keep what was read, and leave no session"
 
-ipmi_odd_up "$WORK"
-mapfile -t machines < <(for n in $(seq 40); do printf -- '--target\nm%s=%s\n' "$n" "$ODD"; done)
+ipmi_faulty_up "$WORK"
+mapfile -t machines < <(for n in $(seq 40); do printf -- '--target\nm%s=%s\n' "$n" "$FAULTY_IPMI"; done)
 expect 1 ipmi-metrics "${machines[@]}" --target "dead=127.0.0.1:$(ipmi_port)" --user monitor --password env:MONITOR
-says 'map(select(.record == "scrape" and .complete)) | length == 40'
-says 'map(select(.record == "scrape" and .error != null) | .target) == ["dead"]'
+assert_records 'map(select(.record == "scrape" and .complete)) | length == 40'
+assert_records 'map(select(.record == "scrape" and .error != null) | .target) == ["dead"]'
 [ "$(cat sessions)" = 0 ] || fail "one of many left a session"
-expect 0 ask "$ODD" --format prometheus
+expect 0 ask "$FAULTY_IPMI" --format prometheus
 grep -q '^bareplane_fan_speed_rpm{target="m",id="0x04",name="Fan 2"} 240$' "$OUT" || fail "no fan for Prometheus"
 [ -z "$(grep -v '^#' "$OUT" | sed 's/ [^ ]*$//' | sort | uniq -d)" ] || fail "two series have the same labels"
 proved "forty machines at once, one of them dead; numbers for Prometheus, each series once"

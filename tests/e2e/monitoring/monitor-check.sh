@@ -6,7 +6,7 @@
 uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; zabbix_down "$WORK/zabbix"; story_end $status' EXIT
+trap 'status=$?; zabbix_down "$WORK/zabbix"; end_test $status' EXIT
 cd "$WORK" && chmod a+x .
 zabbix_up "$WORK/zabbix" 7.0 || fail "Zabbix does not come up"
 zabbix_template "$WORK/zabbix" 7.0
@@ -36,9 +36,9 @@ again() {
 
 mkdir pki && certificate 400
 expect 0 check -- cert-expiry scan pki
-says '.[0].record == "certificate"'
+assert_records '.[0].record == "certificate"'
 expect 3 check --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
-complains 'lb-stats: asking none.sock: no such file'
+assert_stderr 'lb-stats: asking none.sock: no such file'
 within 30 again '4 balancer finds something critical: lb-stats: asking none.sock: no such file.*' \
   --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
 proved "a command that learns nothing raises an alarm with its message, one that is content raises none"
@@ -64,10 +64,10 @@ expect 0 check --name late -- true
 proved "a new check whose first run reached no server waits for its discovery in the next"
 
 expect 2 check
-complains "the command is missing"
+assert_stderr "the command is missing"
 expect 2 check --name 'a/b' -- true
 # Of a check that is new Zabbix learns in a minute.
 mkdir -p state/checks/nobody && touch state/checks/nobody/true
 expect 1 check --host nobody -- true
-complains 'nobody'
+assert_stderr 'nobody'
 proved "a host that Zabbix does not know is told"

@@ -5,11 +5,11 @@
 # Needs: need_zabbix, need_snmpsim, need ipmitool=ipmitool ipmi_sim=openipmi
 . "$(dirname "$0")/../lib.sh"
 expect 2 "$ROOT/scripts/monitor-bmc"
-complains "--server is missing"
+assert_stderr "--server is missing"
 cd "$WORK"
 "$ROOT/tests/demo/monitor-demo" --stay >"$OUT" 2>"$ERR" &
 demo=$!
-trap 'status=$?; { kill $demo && wait_child 120 $demo; } 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; { kill $demo && wait_child 120 $demo; } 2>/dev/null || true; end_test $status' EXIT
 stays() { grep -q '^Zabbix is at' "$OUT" || ! kill -0 $demo 2>/dev/null; }
 within 600 stays
 [ "$(grep -cE '^(web1|web2|pdu1): [0-9]{2} values' "$OUT")" = 3 ] || fail "a machine tells nothing"

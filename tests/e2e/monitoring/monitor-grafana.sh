@@ -8,7 +8,7 @@ need_net_snmp || skip "net-snmp is missing"
 need prometheus=prometheus curl=curl || skip "Prometheus is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; end_test $status' EXIT
 background() { "${@:2}" >"$1.log" 2>&1 </dev/null & }
 
 bmc=$(free_port) agent=127.0.0.1:$(free_port) pages=$(free_port) port=$(free_port)
@@ -26,7 +26,7 @@ $(for page in redfish snmp old; do
 done)
 END
 within 20 snmpget -v2c -c public -r0 "$agent" 1.3.6.1.2.1.1.3.0
-within 20 listens "$bmc"
+within 20 is_listening "$bmc"
 # An answer that lacks something shows in a panel too.
 redfish-metrics --user root --password env:BMC --target "web1=http://127.0.0.1:$bmc" --out www/redfish.prom
 snmp-metrics --target "web2=$agent" --out www/snmp.prom

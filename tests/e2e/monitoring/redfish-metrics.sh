@@ -8,7 +8,7 @@ cd "$WORK"
 export BMC=calvin
 LOGIN=(--user root --password env:BMC)
 declare -A SERVERS=()
-trap 'status=$?; kill "${SERVERS[@]}" 2>/dev/null; story_end $status' EXIT
+trap 'status=$?; kill "${SERVERS[@]}" 2>/dev/null; end_test $status' EXIT
 
 # bmc NAME [OPTION=VALUE…]: one more controller; $NAME is its address.
 bmc() {
@@ -17,7 +17,7 @@ bmc() {
   python3 "$ROOT/tests/oracles/bmc.py" "$port" "${@:2}" >"$1.log" 2>&1 &
   SERVERS[$1]=$!
   printf -v "$1" '%s' "http://127.0.0.1:$port"
-  within 20 listens "$port"
+  within 20 is_listening "$port"
 }
 ask() { expect "$1" redfish-metrics "${LOGIN[@]}" "${@:2}"; }
 curl_says() { curl -sSf "$1/counts" | jq -e "$2" >/dev/null; }
@@ -26,8 +26,8 @@ metrics() { jq -c 'select(.record == "metric") | [.name, .labels.id, .value]' "$
 
 bmc plain
 ask 0 --target "web1=$plain" --groups thermal,power
-says 'map(select(.record == "metric")) | length == 86 and all(.target == "web1" and .value != null)'
-says '.[-1] | .record == "scrape" and .complete and .requests <= 6'
+assert_records 'map(select(.record == "metric")) | length == 86 and all(.target == "web1" and .value != null)'
+assert_records '.[-1] | .record == "scrape" and .complete and .requests <= 6'
 counts "$plain" '.sessions == 0 and .logins == 1'
 metrics >wanted
 proved "86 sensors of two chassis in six questions, and no session is left"
@@ -51,15 +51,15 @@ bmc full sessions=0
 ask 0 --target "web1=$full" --groups thermal,power --tries 2
 diff wanted <(metrics)
 ask 3 --target "web1=$full" --auth session --tries 1
-says '.[0] | .error == "busy" and .complete == false'
-complains "RAC0218"
+assert_records '.[0] | .error == "busy" and .complete == false'
+assert_stderr "RAC0218"
 proved "where no session is left each request says who we are, unless only sessions will do"
 
 bmc ill expand=no hang=/Chassis/main/Sensors/s1 broken=/Chassis/main/Sensors/s2 html=/Chassis/main/Sensors/s4
 ask 1 --target "web1=$ill" --groups thermal,power --attempt 2s --tries 2
-says 'map(select(.record == "metric")) | length == 83'
-says '.[-1].missed | map([(.id | split("/") | last), .error]) == [["s1","timeout"],["s2","truncated"],["s4","protocol"]]'
-complains "reading web1: /redfish/v1/Chassis/main/Sensors/s4: it answered with a web page"
+assert_records 'map(select(.record == "metric")) | length == 83'
+assert_records '.[-1].missed | map([(.id | split("/") | last), .error]) == [["s1","timeout"],["s2","truncated"],["s4","protocol"]]'
+assert_stderr "reading web1: /redfish/v1/Chassis/main/Sensors/s4: it answered with a web page"
 counts "$ill" '.sessions == 0'
 proved "what hangs, breaks off or is a web page costs itself alone, and is named"
 
@@ -72,45 +72,45 @@ kill -TERM $asking && wait $asking || status=$?
 [ $status = 3 ] || fail "status $status"
 counts "$dead" '.sessions == 0'
 ask 3 --target "web1=$dead" --timeout 2s --attempt 60s
-says '.[0] | .error == "deadline"'
+assert_records '.[0] | .error == "deadline"'
 counts "$dead" '.sessions == 0'
 proved "after a signal and after the time limit no session is left either"
 
 gone=http://127.0.0.1:$(free_port)
 BMC=wrong ask 2 --target "web1=$plain"
-says '.[0].error == "auth"'
-complains "wrong user or password"
+assert_records '.[0].error == "auth"'
+assert_stderr "wrong user or password"
 ask 3 --target "web1=$gone"
-says '.[0].error == "refused"'
+assert_records '.[0].error == "refused"'
 ! grep -rq "calvin" "$OUT" "$ERR" || fail "the password was printed"
 printf '{"name": "web1", "address": "%s"}\n{"name": "web2", "address": "%s"}\n{"name": "web3", "address": "%s"}\n' \
   "$plain" "$gone" "$liar" | ask 1 --targets-from - --groups system
-says 'map(select(.record == "scrape")) | sort_by(.target) | map(.complete) == [true, false, true]'
-says 'map(select(.record == "metric" and .name == "power_on")) | length == 2'
+assert_records 'map(select(.record == "scrape")) | sort_by(.target) | map(.complete) == [true, false, true]'
+assert_records 'map(select(.record == "metric" and .name == "power_on")) | length == 2'
 proved "a wrong password, a dead machine and one of many that is dead are told apart"
 
 ask 0 --target "web1=$slow" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 40 and .[0].time == "2026-01-02T02:04:01Z" and .[39].message == "event 40"'
+assert_records 'map(select(.record == "hardware-event")) | length == 40 and .[0].time == "2026-01-02T02:04:01Z" and .[39].message == "event 40"'
 ask 0 --target "web1=$slow" --groups logs --state state
-says 'map(select(.record == "hardware-event")) | length == 0'
+assert_records 'map(select(.record == "hardware-event")) | length == 0'
 proved "each entry of a log comes once, over all its pages"
 
 openssl req -x509 -newkey rsa:2048 -nodes -keyout own.key -out own.pem -days 30 -subj /CN=bmc -addext subjectAltName=IP:127.0.0.1 2>/dev/null
 bmc secured tls="$WORK/own"
 ask 2 --target "web1=${secured#http://}"
-says '.[0].error == "certificate"'
-complains "^hint: .*--ca-file"
+assert_records '.[0].error == "certificate"'
+assert_stderr "^hint: .*--ca-file"
 ask 0 --target "web1=${secured#http://}" --ca-file own.pem --groups thermal
 proved "a certificate nobody vouches for is refused until it is named"
 
 port=$(free_port)
 openssl s_server -accept "127.0.0.1:$port" -cert own.pem -key own.key -tls1_1 -cipher ALL:@SECLEVEL=0 -www >old.log 2>&1 &
 SERVERS[old]=$!
-within 20 listens "$port"
+within 20 is_listening "$port"
 ask 2 --target "web1=127.0.0.1:$port" --ca-file own.pem
-says '.[0].error == "tls"'
-complains 'web1: it only supports TLS versions older than 1.2'
-complains '^hint: update its firmware.* http://'
+assert_records '.[0].error == "tls"'
+assert_stderr 'web1: it only supports TLS versions older than 1.2'
+assert_stderr '^hint: update its firmware.* http://'
 proved "who speaks an old TLS alone is named, with a way out"
 
 ask 0 --target "web1=$plain" --save kept

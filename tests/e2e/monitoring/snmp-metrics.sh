@@ -10,7 +10,7 @@ need_net_snmp || skip "net-snmp is missing"
 need_snmpsim || skip "snmpsim is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; end_test $status' EXIT
 export MIBS='' SNMP_PERSISTENT_DIR=$WORK/agent AUTH=authpass123 PRIVACY=privpass123 WRONG=authpass124
 neighbour() { python3 "$ROOT/tests/oracles/snmp.py" "$@"; }
 listens_to() { grep -q ":$(printf %04X "$1") " /proc/net/udp; }
@@ -42,16 +42,16 @@ within 20 snmpget -v2c -c public -r0 "$agent" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
 ours() { snmp-metrics --target "$agent" "$@"; }
 uptime() { ours --walk 1.3.6.1.2.1.1.3.0 "$@"; }
 expect 0 ours
-says 'map(select(.name == "link_up" and .labels.id == "interfaces/port/lo" and .value == 1)) | length == 1'
-says '.[-1] | .record == "scrape" and .complete'
+assert_records 'map(select(.name == "link_up" and .labels.id == "interfaces/port/lo" and .value == 1)) | length == 1'
+assert_records '.[-1] | .record == "scrape" and .complete'
 received=$(snmpget -v2c -c public -Oqv "$agent" 1.3.6.1.2.1.31.1.1.1.6.1)
 expect 0 ours --profile interfaces
-says "map(select(.name == \"interface_received_bytes\" and .labels.name == \"lo\"))[0].value >= $received"
+assert_records "map(select(.name == \"interface_received_bytes\" and .labels.name == \"lo\"))[0].value >= $received"
 proved "a host tells what it has, and all of it"
 
 while read -r -u 3 user auth privacy; do
   expect 0 uptime --user "$user" --auth "$auth" --password env:AUTH --privacy "$privacy" --privacy-password env:PRIVACY
-  says '.[0].type == "ticks" and .[0].value > 0'
+  assert_records '.[0].type == "ticks" and .[0].value > 0'
 done 3<<'END'
 one md5 des
 two sha1 aes128
@@ -65,20 +65,20 @@ expect 0 uptime --user signs --password env:AUTH
 proved "users are let in by every algorithm"
 
 expect 2 uptime --user two --password env:WRONG --privacy-password env:PRIVACY
-says '.[-1].error == "auth"'
-complains "wrong password of two"
+assert_records '.[-1].error == "auth"'
+assert_stderr "wrong password of two"
 expect 2 uptime --user two --password env:AUTH --privacy-password env:WRONG --attempt 300ms
-says '.[-1].error == "auth"'
-complains "check --privacy-password"
+assert_records '.[-1].error == "auth"'
+assert_stderr "check --privacy-password"
 expect 2 uptime --user nobody --password env:AUTH
-complains "it has no user nobody"
+assert_stderr "it has no user nobody"
 expect 2 uptime --user two --password env:AUTH
-says '.[-1].error == "forbidden"'
+assert_records '.[-1].error == "forbidden"'
 expect 3 uptime --community env:WRONG --attempt 300ms
-says '.[-1].error == "timeout"'
-complains "the community"
+assert_records '.[-1].error == "timeout"'
+assert_stderr "the community"
 expect 3 snmp-metrics --target "127.0.0.1:$(free_port)"
-says '.[-1].error == "refused"'
+assert_records '.[-1].error == "refused"'
 ! grep -rE 'authpass|privpass' "$OUT" "$ERR" || fail "a secret is told"
 proved "who is not let in hears why"
 
@@ -154,15 +154,15 @@ END
 proved "a walk has every value that snmpbulkwalk has"
 
 MACHINE=pdu expect 0 snmp-metrics --target strip="$recorded" --community env:MACHINE
-says 'map(select(.name == "power_watts" and .labels.id == "apc-pdu/unit/1"))[0] | .value == 160 and .unit == "watts" and .health == "ok"'
-says 'map(select(.labels.id == "apc-pdu/sensor/1")) | length == 3 and all(.value == null and .state == "absent")'
-says 'map(select(.record == "metric") | [.name, .labels.id]) | length == (unique | length)'
+assert_records 'map(select(.name == "power_watts" and .labels.id == "apc-pdu/unit/1"))[0] | .value == 160 and .unit == "watts" and .health == "ok"'
+assert_records 'map(select(.labels.id == "apc-pdu/sensor/1")) | length == 3 and all(.value == null and .state == "absent")'
+assert_records 'map(select(.record == "metric") | [.name, .labels.id]) | length == (unique | length)'
 MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --profile ups
-says 'map(select(.labels.id == "ups/battery") | {(.name): .value}) | add | .battery_charge_percent == 100 and .battery_runtime_seconds == 65520 and .voltage_volts == 521'
+assert_records 'map(select(.labels.id == "ups/battery") | {(.name): .value}) | add | .battery_charge_percent == 100 and .battery_runtime_seconds == 65520 and .voltage_volts == 521'
 MACHINE=card expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --profile ups
-says 'map(select(.name == "battery_runtime_seconds")) | length == 1 and .[0].value == null'
+assert_records 'map(select(.name == "battery_runtime_seconds")) | length == 1 and .[0].value == null'
 MACHINE=servers expect 0 snmp-metrics --target "$recorded" --community env:MACHINE
-value() { says "map(select(.name == \"$1\" and .labels.id == \"$2\"))[0] | $3"; }
+value() { assert_records "map(select(.name == \"$1\" and .labels.id == \"$2\"))[0] | $3"; }
 value part_health hpe/system '.value == 1 and .health == "warning"'
 value fan_speed_rpm hpe/fan/0.1 '.value == null and .state == "absent"'
 value temperature_celsius hpe/temperature/0.15 '.value == 36 and .limits == null and .labels.context == "backplane"'
@@ -176,11 +176,11 @@ value temperature_celsius supermicro/temperature/1 '.value == 38 and .limits.upp
 value temperature_celsius supermicro/temperature/2 '.value == null and .state == "absent"'
 value fan_speed_rpm supermicro/fan/21 '.value == 0 and .limits.lower_critical == 300'
 value fan_speed_rpm supermicro/fan/22 '.state == "absent"'
-says 'map(select(.name == "voltage_volts" and (.labels.id | startswith("supermicro"))) | [.labels.name, .value]) == [["Vcpu2", null], ["1.05V PCH", 1.059]]'
+assert_records 'map(select(.name == "voltage_volts" and (.labels.id | startswith("supermicro"))) | [.labels.name, .value]) == [["Vcpu2", null], ["1.05V PCH", 1.059]]'
 expect 1 ours --profile ups
-says '.[-1].missed | length > 0 and all(.error == "absent")'
+assert_records '.[-1].missed | length > 0 and all(.error == "absent")'
 expect 1 snmp-metrics --target "$agent" --target "127.0.0.1:$(free_port)"
-says 'map(select(.record == "scrape") | .complete) | sort == [false, true]'
+assert_records 'map(select(.record == "scrape") | .complete) | sort == [false, true]'
 proved "profiles say what the values mean, and what is missing"
 
 narrow=$(free_port) circle=$(free_port)
@@ -194,7 +194,7 @@ snmpbulkwalk -v2c -c eaton-93e-80 -On -Ot -Oe -Ox "$recorded" 1.3.6.1.2.1.33 >th
 neighbour same ours theirs || fail "large answers get lost, and values with them"
 MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --profile ups --attempt 500ms
 expect 2 snmp-metrics --target "127.0.0.1:$circle" --walk 1.3.6.1
-says '.[-1].error == "loop"'
+assert_records '.[-1].error == "loop"'
 proved "a walk asks for less where large answers get lost, and ends where it goes in circles; answers may come from another address"
 
 simple=$(free_port)
@@ -216,5 +216,5 @@ kill -TERM "$patient"
 status=0
 wait "$patient" || status=$?
 [ "$status" = 3 ] || fail "status $status after SIGTERM"
-says '.[-1].error == "interrupted"'
+assert_records '.[-1].error == "interrupted"'
 proved "a signal ends it, and the record says so"

@@ -8,7 +8,7 @@ uses oracles
 need_net_snmp || skip "net-snmp is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; end_test $status' EXIT
 export MIBS='' SNMP_PERSISTENT_DIR=$WORK/sender AUTH=authpass123 PRIVACY=privpass123
 LINK_DOWN=1.3.6.1.6.3.1.1.5.3
 
@@ -40,9 +40,9 @@ snmptrap -v1 -c public "$to" 1.3.6.1.4.1.3183.1.1 10.9.8.7 6 65801 7 1.3.6.1.4.1
 snmptrap -v2c -c public "$to" 7 $LINK_DOWN 1.3.6.1.2.1.2.2.1.2.3 s 'eth0
 x ZBXTRAP y'
 within 20 count 'true' 2
-says '.[0] | .version == "1" and .oid == "1.3.6.1.4.1.3183.1.1.0.65801" and .agent == "10.9.8.7" and .uptime_ms == 70'
-says '.[0].variables == [{oid: "1.3.6.1.4.1.3183.1.1.1", type: "hex", value: "00ff"}]'
-says ".[1] | .version == \"2c\" and .oid == \"$LINK_DOWN\" and .from == \"127.0.0.1\" and .inform == false"
+assert_records '.[0] | .version == "1" and .oid == "1.3.6.1.4.1.3183.1.1.0.65801" and .agent == "10.9.8.7" and .uptime_ms == 70'
+assert_records '.[0].variables == [{oid: "1.3.6.1.4.1.3183.1.1.1", type: "hex", value: "00ff"}]'
+assert_records ".[1] | .version == \"2c\" and .oid == \"$LINK_DOWN\" and .from == \"127.0.0.1\" and .inform == false"
 user snmptrap $LINK_DOWN "$AUTH" authPriv -e 0x8000000001020304
 within 20 count '.version == "3" and .user == "bmc"' 1
 proved "a trap of each version is a record"
@@ -87,7 +87,7 @@ begin --rate 5/1h
 for _ in $(seq 8); do snmptrap -v2c -c public "$to" 7 $LINK_DOWN; done
 within 20 count 'true' 5
 end
-complains "3 messages from 127.0.0.1 were left out"
+assert_stderr "3 messages from 127.0.0.1 were left out"
 proved "one address that talks too much is cut off, and the number is told"
 
 begin --zabbix-file /dev/full
@@ -98,5 +98,5 @@ kill -TERM "$receiver"
 status=0
 wait "$receiver" || status=$?
 [ "$status" = 1 ] || fail "status $status, though entries are missing"
-complains 'No space left on device'
+assert_stderr 'No space left on device'
 proved "a full disk costs Zabbix its entries, and nobody else the traps"

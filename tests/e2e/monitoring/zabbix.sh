@@ -6,7 +6,7 @@
 uses oracles databases zabbix
 need_zabbix || skip "Zabbix is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; zabbix_down "$WORK/6.0"; zabbix_down "$WORK/7.0"; story_end $status' EXIT
+trap 'status=$?; zabbix_down "$WORK/6.0"; zabbix_down "$WORK/7.0"; end_test $status' EXIT
 cd "$WORK" && chmod a+x .
 
 # Debian's Zabbix takes no others.
@@ -59,10 +59,10 @@ all() {
   send=(zbx-send --server "127.0.0.1:$(cat "$dir/port")")
 
   expect 1 zbx-sync plan "${sync[@]}" hosts
-  says '[.[] | "\(.action) \(.target)"] == ["create m1", "create m2"]'
+  assert_records '[.[] | "\(.action) \(.target)"] == ["create m1", "create m2"]'
   expect 0 zbx-sync apply "${sync[@]}" --journal "$dir/undo" hosts
   expect 0 zbx-sync apply "${sync[@]}" --journal "$dir/undo" hosts
-  says 'length == 0'
+  assert_records 'length == 0'
   ! grep -r "$BMC" "$OUT" "$ERR" "$dir/undo" || fail "a secret is told"
   zabbix_do "$dir" host.get '{"filter": {"host": ["m1"]}, "selectMacros": "extend", "selectTags": "extend"}' >there
   jq -e '.[0] | (.macros | map(select(.macro != "{$BAREPLANE_MANAGED}") | "\(.macro) \(.type) \(.value)") | sort) == ["{$BMC} 1 null", "{$PLACE} 0 r7"] and (.tags | length) == 2' there >/dev/null || fail "the host is not as wanted"
@@ -71,11 +71,11 @@ all() {
   machine m1 >m1.ndjson
   zbx-lld m1.ndjson | cmp - <(shuf m1.ndjson | jq -c 'if .value then .value += 1 else . end' | zbx-lld) || fail "another order gives another discovery"
   expect 1 zbx-lld <(machine m1 false)
-  complains 'gave a partial reading'
+  assert_stderr 'gave a partial reading'
   expect 0 zbx-lld --pass m1.ndjson
   cp "$OUT" everything
   expect 0 "${send[@]}" --await-items 60s -v everything
-  complains '15 in .* = 14 taken .* 1 absent'
+  assert_stderr '15 in .* = 14 taken .* 1 absent'
   for id in Fans/0 '"Fan 1, left"' 'say "hi"' '"\"both\", even"' '"Lüfter [2]"' '"[3"' '" 4"' 'a\b' 'a=b c=d'; do
     within 20 has "$dir" "bareplane[fan_speed_rpm,$id]" '["4200.5"]'
   done
@@ -90,7 +90,7 @@ all() {
   # Two of five hundred are unknown, in one batch; Zabbix's own sender counts.
   jq -nc --argjson day "$DAY" 'range(500) | {host: "m1", key: "bareplane[fan_speed_rpm,Fans/0]", value: ., clock: $day}, if . % 250 == 7 then {host: "m1", key: "no[\(.)]", value: 1} else empty end' >some
   expect 1 "${send[@]}" some
-  says 'map("\(.error) \(.key) \(.values)") == ["unknown no[257] 1", "unknown no[7] 1"]'
+  assert_records 'map("\(.error) \(.key) \(.values)") == ["unknown no[257] 1", "unknown no[7] 1"]'
   stored() { history "$dir" 'bareplane[fan_speed_rpm,Fans/0]' "select(.clock == \"$DAY\") | .value" | jq -e --slurpfile some some '. == [$some[] | select(.clock) | .value | tostring]'; }
   within 20 stored
   ! grep -q 'duplicate key' "$dir/server.log" || fail "something was stored twice"
@@ -102,7 +102,7 @@ all() {
 
   jq -nc '{host: "m1", key: "bareplane[part_health,psu]", value: "well"}' >odd
   expect 1 "${send[@]}" --url "$(cat "$dir/url")" "${WHO[@]}" odd
-  says '.[0] | .error == "not_supported" and (.why | test("not suitable"))'
+  assert_records '.[0] | .error == "not_supported" and (.why | test("not suitable"))'
   proved "${dir##*/}: a value that Zabbix takes and cannot use is told of"
 
   # Nobody there; killed; there again. (One item takes some hundred values a second.)
@@ -111,10 +111,10 @@ all() {
   jq -nc --argjson day "$DAY" 'range(60000) | {host: "m1", key: "i[\(. % 200)]", value: ., clock: ($day + .)}' >many
   expect 0 "${send[@]}" --await-items 60s <(jq -nc '{host: "m1", key: "i[199]", value: 0}')
   expect 3 zbx-send --server 127.0.0.1:1 --tries 1 --spool "$dir/spool" <(head -n 30000 many)
-  complains '30000 values are in the spool'
+  assert_stderr '30000 values are in the spool'
   tail -n 30000 many >rest
   "${send[@]}" --spool "$dir/spool" rest >"$OUT" 2>"$ERR" &
-  stopped_when $! grep -qs "\"clock\":$((DAY + 59999))" -r --include='*.ndjson' "$dir/spool" || true
+  pause_when $! grep -qs "\"clock\":$((DAY + 59999))" -r --include='*.ndjson' "$dir/spool" || true
   { kill -KILL $! && wait $!; } 2>/dev/null || true
   expect 0 "${send[@]}" --spool "$dir/spool" /dev/null
   [ -z "$(find "$dir/spool" -name '*.ndjson')" ] || fail "something is left in the spool"
@@ -139,19 +139,19 @@ all() {
   certified() { "${tls[@]}" --server "localhost:$(cat "$dir/port")" --ca-file ../tls.crt --compress one; }
   within 20 certified
   expect 2 "${tls[@]}" --server "localhost:$(cat "$dir/port")" one
-  complains certificate
+  assert_stderr certificate
   expect 2 "${tls[@]}" --server "127.0.0.1:$(cat "$dir/port")" --ca-file ../tls.crt one
   proved "${dir##*/}: by a key both know, and by certificates, which are looked at"
 
   host m1 | expect 1 zbx-sync plan "${sync[@]}" --prune
-  says 'map("\(.action) \(.target)") == ["delete m2"]'
+  assert_records 'map("\(.action) \(.target)") == ["delete m2"]'
   expect 1 zbx-sync undo "${sync[@]}" --journal "$dir/undo"
-  says '.[0].error == "changed-since"'
+  assert_records '.[0].error == "changed-since"'
   zabbix_do "$dir" host.update "$(jq -nc --rawfile id id '{hostid: ($id | rtrimstr("\n")), tls_accept: 1}')" >/dev/null
   zabbix_do "$dir" item.delete "$(zabbix_do "$dir" item.get '{"output": ["itemid"], "group": "Kubernetes/worker", "inherited": false, "filter": {"flags": 0}}' | jq -c 'map(.itemid)')" >/dev/null
   expect 0 zbx-sync undo "${sync[@]}" --journal "$dir/undo"
   expect 1 zbx-sync check "${sync[@]}" hosts
-  says 'map(.status) == ["fail", "fail"]'
+  assert_records 'map(.status) == ["fail", "fail"]'
   proved "${dir##*/}: undo takes the hosts away again, once they have nothing that was set by hand"
 }
 

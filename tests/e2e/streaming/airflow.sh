@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles airflow
 need_airflow || skip "Airflow is missing"
-trap 'status=$?; airflow_down "$WORK/airflow"; story_end $status' EXIT
+trap 'status=$?; airflow_down "$WORK/airflow"; end_test $status' EXIT
 cd "$WORK"
 
 # Here it is about Airflow: steps have nothing to do, but for the lake's, which finishes only when the file is gone,
@@ -108,11 +108,11 @@ touch hold
 follow killed.out &
 watcher=$!
 expect 1 watch --dag broken --trigger --key monday
-says '.[-1] | .error == "dag_failed" and .cleared == 0'
+assert_records '.[-1] | .error == "dag_failed" and .cleared == 0'
 broken=$(jq -rs '.[-1].run' "$OUT")
 [ "$(tries broken "$broken" check.topics)" = '["failed"]' ] || fail "an invalid step is tried $(tries broken "$broken" check.topics)"
 expect 1 watch --dag broken --run "$broken" --retry-failed 1
-says '.[-1] | .cleared == 1 and .error == "dag_failed"'
+assert_records '.[-1] | .cleared == 1 and .error == "dag_failed"'
 [ "$(tries broken "$broken" check.topics)" = '["failed","failed"]' ] || fail "it was tried $(tries broken "$broken" check.topics)"
 proved "a step that is invalid fails with one try, and with one more for each time it is cleared"
 
@@ -135,19 +135,19 @@ status=0
 wait "$watcher" || status=$?
 [ "$status" = 0 ] || fail "status $status of the second watcher"
 cp followed.out "$OUT"
-says '.[-1] | .attached and .state == "success" and .polls_failed > 0'
+assert_records '.[-1] | .attached and .state == "success" and .polls_failed > 0'
 [ "$(runs shop)" = 1 ] || fail "there are $(runs shop) runs"
 [ "$(xargs <stream)" = "begun told ended begun ended" ] || fail "the stream: $(xargs <stream)"
 proved "a dag-watch that was killed takes up the same run; a killed worker's stream is told to end, and no second runs beside it"
 
 expect 0 watch --dag shop --trigger --key monday
-says '.[-1] | .attached and .state == "success"'
+assert_records '.[-1] | .attached and .state == "success"'
 [ "$(runs shop)" = 1 ] || fail "the same key began a second run"
 expect 2 watch --dag nothing --trigger
-complains no_such_dag
+assert_stderr no_such_dag
 expect 2 watch --dag shop --run nothing
-complains no_such_run
+assert_stderr no_such_run
 echo wrong >wrong
 expect 2 dag-watch --url "$AIRFLOW_URL" --token-file wrong --dag shop --run one
-complains auth
+assert_stderr auth
 proved "the same key is the same run; no such DAG or run and a wrong token are status 2"

@@ -9,7 +9,7 @@ uses oracles databases kafka stores
 { need_postgres && need_kafka && need_redis; } || skip "PostgreSQL, Kafka or Redis is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; redis_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; redis_down "$WORK"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 redis_up "$WORK"
 kafka_shared "$WORK/kafka" || fail "Kafka does not start"
@@ -48,7 +48,7 @@ read_topic() { kafka-relay --brokers "$KAFKA" --from "topic:$1" --until end; }
 
 document mobile
 expect 2 capture
-complains "mask: the rows have no field mobile"
+assert_stderr "mask: the rows have no field mobile"
 [ -z "$(read_topic patients)" ] || fail "rows were written although a mask matched nothing"
 document phone
 expect 0 capture
@@ -66,11 +66,11 @@ expect 0 capture
 read_topic patients >cleaned
 expect 0 cat cleaned
 ! grep -q secret cleaned || fail "a secret is in the topic"
-says '[.[].value.op] == ["r", "r", "u", "d", "d", "c", "u", "t"]'
-says '.[2].value | .unchanged == ["history"] and .after.phone == "*******33" and (.after | has("history") | not)'
-says '.[6].value | .before.phone == "*******44" and .after.phone == "*******55"'
-says '[.[].key] | [.[2, 4, 5, 6]] == [.[0, 0, 0, 0]] and .[3] == .[1] and .[0] != .[1] and .[7] == null'
-says '.[4].value.before == {patient: .[0].key}'
+assert_records '[.[].value.op] == ["r", "r", "u", "d", "d", "c", "u", "t"]'
+assert_records '.[2].value | .unchanged == ["history"] and .after.phone == "*******33" and (.after | has("history") | not)'
+assert_records '.[6].value | .before.phone == "*******44" and .after.phone == "*******55"'
+assert_records '[.[].key] | [.[2, 4, 5, 6]] == [.[0, 0, 0, 0]] and .[3] == .[1] and .[0] != .[1] and .[7] == null'
+assert_records '.[4].value.before == {patient: .[0].key}'
 proved "both rows of each change are masked, and each delete arrives under the key of its row"
 
 read_topic raw >messages
@@ -87,7 +87,7 @@ jq -c .value cleaned >changes
 sql "CREATE TABLE copy(patient text, phone text, ward text, history text, seen timestamptz)"
 refuses() {
   expect 2 "$@"
-  complains "change record"
+  assert_stderr "change record"
 }
 windows=(stream-agg --window tumbling:1h --watermark 1h --agg n=count --reject rejected)
 refuses "${windows[@]}" --time seen changes
@@ -100,7 +100,7 @@ refuses warehouse-load apply --url "$url" --table copy --reject rejected --in ch
 refuses nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --reject rejected --in cleaned
 refuses spark-render --pipeline pipeline.yaml --step wards
 expect 0 "${windows[@]}" --time after.seen --key op changes
-says '[.[].n] | add == 5'
+assert_records '[.[].n] | add == 5'
 expect 0 lake-sink --url file:lake --partition op --in changes
-says '[.[].rows] | add == 8'
+assert_records '[.[].rows] | add == 8'
 proved "steps that look for columns refuse change records; those that name the envelope take them"

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles kafka stores
 { need_kafka && need_redis && need_duckdb; } || skip "Kafka, Redis or DuckDB is missing"
-trap 'status=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; end_test $status' EXIT
 kafka_shared "$WORK/kafka" || fail "Kafka does not start"
 redis_up "$WORK"
 REDIS_PORT=$(cat "$WORK/redis.port")

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles nifi
 need_nifi || skip "NiFi is missing"
-trap 'status=$?; nifi_down "$WORK/nifi"; story_end $status' EXIT
+trap 'status=$?; nifi_down "$WORK/nifi"; end_test $status' EXIT
 
 nifi_up "$WORK/nifi" || fail "NiFi does not start"
 conformance nifi-flow

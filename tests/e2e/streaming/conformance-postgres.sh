@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../lib.sh"
 uses oracles databases
 need_postgres || skip "PostgreSQL is missing"
-trap 'status=$?; postgres_down "$WORK/pg"; story_end $status' EXIT
+trap 'status=$?; postgres_down "$WORK/pg"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 POSTGRES_PORT=$(cat "$WORK/pg/port")
 export POSTGRES_PORT

@@ -5,7 +5,7 @@
 PATH=$BAREPLANE_BIN:$PATH
 PID=""
 end_stand_in() { [ -z "$PID" ] || { kill "$PID" && wait "$PID"; } 2>/dev/null || true; }
-trap 'status=$?; end_stand_in; story_end $status' EXIT
+trap 'status=$?; end_stand_in; end_test $status' EXIT
 cd "$WORK"
 echo secret-of-the-tests >token
 # airflow WORDS: the stand-in anew; URL is where it is.
@@ -23,44 +23,44 @@ watch() { ${EXEC:-} dag-watch --url "$URL" --dag shop --trigger --key "$1" --tok
 
 airflow queued,503,429,cut,garbled,401,running,503,success
 expect 0 watch a --timeout 60s
-says '.[-1] | .record == "dag-run" and .state == "success" and .error == null and .polls_failed == 6 and .polls_failed_in_a_row == 5'
-says '[.[] | select(.record == "dag-state") | .state] == ["queued", "running", "success"]'
+assert_records '.[-1] | .record == "dag-run" and .state == "success" and .error == null and .polls_failed == 6 and .polls_failed_in_a_row == 5'
+assert_records '[.[] | select(.record == "dag-state") | .state] == ["queued", "running", "success"]'
 proved "503, 429, a cut answer, nonsense and a token that is renewed are asked again, and counted"
 
 airflow failed
 expect 1 watch b
-says '.[-1].error == "dag_failed"'
+assert_records '.[-1].error == "dag_failed"'
 airflow failed,failed,success
 expect 0 watch c --retry-failed 2
-says '.[-1] | .cleared == 2 and .error == null'
+assert_records '.[-1] | .cleared == 2 and .error == null'
 airflow failed
 expect 1 watch d --retry-failed 3
-says '.[-1].cleared == 3'
+assert_records '.[-1].cleared == 3'
 proved "failed tasks are cleared so many times, and no more"
 
 airflow 401
 expect 2 watch e
-complains "auth"
+assert_stderr "auth"
 airflow 404
 expect 2 watch f
-complains "no_such_run"
+assert_stderr "no_such_run"
 proved "a token that is refused from the beginning, and a run that is not there, are status 2"
 
 airflow paused,paused,paused,running,success
 expect 0 watch p --timeout 60s
 [ "$(grep -c "the DAG is paused" "$ERR")" = 1 ] || fail "that the DAG is paused is not told once"
-complains "hint: airflow dags unpause shop"
+assert_stderr "hint: airflow dags unpause shop"
 airflow paused
 expect 3 watch q --timeout 5s
-complains "hint: airflow dags unpause shop; run this again"
+assert_stderr "hint: airflow dags unpause shop; run this again"
 proved "a paused DAG is told once, with what to do, and waited for"
 
 airflow running
 expect 3 watch g --timeout 1s
-says '.[-1].error == "deadline"'
+assert_records '.[-1].error == "deadline"'
 airflow 503
 expect 3 watch h --fail-after 2
-says '.[-1] | .error == "network" and .polls_failed_in_a_row == 2'
+assert_records '.[-1] | .error == "network" and .polls_failed_in_a_row == 2'
 # Its own state says which run it was, and that one of them is enough.
 airflow running
 EXEC="exec" watch i --state state >first 2>"$ERR" &

@@ -7,7 +7,7 @@ uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/my" --binlog-ignore-db=hidden
 PG=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
@@ -25,19 +25,19 @@ for kind in lite pg my; do
   $kind "INSERT INTO sums VALUES (4, '2026-02-01 09:00:00'), (4, '2026-02-01 09:00:01'), (4, '2026-02-01 09:00:01')"
   newer() { expect 0 db-extract --url "$url" --table "$1" --columns amount --mode incremental --cursor at --batch 1 --state "$kind.$1"; }
   newer tills
-  says 'map(.amount) == [1, 2]'
+  assert_records 'map(.amount) == [1, 2]'
   newer sums
-  says 'map(.amount) == [4, 4, 4]'
+  assert_records 'map(.amount) == [4, 4, 4]'
   $kind "INSERT INTO tills VALUES ('east', 7, '2026-02-01 09:00:01')"
   $kind "INSERT INTO sums VALUES (4, '2026-02-01 09:00:01')"
   newer tills
-  says 'map(.amount) == [7]'
+  assert_records 'map(.amount) == [7]'
   newer sums
-  says 'map(.amount) == [4]'
+  assert_records 'map(.amount) == [4]'
   newer tills
-  says '. == []'
+  assert_records '. == []'
   newer sums
-  says '. == []'
+  assert_records '. == []'
 done
 proved "rows that come later with the last row's time are given, equal ones too, and none twice"
 
@@ -45,7 +45,7 @@ MY_CDC=(--url "$MY" --mode cdc --server-id 7 --until now)
 follow() { timeout 60 db-extract "${MY_CDC[@]}" --table "$1" --state "$1.state" --out "$1.rows" "${@:2}"; }
 refuses() {
   expect 2 follow "$1"
-  complains "$2"
+  assert_stderr "$2"
   [ ! -e "$1.state" ] || fail "a state of nothing"
 }
 mariadb_do my -e "CREATE DATABASE hidden; CREATE TABLE hidden.t(id int PRIMARY KEY)"
@@ -57,7 +57,7 @@ refuses tools "log_gaps: .*ON DELETE SET NULL"
 refuses seen "is a view"
 refuses past "is system-versioned"
 expect 0 follow tools --accept-gaps
-complains "ON DELETE SET NULL"
+assert_stderr "ON DELETE SET NULL"
 expect 0 follow tools --accept-gaps
 [ ! -s "$ERR" ] || fail "told again of what was accepted"
 cat >pipeline.yaml <<YAML
@@ -68,10 +68,10 @@ topics: {V: {}}
 sources: [{name: tools, from: M, table: tools, mode: cdc, server_id: 8, accept_gaps: true, to: V}]
 YAML
 expect 0 timeout 60 db-extract --pipeline pipeline.yaml --step tools --state document.state --until now
-complains "ON DELETE SET NULL"
+assert_stderr "ON DELETE SET NULL"
 sed -i 's/accept_gaps: true, //' pipeline.yaml
 expect 2 timeout 60 db-extract --pipeline pipeline.yaml --step tools --state other.state --until now
-complains "log_gaps: .*ON DELETE SET NULL"
+assert_stderr "log_gaps: .*ON DELETE SET NULL"
 proved "MariaDB: filters, cascades, views and versioned tables are refused before any row"
 
 # judged TABLE: its changes make of nothing what it is now.
@@ -103,18 +103,18 @@ my "CREATE TABLE days(id int PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION mon
 expect 0 follow days
 my "ALTER TABLE days DROP PARTITION mon"
 expect 0 follow days
-complains "mon, a partition of days, .*was truncated or detached"
+assert_stderr "mon, a partition of days, .*was truncated or detached"
 [ "$(tail -1 days.rows | jq -r '.op + .src.table')" = "tdays#P#mon" ] || fail "no record of the partition"
 my "CREATE TABLE next LIKE days; RENAME TABLE days TO old, next TO days"
 expect 2 follow days
-complains "schema_changed: days got rows of another table: RENAME TABLE"
+assert_stderr "schema_changed: days got rows of another table: RENAME TABLE"
 proved "MariaDB: a table that is emptied, made again or swapped, however that is said, is told"
 
 judged files
 sleep 1.1
 my "RESET MASTER; INSERT INTO carts(id) SELECT seq FROM seq_100_to_9000; INSERT INTO files SELECT seq, 1 FROM seq_2_to_9000; DELETE FROM files WHERE id > 2"
 expect 2 follow files
-complains "binlog_purged: "
+assert_stderr "binlog_purged: "
 proved "MariaDB: a log that began anew under the old names is not gone on with"
 
 pg_follow() {
@@ -124,19 +124,19 @@ pg "CREATE TABLE docs(id int PRIMARY KEY, words int GENERATED ALWAYS AS (id * 9)
   INSERT INTO docs(id, text) VALUES (1, repeat('long ', 2000)); CREATE TABLE more() INHERITS (docs);
   CREATE PUBLICATION part FOR TABLE docs WITH (publish = 'insert, update'); CREATE PUBLICATION few FOR TABLE docs WHERE (id > 5) WITH (publish = 'insert')"
 expect 2 pg_follow docs --publication part
-complains "log_gaps: .*leaves out: delete, truncate"
+assert_stderr "log_gaps: .*leaves out: delete, truncate"
 pg "ALTER PUBLICATION few SET (publish = 'insert, update, delete, truncate')"
 expect 2 pg_follow docs --publication few
-complains "log_gaps: .*excludes rows of public.docs that are not (id > 5)"
+assert_stderr "log_gaps: .*excludes rows of public.docs that are not (id > 5)"
 pg "CREATE PUBLICATION docs FOR TABLE docs"
 expect 2 pg_follow docs
-complains "log_gaps: .*inherit from it"
+assert_stderr "log_gaps: .*inherit from it"
 pg "DROP TABLE more"
 expect 0 pg_follow docs
-complains "left out of all rows.*words"
+assert_stderr "left out of all rows.*words"
 pg "UPDATE docs SET n = 1"
 expect 0 pg_follow docs
-complains "text are then missing in .after., not null"
+assert_stderr "text are then missing in .after., not null"
 pg "UPDATE docs SET n = 2"
 expect 0 pg_follow docs
 [ ! -s "$ERR" ] || fail "told again"
@@ -147,16 +147,16 @@ pg "CREATE TABLE years(id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE
   CREATE TABLE y2 PARTITION OF years FOR VALUES FROM (10) TO (20); INSERT INTO years VALUES (1), (11); CREATE PUBLICATION years FOR TABLE y1, y2;
   CREATE PUBLICATION root FOR TABLE years WITH (publish_via_partition_root)"
 expect 2 pg_follow years
-complains "log_gaps: .*not future ones"
+assert_stderr "log_gaps: .*not future ones"
 expect 2 pg_follow y1 --publication root
-complains "no_publication: .*as changes of public.years"
+assert_stderr "no_publication: .*as changes of public.years"
 expect 0 pg_follow years --publication root
 pg "ALTER TABLE years DETACH PARTITION y1"
 pg "CREATE TABLE y3(id int PRIMARY KEY); INSERT INTO y3 VALUES (21)"
 pg "ALTER TABLE years ATTACH PARTITION y3 FOR VALUES FROM (20) TO (30)"
 expect 0 pg_follow years --publication root
-complains "public.y1, a partition of public.years, .*was truncated or detached"
-complains "public.y3 was attached to the table, and the rows it already had are not in the log"
+assert_stderr "public.y1, a partition of public.years, .*was truncated or detached"
+assert_stderr "public.y3 was attached to the table, and the rows it already had are not in the log"
 expect 0 pg_follow years --publication root
 [ ! -s "$ERR" ] || fail "told again"
 proved "PostgreSQL: partitions that leave or join with their rows are told by name, once"
@@ -165,5 +165,5 @@ pg "CREATE PUBLICATION everything FOR ALL TABLES; CREATE TABLE lists(id int PRIM
 expect 0 pg_follow lists --publication everything
 pg "DROP TABLE lists; CREATE TABLE lists(id int PRIMARY KEY)"
 expect 2 pg_follow lists --publication everything
-complains "schema_changed: .*another table"
+assert_stderr "schema_changed: .*another table"
 proved "PostgreSQL: another table of the same name is not gone on with"

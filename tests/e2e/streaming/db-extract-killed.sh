@@ -10,7 +10,7 @@ ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 ROWS=20000
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
 
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/my" --innodb-flush-log-at-trx-commit=2
@@ -141,7 +141,7 @@ killed() {
       busy=$!
     fi
     begin "$way" "$table"
-    nap "$whole_ms"
+    random_sleep "$whole_ms"
     # If it was through before, the moments come sooner from now on.
     if kill -KILL "$PID" 2>/dev/null; then halfway=$((halfway + 1)); else whole_ms=$((whole_ms / 2 + 1)); fi
     finish "$way" || true
@@ -179,7 +179,7 @@ sqlite3 a.db "CREATE TABLE few(id INTEGER PRIMARY KEY); INSERT INTO few VALUES (
 mkfifo silent
 exec 7<>silent
 expect 3 timeout 120 db-extract --url sqlite:a.db --table few --state few.state --ack --timeout 5s <silent
-complains "deadline: .*0 of 2 rows are confirmed"
+assert_stderr "deadline: .*0 of 2 rows are confirmed"
 exec 7>&-
 proved "a reader that acknowledges nothing is waited for until time is up"
 
@@ -196,15 +196,15 @@ within 10 begun
 sql postgres "INSERT INTO late VALUES (2)"
 for overlap in 0s 60s; do
   late "$overlap"
-  says '. == [{id: 2}]'
+  assert_records '. == [{id: 2}]'
 done
 echo 'COMMIT;' >&7
 exec 7>&-
 wait "$PID"
 late 60s
-says '. == [{id: 1}]'
+assert_records '. == [{id: 1}]'
 late 60s
-says '. == []'
+assert_records '. == []'
 late 0s
-says '. == []'
+assert_records '. == []'
 proved "a transaction that commits late is found within the overlap, once; without one it is not"

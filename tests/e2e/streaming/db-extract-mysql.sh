@@ -7,7 +7,7 @@ uses oracles databases
 { need_databases && need_mysql; } || skip "MySQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; mariadb_down "$WORK/my"; story_end $ended' EXIT
+trap 'ended=$?; mariadb_down "$WORK/my"; end_test $ended' EXIT
 judge() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
 mysql_up "$WORK/my"
 sql() { mariadb_do my shop --default-character-set=utf8mb4 -e "$1"; }
@@ -21,17 +21,17 @@ sql "CREATE TABLE orders(id bigint PRIMARY KEY AUTO_INCREMENT, amount decimal(12
   (1.10, 'de', '2026-01-01 00:00:00.123', x'00ff', 'a', 0.1, 513, 'x,y', 2155, '-838:59:59'), (NULL, 'ü漢😀', NULL, NULL, NULL, 1e22, NULL, '', NULL, NULL);
   INSERT INTO orders(amount, country) SELECT o.amount, o.country FROM orders o, orders p, orders q"
 expect 0 extract --batch 3
-says 'length == 10 and .[0].at == "2026-01-01T00:00:00.123" and .[0].b == "AP8=" and .[0].bi == 513 and .[0].st == "x,y" and .[0].tm == "-838:59:59.00"'
+assert_records 'length == 10 and .[0].at == "2026-01-01T00:00:00.123" and .[0].b == "AP8=" and .[0].bi == 513 and .[0].st == "x,y" and .[0].tm == "-838:59:59.00"'
 grep -q '"amount":1.10,' "$OUT" || fail "a decimal lost its digits"
-says '.[1] | .country == "ü漢😀" and .amount == null'
+assert_records '.[1] | .country == "ü漢😀" and .amount == null'
 proved "MySQL $(mariadb_do my -Ne 'SELECT version()'), a snapshot"
 
 newer() { extract --mode incremental --cursor updated_at,id --state cursor.state; }
 expect 0 newer
-says 'length == 10'
+assert_records 'length == 10'
 sql "UPDATE orders SET country = 'fr' WHERE id = 1"
 expect 0 newer
-says 'map([.id, .country]) == [[1, "fr"]]'
+assert_records 'map([.id, .country]) == [[1, "fr"]]'
 proved "what is new, by a cursor"
 
 # packed FILE: how many of its transactions are compressed: zstd's magic number.
@@ -52,7 +52,7 @@ sql "CREATE TABLE large(id int PRIMARY KEY, t longtext); INSERT INTO large VALUE
 expect 0 large
 sql "UPDATE large SET id = 2"
 expect 0 large
-says 'map([.op, .after.id]) == [["u", 2]]'
+assert_records 'map([.op, .after.id]) == [["u", 2]]'
 proved "a change larger than max_allowed_packet, which is $(mariadb_do my -Ne 'SELECT @@max_allowed_packet') bytes"
 
 notes() { db-extract --url "mysql://app@127.0.0.1:$(cat my/port)/shop" --password file:password --table notes "$@"; }
@@ -103,5 +103,5 @@ with open(sys.argv[1], "r+b") as file:
 END
 cp before.state log.state
 expect 2 follow
-complains "a compressed transaction that does not unpack"
+assert_stderr "a compressed transaction that does not unpack"
 proved "one that is broken ends the run, and is not passed over"

@@ -7,7 +7,7 @@ uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
 judge() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
 
 postgres_up "$WORK/pg"
@@ -56,11 +56,11 @@ jq -es 'map(select(.op == "d")) | length > 0 and all(.after == null and (.before
 proved "PostgreSQL, its log: the same values as a snapshot"
 
 expect 2 db-extract --url "$PG" --password file:pg/port --table types
-complains "auth: password authentication failed"
+assert_stderr "auth: password authentication failed"
 expect 2 db-extract --url "$PG?sslmode=verify-full" --password file:password --table types
-complains "tls: .*UnknownIssuer"
+assert_stderr "tls: .*UnknownIssuer"
 expect 2 db-extract --url "${PG/127.0.0.1/localhost}?sslrootcert=$WORK/pg/tls/ca.crt" --password file:password --table types
-complains "tls: .*not valid for name"
+assert_stderr "tls: .*not valid for name"
 proved "a wrong password, an unknown authority, another name: told apart, status 2"
 
 mariadb_up "$WORK/my"
@@ -116,7 +116,7 @@ mariadb-binlog --no-defaults my/data/bin.00000* 2>/dev/null | grep -ai 'write_co
 proved "MariaDB, its log compressed: rows and statements as before"
 
 expect 2 db-extract --url "$MY" --password file:pg/port --table types
-complains "auth: Access denied"
+assert_stderr "auth: Access denied"
 expect 2 db-extract --url "$MY?sslmode=verify-full" --password file:password --table types
-complains "tls: .*UnknownIssuer"
+assert_stderr "tls: .*UnknownIssuer"
 proved "a wrong password, an unknown authority: told apart, status 2"

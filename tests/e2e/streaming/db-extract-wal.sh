@@ -7,7 +7,7 @@ uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
 
 postgres_up "$WORK/pg" max_slot_wal_keep_size=64MB min_wal_size=32MB max_wal_size=48MB
 PG=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
@@ -20,8 +20,8 @@ pg_now() { timeout 240 db-extract "${PG_WORDS[@]}" --until now "$@"; }
 
 pg "CREATE TABLE orders(id int PRIMARY KEY, amount int); INSERT INTO orders VALUES (1, 1); CREATE TABLE noise(t text)"
 expect 2 pg_now
-complains "no_publication: "
-complains "CREATE PUBLICATION orders FOR TABLE public.orders"
+assert_stderr "no_publication: "
+assert_stderr "CREATE PUBLICATION orders FOR TABLE public.orders"
 [ ! -e pg.state ] || fail "a state of nothing"
 pg "CREATE PUBLICATION orders FOR TABLE orders"
 expect 0 pg_now
@@ -43,10 +43,10 @@ by_document() {
   SHOP_URL=postgres://app@127.0.0.1:$(cat pg/port)/postgres timeout 240 db-extract --pipeline pipeline.yaml --step orders --state document.state --until now
 }
 expect 0 by_document
-says 'length == 1 and .[0].after == {id: 1, amount: 1}'
+assert_records 'length == 1 and .[0].after == {id: 1, amount: 1}'
 pg "UPDATE orders SET amount = 2"
 expect 0 by_document
-says 'length == 1 and .[0].op == "u" and .[0].after == {id: 1, amount: 2} and .[0].src.seq == 1'
+assert_records 'length == 1 and .[0].op == "u" and .[0].after == {id: 1, amount: 2} and .[0].src.seq == 1'
 pg "SELECT pg_drop_replication_slot('by_document')" >/dev/null
 proved "by a document: the rows that are there, then what changes"
 
@@ -59,7 +59,7 @@ within 30 let_go
 pg "INSERT INTO orders VALUES (2, 2)"
 within 10 grep -q '"id":2' pg.rows
 expect 3 pg_now
-complains "locked"
+assert_stderr "locked"
 kill -TERM "$pid"
 status=0
 wait "$pid" || status=$?
@@ -77,7 +77,7 @@ within 10 begun
 noise
 pg CHECKPOINT
 expect 1 pg_now --max-slot-bytes 1MiB
-complains "slot_bytes: .*still keeps"
+assert_stderr "slot_bytes: .*still keeps"
 echo 'COMMIT;' >&7
 exec 7>&-
 wait "$pid"
@@ -86,8 +86,8 @@ proved "a transaction that stays open and holds the log: the answer is no"
 pg "ALTER TABLE orders ADD COLUMN note text; INSERT INTO orders VALUES (3, 3, 'new')"
 cp pg.rows before
 expect 2 pg_now
-complains "schema_changed: new: note text"
-complains "accept-schema"
+assert_stderr "schema_changed: new: note text"
+assert_stderr "accept-schema"
 cmp pg.rows before || fail "rows of other columns were given"
 expect 0 pg_now --accept-schema
 jq -e 'select(.after.id == 3) | .after.note == "new"' <(tail -1 pg.rows) >/dev/null || fail "the new column is missing"
@@ -103,7 +103,7 @@ pg "TRUNCATE part_1"
 pg "TRUNCATE parts"
 expect 0 timeout 240 db-extract "${PARTS[@]}" --until now
 cp parts.rows "$OUT"
-says 'map(.op + " " + .src.table) == ["c parts", "c parts", "t public.part_1", "t parts"]'
+assert_records 'map(.op + " " + .src.table) == ["c parts", "c parts", "t public.part_1", "t parts"]'
 proved "a partition that is truncated is not the table"
 db-extract "${PARTS[@]}" >"$OUT" 2>"$ERR" &
 pid=$!
@@ -123,9 +123,9 @@ big() {
 }
 big | postgres_do pg
 expect 0 pg_now -v
-complains "= 75006 out"
+assert_stderr "= 75006 out"
 expect 0 pg_now -v
-complains "= 0 out"
+assert_stderr "= 0 out"
 jq -r 'select(.src.seq) | "\(.src.lsn) \(.src.seq)"' pg.rows | sort | uniq -d >twice
 [ ! -s twice ] || fail "given twice: $(head -1 twice)"
 proved "a transaction that is larger than a batch is given once"
@@ -135,7 +135,7 @@ pg "INSERT INTO orders VALUES (4)"
 expect 0 pg_now
 cp pg.state now && cp ahead pg.state && cp pg.rows now.rows
 expect 2 pg_now
-complains "wal_lost: .*ahead of the state"
+assert_stderr "wal_lost: .*ahead of the state"
 cp now pg.state && cp now.rows pg.rows
 proved "a state of yesterday: what the slot gave since is not passed over"
 
@@ -147,7 +147,7 @@ echo 'BEGIN; LOCK TABLE orders IN ACCESS EXCLUSIVE MODE;' >&7
 locked() { [ "$(pg "SELECT count(*) FROM pg_locks WHERE mode = 'AccessExclusiveLock' AND relation = 'orders'::regclass AND granted")" = 1 ]; }
 within 10 locked
 expect 3 db-extract --url "$PG" --table orders --timeout 300ms
-complains "deadline: "
+assert_stderr "deadline: "
 # For the server that run still waits: only a later one counts.
 since=$(pg "SELECT now()")
 db-extract --url "$PG" --table orders >"$OUT" 2>"$ERR" &
@@ -158,14 +158,14 @@ kill -TERM "$waiting"
 status=0
 wait "$waiting" || status=$?
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains "interrupted: "
+assert_stderr "interrupted: "
 exec 7>&-
 wait "$pid"
 proved "a server that does not answer is waited for until time is up or a signal comes"
 
 postgres_stop "$WORK/pg"
 expect 3 pg_now
-complains "network: .*refused"
+assert_stderr "network: .*refused"
 postgres_start "$WORK/pg"
 expect 0 pg_now
 proved "a server that is down is worth another try"
@@ -175,11 +175,11 @@ noise 100000
 lost() { pg CHECKPOINT && [ "$(pg "SELECT wal_status FROM pg_replication_slots")" = lost ]; }
 within 30 lost
 expect 2 pg_now
-complains "wal_lost: "
-complains "pg_drop_replication_slot"
+assert_stderr "wal_lost: "
+assert_stderr "pg_drop_replication_slot"
 pg "SELECT pg_drop_replication_slot('orders')" >/dev/null
 expect 2 pg_now
-complains "wal_lost: the slot is gone"
+assert_stderr "wal_lost: the slot is gone"
 rm pg.state
 expect 0 pg_now
 expect 0 db-extract --url "$PG" --table orders
@@ -187,7 +187,7 @@ cp "$OUT" table
 expect 0 python3 "$ROOT/tests/oracles/rows.py" replay pg.rows table
 rm pg.state
 expect 2 pg_now
-complains "slot_exists: "
+assert_stderr "slot_exists: "
 proved "a slot that is lost, dropped, or nobody's: status 2 at once, with the way out; the way out works"
 
 mariadb_up "$WORK/my"
@@ -212,7 +212,7 @@ proved "MariaDB: an idle table's place moves on with the log, from file to file"
 
 my "ALTER TABLE orders ADD COLUMN note text; INSERT INTO orders VALUES (3, 3, 'new')"
 expect 2 my_now
-complains "schema_changed: new: note text"
+assert_stderr "schema_changed: new: note text"
 expect 0 my_now --accept-schema
 my "UPDATE orders SET amount = 30 WHERE id = 3; DELETE FROM orders WHERE id = 1;
   START TRANSACTION; INSERT INTO orders VALUES (6, 6, 'a'); SAVEPOINT a; INSERT INTO orders VALUES (7, 7, ''); ROLLBACK TO a;
@@ -230,15 +230,15 @@ my "SET GLOBAL binlog_row_metadata = 'FULL'; CREATE TABLE places(id int PRIMARY 
 expect 0 places
 my "INSERT INTO places VALUES (1, 10, 20); ALTER TABLE places MODIFY b int AFTER id"
 expect 0 places
-says 'map(.after) == [{id: 1, a: 10, b: 20}]'
+assert_records 'map(.after) == [{id: 1, a: 10, b: 20}]'
 my "SET GLOBAL binlog_row_metadata = 'NO_LOG'; INSERT INTO places VALUES (2, 21, 11); ALTER TABLE places MODIFY b int AFTER a"
 expect 2 places
-complains "schema_changed: the columns are in another order"
+assert_stderr "schema_changed: the columns are in another order"
 proved "MariaDB, columns that changed places before their changes were read: found by name, or status 2"
 
 my "SET SESSION binlog_format = 'STATEMENT'; INSERT INTO orders VALUES (10, 10, '')"
 expect 2 my_now
-complains "a statement instead of the changed rows"
+assert_stderr "a statement instead of the changed rows"
 rm my.state
 expect 0 my_now
 proved "MariaDB: a statement in the log instead of rows is no change that is passed over"
@@ -250,14 +250,14 @@ expect 0 my_now
 grep -q '"id":11,' my.rows || fail "a row that was committed in one phase is missing"
 my "XA START 'c'; UPDATE orders SET amount = 12 WHERE id = 11; XA END 'c'; XA PREPARE 'c'; XA ROLLBACK 'c'"
 expect 2 my_now
-complains "an XA transaction changed the table"
+assert_stderr "an XA transaction changed the table"
 rm my.state
 expect 0 my_now
 proved "MariaDB: an XA transaction that may be rolled back is no change, and one of another table is none of ours"
 
 mariadb_stop "$WORK/my"
 expect 3 my_now
-complains "network: "
+assert_stderr "network: "
 mariadb_start "$WORK/my"
 expect 0 my_now
 my "FLUSH BINARY LOGS; INSERT INTO orders VALUES (5, 5, ''); FLUSH BINARY LOGS"
@@ -268,11 +268,11 @@ gone() {
 }
 within 20 gone
 expect 2 my_now
-complains "binlog_purged: "
-complains "remove the state"
+assert_stderr "binlog_purged: "
+assert_stderr "remove the state"
 rm my.state
 expect 0 my_now
 my "SET GLOBAL binlog_row_image = 'MINIMAL'"
 expect 2 my_now
-complains "SET GLOBAL binlog_row_image = 'FULL'"
+assert_stderr "SET GLOBAL binlog_row_image = 'FULL'"
 proved "MariaDB, a log that was purged or is not whole: status 2 at once, with the way out; the way out works"

@@ -11,7 +11,7 @@ PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 cd "$WORK"
-trap 'ended=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; postgres_down "$WORK/pg"; story_end $ended' EXIT
+trap 'ended=$?; kafka_down "$WORK/kafka"; redis_down "$WORK"; postgres_down "$WORK/pg"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 redis_up "$WORK"
 kafka_shared "$WORK/kafka" || fail "Kafka does not come up"
@@ -44,7 +44,7 @@ struck() {
   shift 2
   (export -f flow && exec setsid bash -c 'flow "$@"' flow "$name" "$@") >>"$name.out" 2>>"$name.err" &
   pid=$!
-  nap "$most"
+  random_sleep "$most"
   mapfile -t all < <(pgrep -s "$pid")
   if [ "${#all[@]}" -gt 0 ]; then
     victim=${all[RANDOM % ${#all[@]}]}
@@ -115,7 +115,7 @@ proved "record-clean, windows that stay open over batches, lake: $(wc -l <want) 
 # Whoever looks at the first rows takes none of them.
 expect 3 db-extract --url "$PG" --table orders --state look.state --into 'head -n 2'
 [ "$(wc -l <"$OUT")" = 2 ] || fail "head shows $(wc -l <"$OUT") rows"
-complains "left .* bytes unread"
+assert_stderr "left .* bytes unread"
 db-extract --url "$PG" --table orders --state piped.state | head -n 1 >"$OUT"
 [ ! -e piped.state ] || [ "$(jq .rows piped.state)" = 0 ] || fail "after | head the state has $(jq .rows piped.state) rows"
 expect 0 db-extract --url "$PG" --table orders --state look.state --into cat

@@ -9,7 +9,7 @@ uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; [ -z "${READER:-}" ] || kill "$READER" 2>/dev/null; kafka_down "$WORK/one"; story_end $status' EXIT
+trap 'status=$?; [ -z "${READER:-}" ] || kill "$READER" 2>/dev/null; kafka_down "$WORK/one"; end_test $status' EXIT
 kafka_shared "$WORK/one" || fail "Kafka does not start"
 kafka_topic V 3
 kafka_topic P 1
@@ -21,7 +21,7 @@ agg() {
 }
 put '{"at":"2026-05-04T08:10:00Z","n":1}' '{"at":"2026-05-04T12:00:00Z","n":2}'
 expect 0 agg
-complains 'V/1, V/2'
+assert_stderr 'V/1, V/2'
 sums() { kcat -C -e -q -b "$KAFKA" -t P | jq -c .sum_n; }
 # A run may be over before it knows who is silent; the next one knows.
 for _ in $(seq 20); do
@@ -37,10 +37,10 @@ for group in hours copy; do
 done
 before=$(kcat -C -e -q -b "$KAFKA" -t P | wc -l)
 expect 2 agg --idle 1ms
-complains 'its offsets are gone'
+assert_stderr 'its offsets are gone'
 [ "$(kcat -C -e -q -b "$KAFKA" -t P | wc -l)" = "$before" ] || fail "windows were written again"
 expect 0 kafka-relay --brokers "$KAFKA" --from topic:V --to topic:P --group copy --until end
-complains 'starts over'
+assert_stderr 'starts over'
 proved "a group whose offsets are gone does not begin again in silence"
 
 expect 0 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
@@ -48,7 +48,7 @@ kafka_tool TopicCommand --delete --topic V >/dev/null 2>&1
 until kafka_topic V 3 2>/dev/null; do sleep 0.2; done
 put '{"at":"2026-05-05T08:10:00Z","n":4}'
 expect 2 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
-complains 'created again'
+assert_stderr 'created again'
 proved "a topic that was created again is not taken for the old one"
 
 "${KAFKA_JAVA[@]}" org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$KAFKA" --topic V --group new \

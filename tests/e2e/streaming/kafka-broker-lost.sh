@@ -6,7 +6,7 @@
 uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; end_relays; kafka_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; end_relays; kafka_down "$WORK"; end_test $status' EXIT
 pids=()
 end_relays() {
   [ "$status" = 0 ] || tail -n 3 "$WORK"/*.log | cut -c1-300

@@ -6,7 +6,7 @@
 uses oracles kafka
 { need_kafka && need python3=python3; } || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; kafka_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK"; end_test $status' EXIT
 kafka_up "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 for topic in A B C; do kafka_topic "$topic" 1; done
@@ -19,8 +19,8 @@ all() { relay --until end --from "topic:$1" "${@:2}"; }
 
 python3 "$ROOT/tests/oracles/messages.py" 3000 lines printed
 expect 0 relay --to topic:A -v <lines
-complains "3000 in = 3000 out + 0 rejected"
-complains "to A/0: 3000 messages, offsets 0 to 2999"
+assert_stderr "3000 in = 3000 out + 0 rejected"
+assert_stderr "to A/0: 3000 messages, offsets 0 to 2999"
 kc -C -t A -e -f '%K:%k|%S:%s|%h;' | cmp - printed || fail "kcat reads something else than was written"
 proved "keys, values and headers of any bytes: kcat reads what kafka-relay wrote"
 
@@ -33,7 +33,7 @@ proved "lines and topics: a message goes through both unchanged, with its time a
 
 kc -C -t A -e -J >kcat.lines
 expect 0 relay --kcat --to topic:B -v <kcat.lines
-complains "3000 in = 3000 out + 0 rejected"
+assert_stderr "3000 in = 3000 out + 0 rejected"
 kc -C -t B -o 3000 -e -f '%K:%k|%S:%s|%h;' | cmp - printed || fail "kcat's own lines come back otherwise"
 proved "what kcat -J writes is read back byte for byte"
 
@@ -42,22 +42,22 @@ printf '\xff\x00k:\xfe\xfdv\n' | kc -P -t K -p 0 -K : -H h=1 -H h=2
 printf 'gone:\n' | kc -P -t K -p 0 -K : -Z
 printf 'k:{"a":1.50}\n' | kc -P -t K -p 0 -K :
 all K >"$OUT"
-says 'length == 3'
-says '.[0] | .key_b64 == "/wBr" and .value_b64 == "/v12" and .headers == [["h","1"],["h","2"]]'
-says '.[1] | .key == "gone" and has("value") and .value == null'
+assert_records 'length == 3'
+assert_records '.[0] | .key_b64 == "/wBr" and .value_b64 == "/v12" and .headers == [["h","1"],["h","2"]]'
+assert_records '.[1] | .key == "gone" and has("value") and .value == null'
 grep -q '"value":{"a":1.50}}$' "$OUT" || fail "the value's bytes changed"
 proved "binary keys, tombstones and headers that stand twice, as kcat wrote them"
 
 new() { expect 0 relay --from topic:K --until end --state come; }
 new
-says 'length == 3'
+assert_records 'length == 3'
 cp come before
 echo k:4 | kc -P -t K -p 1 -K :
 new
-says 'length == 1 and .[0].value == 4'
+assert_records 'length == 1 and .[0].value == 4'
 cp before come
 new
-says 'length == 1 and .[0].value == 4'
+assert_records 'length == 1 and .[0].value == 4'
 new
 [ ! -s "$OUT" ] || fail "what was read comes again"
 proved "with a file of its own a run begins where the last one ended, and again there once the file is put back"
@@ -84,32 +84,32 @@ proved "partitioners choose as librdkafka's and the Java client's do"
 } >poison
 lines=$(wc -l <poison)
 expect 0 relay --raw --key id --to topic:M --reject rejected -v <poison
-complains "$lines in = 5 out + $((lines - 5)) rejected"
+assert_stderr "$lines in = 5 out + $((lines - 5)) rejected"
 [ "$(jq -s length rejected)" = $((lines - 5)) ] || fail "not every rejected line is in the file"
 jq -se 'any(.error | contains("bytes are more than --max-bytes")) and all(.error != "") and ([.[].line] == (map(.line) | sort))' rejected >/dev/null ||
   fail "a line is put aside without its reason"
 expect 0 relay --raw --key id --to topic:M --reject topic:D -v <poison
 [ "$(all D | jq -se 'map(select(.headers[0][0] == "error")) | length')" = $((lines - 5)) ] || fail "the topic of rejects lacks some"
 expect 2 relay --raw --key id --to topic:M -v <poison
-complains "1 in = 1 out + 0 rejected"
-complains "line 2: value: column 1: not an object"
+assert_stderr "1 in = 1 out + 0 rejected"
+assert_stderr "line 2: value: column 1: not an object"
 proved "poison ends aside with its reason, in a file or a topic; the counts add up"
 
 head -c 3000000 /dev/zero | tr '\0' x >large
 { printf '{"record":"message","value_text":"' && cat large && printf '"}\n'; } >large.message
 expect 0 relay --to topic:M --reject topic:D -v <large.message
-complains "1 in = 0 out + 1 rejected"
+assert_stderr "1 in = 0 out + 1 rejected"
 proved "a message too large for any topic ends aside in one, its beginning at least"
 expect 2 relay --raw --max-bytes 5MiB --to topic:M <large
-complains "too_large"
-complains "message.max.bytes"
+assert_stderr "too_large"
+assert_stderr "message.max.bytes"
 proved "a message the brokers do not take is told with the setting to change"
 
 expect 0 relay --raw --from topic:K --until end --reject raw.rejected
 [ "$(jq -s length raw.rejected)" = 1 ] || fail "the tombstone is not put aside"
 jq -se '.[0].row.key == "gone"' raw.rejected >/dev/null || fail "the tombstone is not put aside whole"
 expect 2 relay --raw --from topic:K --until end
-complains "a tombstone has no line"
+assert_stderr "a tombstone has no line"
 proved "a tombstone that no line can hold is put aside as the message it is"
 
 # Two read from the latest on, one of them in a group, while the topic gets a second partition.
@@ -127,10 +127,10 @@ kill "${pids[@]}"
 proved "a partition that is added while a run reads is read from its first message on"
 
 expect 2 relay --from topic:nope
-complains "no_such_topic"
+assert_stderr "no_such_topic"
 expect 3 relay --from topic:K --timeout 5s
-complains "deadline"
+assert_stderr "deadline"
 kafka_kill "$WORK" 1
 expect 3 relay --from topic:K --timeout 5s
-complains "network: .*connection refused"
+assert_stderr "network: .*connection refused"
 proved "no topic is status 2, no time and no broker are status 3"

@@ -8,7 +8,7 @@ uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kafka_down "$WORK/one"; kafka_down "$WORK/three"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/one"; kafka_down "$WORK/three"; end_test $status' EXIT
 kafka_up "$WORK/one" 1 || fail "Kafka does not start"
 kafka_topic V 3
 
@@ -25,32 +25,32 @@ theirs() {
 ours() { jq -r 'select(.committed != null) | [.partition, .committed, .end, .lag] | join(" ")' "$OUT" | sort | xargs; }
 
 expect 2 lag --group g
-says '.[-1].error == "no_such_group"'
+assert_records '.[-1].error == "no_such_group"'
 expect 2 lag --group g --topic nowhere
-says '.[-1].error == "no_such_topic"'
+assert_records '.[-1].error == "no_such_topic"'
 rows 100 0
 rows 10 1
 catch_up
 expect 0 lag --group g --max 0
-says 'map(select(.partition < 2).state) == ["caught_up","caught_up"]'
-says 'map(select(.partition < 2) | .lag) == [0,0]'
+assert_records 'map(select(.partition < 2).state) == ["caught_up","caught_up"]'
+assert_records 'map(select(.partition < 2) | .lag) == [0,0]'
 rows 7 0
 rows 3 1
 expect 0 lag --group g
-says 'map(select(.partition < 2) | [.state, .lag]) == [["behind",7],["behind",3]]'
-says 'map(select(.partition < 2) | .age_ms >= 0 and .age_ms < 60000) | all'
+assert_records 'map(select(.partition < 2) | [.state, .lag]) == [["behind",7],["behind",3]]'
+assert_records 'map(select(.partition < 2) | .age_ms >= 0 and .age_ms < 60000) | all'
 [ "$(theirs)" = "$(ours)" ] || fail "Kafka says $(theirs), kafka-lag $(ours)"
 proved "lag is what Kafka's own command says, and what waits has an age"
 
 expect 0 lag --group g --max 10
 expect 1 lag --group g --max 9
-complains "group g is 10 messages behind, more than 9"
+assert_stderr "group g is 10 messages behind, more than 9"
 sleep 1.2
 expect 1 lag --group g --max-age 1s
-complains "the oldest unread message of group g is"
+assert_stderr "the oldest unread message of group g is"
 expect 0 lag --group g --max-age 1h --freshness 1h
 expect 1 lag --group g --freshness 1s
-complains "the newest message of V is"
+assert_stderr "the newest message of V is"
 started=$(date +%s%3N)
 expect 1 lag --group g --max 9 --for 1500ms
 [ $(($(date +%s%3N) - started)) -ge 1500 ] || fail "it did not wait for the time of the limit"
@@ -65,7 +65,7 @@ rows 1 0
 { within 60 grep -q '"lag":1\b' "$OUT" && rows 20 0; } &
 helper=$!
 expect 1 lag --group g --watch 200ms --max 15
-says 'map(.lag // 0) | (any(. == 1)) and max >= 16'
+assert_records 'map(.lag // 0) | (any(. == 1)) and max >= 16'
 wait "$helper"
 catch_up
 # Before it runs the file still has what the last one said.
@@ -91,29 +91,29 @@ printf '{"n":1}\n{"n":2}\n' >&7
 transaction() { [ "$(kcat -b "$KAFKA" -C -t V -p 2 -o 5 -e -q -X isolation.level=read_uncommitted | wc -l)" = 2 ]; }
 within 40 transaction
 expect 0 lag --group g --max 0
-says 'map(select(.partition == 2)) | .[0].state == "caught_up" and .[0].end == 5'
+assert_records 'map(select(.partition == 2)) | .[0].state == "caught_up" and .[0].end == 5'
 { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
 exec 7>&-
 relay --to topic:V --raw --eos --txn-id broken </dev/null
 expect 0 lag --group g --max 0
-says 'map(select(.partition == 2)) | .[0] | .state == "caught_up" and .lag == 0 and .committed == 5 and .end >= 8'
+assert_records 'map(select(.partition == 2)) | .[0] | .state == "caught_up" and .lag == 0 and .committed == 5 and .end >= 8'
 [[ "$(theirs)" = *"2 5 "*" 3"* ]] || fail "Kafka's own command counts what was aborted: $(theirs)"
 printf '{"n":3}\n' | relay --to topic:V --raw --eos --txn-id broken --partitioner 2
 expect 1 lag --group g --max 0
-says 'map(select(.partition == 2)) | .[0] | .state == "behind" and .lag >= 4 and .age_ms != null'
+assert_records 'map(select(.partition == 2)) | .[0] | .state == "behind" and .lag >= 4 and .age_ms != null'
 catch_up
 expect 0 lag --group g --max 0
 proved "an open transaction, an aborted one and markers at the end are no lag; a message behind them is"
 
 expect 0 lag --group marked
-says 'map(select(.partition == 2)) | .[0] | .state == "uncommitted" and .committed == null and .lag == null and .age_ms != null'
+assert_records 'map(select(.partition == 2)) | .[0] | .state == "uncommitted" and .committed == null and .lag == null and .age_ms != null'
 expect 1 lag --group marked --max 3
 rows 20 0
 printf '{"partitions":[{"topic":"V","partition":0,"offset":130}],"version":1}' >delete.json
 kafka_tool DeleteRecordsCommand --offset-json-file delete.json >/dev/null
 expect 1 lag --group g
-says 'map(select(.partition == 0)) | .[0] | .state == "expired" and .begin == 130'
-complains "were deleted before group g read them"
+assert_records 'map(select(.partition == 0)) | .[0] | .state == "expired" and .begin == 130'
+assert_stderr "were deleted before group g read them"
 proved "a partition without an offset is told apart, and messages deleted unread are a no"
 
 kafka_topic P 1
@@ -128,15 +128,15 @@ watch: {lag_max: 2, lag_for: 500ms}
 END
 relay --from topic:V --to - --raw --group shop.m --from-offset earliest --until 1 >/dev/null
 expect 1 kafka-lag --pipeline pipeline.yaml
-complains "group shop.m is"
+assert_stderr "group shop.m is"
 expect 0 kafka-lag --pipeline pipeline.yaml --max 1000
 expect 1 lag --all
-says 'map(.group) | unique == ["g","marked","shop.m"]'
+assert_records 'map(.group) | unique == ["g","marked","shop.m"]'
 proved "groups and limits come from the pipeline document"
 
 kafka_kill "$WORK/one" 1
 expect 3 lag --group g --timeout 3s
-says '.[-1].error == "network"'
+assert_records '.[-1].error == "network"'
 
 KAFKA_OPTIONS='offsets.topic.replication.factor=1'
 kafka_up "$WORK/three" 3 || fail "Kafka does not start"
@@ -147,7 +147,7 @@ expect 0 lag --group g --max 0
 coordinator=$(kafka_coordinator)
 kafka_kill "$WORK/three" "$coordinator"
 expect 3 lag --group g --timeout 5s
-says '.[-1].error == "network"'
+assert_records '.[-1].error == "network"'
 kafka_start "$WORK/three" "$coordinator"
 within 60 kafka_ready 3
 back() { lag --group g --max 0 --timeout 5s >"$OUT" 2>"$ERR"; }

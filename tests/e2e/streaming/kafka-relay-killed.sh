@@ -9,7 +9,7 @@ PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 MESSAGES=200000
-trap 'status=$?; kafka_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK"; end_test $status' EXIT
 kafka_up "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 for topic in V X Y; do kafka_topic "$topic" 4; done
@@ -49,7 +49,7 @@ for round in $(seq "$ROUNDS"); do
   begun "${EXACTLY[@]}" --rate 30000/s
   # Every third is killed at once, the others when some of their work is done.
   [ $((round % 3)) = 0 ] || within 30 eval '[ "$(count "W$lap")" -gt "$come" ]'
-  nap 400
+  random_sleep 400
   kill_it
   come=$(count "W$lap")
   if [ "$come" -gt $((MESSAGES * 2 / 3)) ]; then
@@ -60,12 +60,12 @@ done
 lap_ends
 proved "killed $ROUNDS times, in $lap laps: every message is in W once"
 expect 0 relay "${EXACTLY[@]}" -v
-complains "0 in = 0 out"
+assert_stderr "0 in = 0 out"
 proved "a run after the last one moves nothing"
 
 for _ in 1 2 3; do
   begun --raw --from topic:V --group print --until end --rate 100000/s --commit-every 50ms
-  nap 900
+  random_sleep 900
   kill_it
   # What comes next begins a line of its own.
   echo >>killed.out
@@ -82,7 +82,7 @@ within 60 test -s killed.out
 kafka-relay --brokers "$KAFKA" --raw --from topic:V --group share --until end >shared.out 2>"$ERR" &
 other=$!
 within 60 test -s shared.out
-nap 900
+random_sleep 900
 kill_it
 echo >>killed.out
 wait "$other" || fail "the one that lives answers $?"
@@ -92,7 +92,7 @@ proved "--until end is the end of what the group reads: what a dead member had i
 
 for _ in 1 2 3; do
   begun --raw --key id --to topic:X --eos --txn-id whole --rate 100000/s <rows
-  nap 900
+  random_sleep 900
   kill_it
   [ "$(count X)" = 0 ] || fail "a part of a killed input can be seen"
 done
@@ -111,7 +111,7 @@ status=0
 wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, for an input that was cut"
-complains partial
+assert_stderr partial
 proved "without transactions a run that was cut says that a part is there"
 
 # The broker goes while messages are under way, and then somebody asks for the end.
@@ -148,5 +148,5 @@ status=0
 wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, for a message that is lost"
-complains partial
+assert_stderr partial
 proved "a message that is lost ends a run that sends few"

@@ -9,7 +9,7 @@ need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 MESSAGES=20000
 zombie=
-trap 'status=$?; [ -z "$zombie" ] || kill -KILL "$zombie" 2>/dev/null || true; kafka_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; [ -z "$zombie" ] || kill -KILL "$zombie" 2>/dev/null || true; kafka_down "$WORK"; end_test $status' EXIT
 kafka_shared "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 for topic in V Z; do kafka_topic "$topic" 4; done
@@ -33,7 +33,7 @@ proved "a relay that its group fences goes on if no other run has its transactio
 kill -STOP "$zombie"
 echo '{"id":0}' | relay --raw --key id --to topic:V
 expect 0 relay "${copy[@]}" --until end -v
-complains "1 in = 1 out"
+assert_stderr "1 in = 1 out"
 kill -CONT "$zombie"
 # The second run has left the group in order: what tells the zombie is its next message.
 echo '{"id":-1}' | relay --raw --key id --to topic:V

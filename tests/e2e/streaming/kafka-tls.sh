@@ -7,7 +7,7 @@
 uses oracles kafka
 { need_kafka && need openssl=openssl jq=jq; } || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; kafka_down "$WORK/kafka"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; end_test $status' EXIT
 cd "$WORK"
 
 # authority NAME, certificate NAME SUBJECT-ALTERNATIVE-NAME: Kafka wants key and certificate in one file.
@@ -25,7 +25,7 @@ authority stranger
 certificate here IP:127.0.0.1
 certificate elsewhere DNS:elsewhere.example
 
-KAFKA_TAKEN=()
+KAFKA_USED_PORTS=()
 kafka_port && HERE=127.0.0.1:$KAFKA_PORT
 kafka_port && ELSEWHERE=127.0.0.1:$KAFKA_PORT
 KAFKA_LISTENERS="HERE:SASL_SSL:${HERE#*:} ELSEWHERE:SASL_SSL:${ELSEWHERE#*:}"
@@ -69,18 +69,18 @@ proved "kafka-topics makes the topics over TLS, known by SCRAM from a variable"
 
 jq -nc 'range(1000) | {ts: todate, country: "c\(. % 10)"}' >rows
 expect 0 kafka-relay "${PLAIN[@]}" --raw --key country --to topic:V -v <rows
-complains "1000 in = 1000 out"
+assert_stderr "1000 in = 1000 out"
 expect 0 kafka-relay --pipeline pipeline.yaml --raw --from topic:V --group copy --until end
 sort "$OUT" | cmp - <(sort rows) || fail "other rows come out than went in"
 kafka_topic W 2
 expect 0 kafka-relay "${PLAIN[@]}" --from topic:V --to topic:W --group w --eos --txn-id w --until end -v
-complains "1000 in = 1000 out"
+assert_stderr "1000 in = 1000 out"
 proved "kafka-relay writes, reads and copies exactly once, by a password from a file and from a variable"
 
 expect 0 stream-agg --pipeline pipeline.yaml --step minutes --kafka --until end --at-eof flush -v
-complains "1000 in = 1000 aggregated"
+assert_stderr "1000 in = 1000 aggregated"
 expect 0 kafka-relay "${PLAIN[@]}" --raw --from topic:P --until end
-says '(map(.n) | add) == 1000'
+assert_records '(map(.n) | add) == 1000'
 expect 0 kafka-lag --pipeline pipeline.yaml --step minutes --max 0
 expect 0 kafka-lag "${PLAIN[@]}" --group copy --topic V --max 0
 expect 0 lake-sink --in topic:P --url "file:$WORK/lake" --brokers "$HERE" --security env:SCRAM --until end
@@ -91,7 +91,7 @@ refused() {
   local status=$1 word=$2
   shift 2
   expect "$status" "$@"
-  complains "$word"
+  assert_stderr "$word"
   ! grep -q 'secret' "$ERR" || fail "a message says the password"
 }
 reading() { kafka-relay --raw --from topic:V --until end "$@"; }

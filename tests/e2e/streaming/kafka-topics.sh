@@ -8,7 +8,7 @@ uses oracles kafka
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kafka_down "$WORK/kafka"; kafka_down "$WORK/guarded"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; kafka_down "$WORK/guarded"; end_test $status' EXIT
 kafka_up "$WORK/kafka" 3 || fail "Kafka does not start"
 
 # document TOPICS: a pipeline with these topics.
@@ -32,13 +32,13 @@ there() { kafka_tool TopicCommand --list | grep -v '^__consumer\|^__trans\|^__sh
 
 document '{V: {partitions: 4, replicas: 3, config: {retention.ms: "604800000"}}, P: {config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics check
-says 'map(select(.status == "fail" and .check == "topic")) | length == 5'
+assert_records 'map(select(.status == "fail" and .check == "topic")) | length == 5'
 expect 1 topics plan
-says 'map(select(.record == "change" and .action == "create")) | map(.target) == ["L","P","V","V.reject","shop.m.parts"]'
-says '.[2].diff | contains("+partitions: 4\n+replicas: 3\n+retention.ms: 604800000\n")'
+assert_records 'map(select(.record == "change" and .action == "create")) | map(.target) == ["L","P","V","V.reject","shop.m.parts"]'
+assert_records '.[2].diff | contains("+partitions: 4\n+replicas: 3\n+retention.ms: 604800000\n")'
 [ "$(there)" = "" ] || fail "a plan made something: $(there)"
 expect 0 topics apply
-says 'map(.action) == ["create","create","create","create","create"]'
+assert_records 'map(.action) == ["create","create","create","create","create"]'
 [ "$(there)" = "L P V V.reject __bareplane-topics shop.m.parts" ] || fail "there is: $(there)"
 said_by_kafka V "PartitionCount: 4	ReplicationFactor: 3"
 said_by_kafka V "retention.ms=604800000"
@@ -46,16 +46,16 @@ said_by_kafka V.reject "PartitionCount: 1	ReplicationFactor: 3"
 said_by_kafka shop.m.parts "PartitionCount: 4	ReplicationFactor: 3"
 said_by_kafka shop.m.parts retention.ms=-1
 expect 0 topics apply
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 topics plan
 expect 0 topics check
-says 'all(.status == "pass")'
+assert_records 'all(.status == "pass")'
 proved "every topic is made, rejects, late rows and state as well, and a second apply makes nothing; Kafka's own command sees the same"
 
 document '{V: {partitions: 4, replicas: 3, config: {retention.ms: "604800000"}}, P: {config: {cleanup.policy: compact}},
   L: {config: {cleanup.policy: "compact, delete", min.cleanable.dirty.ratio: "0.50"}}}'
 expect 0 topics apply
-says 'length == 1'
+assert_records 'length == 1'
 expect 0 topics plan
 expect 0 topics check
 expect 0 topics undo
@@ -65,59 +65,59 @@ proved "a setting that brokers write otherwise than the document is the same, an
 
 kafka_tool ConfigCommand --alter --entity-type topics --entity-name V --add-config retention.ms=1000,segment.ms=60000 >/dev/null
 expect 1 topics check
-says 'map(select(.status == "fail")) == [.[] | select(.target == "V" and .check == "config" and .current == "retention.ms: 1000")]'
+assert_records 'map(select(.status == "fail")) == [.[] | select(.target == "V" and .check == "config" and .current == "retention.ms: 1000")]'
 expect 0 topics apply
-says 'length == 1 and (.[0].diff | contains("-retention.ms: 1000\n") and contains("+retention.ms: 604800000\n"))'
+assert_records 'length == 1 and (.[0].diff | contains("-retention.ms: 1000\n") and contains("+retention.ms: 604800000\n"))'
 said_by_kafka V segment.ms=60000
 expect 0 topics undo
-says 'length == 1 and (.[0].diff | contains("+retention.ms: 1000\n"))'
+assert_records 'length == 1 and (.[0].diff | contains("+retention.ms: 1000\n"))'
 expect 2 topics undo
-complains "nothing to undo"
+assert_stderr "nothing to undo"
 expect 0 topics apply
 kafka_tool ConfigCommand --alter --entity-type topics --entity-name V --add-config retention.ms=2000 >/dev/null
 expect 1 topics undo
-says '.[0].error == "changed_since"'
+assert_records '.[0].error == "changed_since"'
 expect 0 topics apply
 proved "drift is found and mended, what others set stays, and undo puts back what nobody has changed since"
 
 document '{V: {partitions: 2, replicas: 2}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics plan
-says 'map(select(.record == "step" and (.step | endswith(" V"))) | .error) == ["partition_decrease","replicas_change"]'
+assert_records 'map(select(.record == "step" and (.step | endswith(" V"))) | .error) == ["partition_decrease","replicas_change"]'
 expect 1 topics apply
-says 'map(select(.record == "finding" and .status == "fail") | .target) == ["V","V"]'
-complains "topic V: it has 4 partitions, and Kafka cannot remove any"
-complains "kafka-reassign-partitions.sh"
+assert_records 'map(select(.record == "finding" and .status == "fail") | .target) == ["V","V"]'
+assert_stderr "topic V: it has 4 partitions, and Kafka cannot remove any"
+assert_stderr "kafka-reassign-partitions.sh"
 said_by_kafka P "PartitionCount: 1"
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics apply
-says 'map(.error) == ["partition_increase"]'
-complains "keys would move"
+assert_records 'map(.error) == ["partition_increase"]'
+assert_stderr "keys would move"
 said_by_kafka V "retention.ms=604800000"
 expect 0 topics apply --allow-partition-increase
 said_by_kafka P "PartitionCount: 3"
 [[ "$(described V)" != *retention.ms* ]] || fail "a setting the document dropped is still there"
 expect 1 topics undo
-says 'map(select(.record == "step") | .error) == ["partition_decrease"]'
+assert_records 'map(select(.record == "step") | .error) == ["partition_decrease"]'
 said_by_kafka V "retention.ms=604800000"
 proved "partitions never become fewer, become more only if told, and replicas stay; a setting that was dropped is given back"
 
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}, X: {}, Y: {}, Z: {replicas: 4}}'
 expect 3 topics apply
-says 'map(.error) == ["not_enough_brokers"]'
+assert_records 'map(.error) == ["not_enough_brokers"]'
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}, X: {}, Y: {}}'
 expect 0 topics apply
 echo row | kcat -P -b "$KAFKA" -t Y
 kafka_topic foreign 1
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 0 topics apply
-says 'map([.target, .check, .status]) == [["X","left-over","warn"],["Y","left-over","warn"]]'
+assert_records 'map([.target, .check, .status]) == [["X","left-over","warn"],["Y","left-over","warn"]]'
 expect 1 topics check
-says 'map(select(.check == "left-over") | .target) == ["X","Y"]'
+assert_records 'map(select(.check == "left-over") | .target) == ["X","Y"]'
 expect 1 topics apply --prune
-says '.[0].error == "not_empty"'
+assert_records '.[0].error == "not_empty"'
 [ "$(there)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
 expect 0 topics apply --prune --prune-messages
-says 'map(.action) == ["delete","delete"]'
+assert_records 'map(.action) == ["delete","delete"]'
 [ "$(there)" = "L P V V.reject __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
 expect 0 topics undo
 [ "$(there)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
@@ -128,7 +128,7 @@ document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.
 expect 0 topics apply
 echo row | kcat -P -b "$KAFKA" -t Y
 expect 1 topics undo
-says 'map(.error // .action) == ["delete","not_empty"]'
+assert_records 'map(.error // .action) == ["delete","not_empty"]'
 [ "$(there)" = "L P V V.reject Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
 proved "undo deletes a topic it made only while it is empty"
 
@@ -147,7 +147,7 @@ halfway=0 made=0
 for _ in $(seq "${KILLS:-6}"); do
   kafka-topics apply --pipeline pipeline.yaml --prune --prune-messages >"$OUT" 2>"$ERR" &
   pid=$!
-  stopped_when "$pid" made_more || true
+  pause_when "$pid" made_more || true
   kill -KILL "$pid" 2>/dev/null || true
   wait "$pid" 2>/dev/null || true
   made=$(ours)
@@ -158,14 +158,14 @@ done
 expect 0 topics apply --prune --prune-messages
 within 10 made_all
 expect 0 topics apply
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 topics undo
 within 10 none_left
 proved "killed $halfway times halfway: the next apply makes the rest, and undo takes all of it back"
 
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: nonsense}}, L: {}}'
 expect 2 topics apply
-complains "changing topic P"
+assert_stderr "changing topic P"
 proved "what the brokers do not know is status 2, and names the topic"
 
 kafka_kill "$WORK/kafka" 2 3
@@ -195,14 +195,14 @@ expect 2 topics plan --timeout 20s
 ! grep -q wrong "$ERR" || fail "the password is in a message"
 secrets annspassword
 expect 2 topics plan --timeout 20s
-complains "authorization failed"
+assert_stderr "authorization failed"
 for topic in __bareplane-topics V P L V.reject shop.m.parts; do
   kafka_tool AclCommand --add --allow-principal User:ann --operation Describe --operation DescribeConfigs --topic "$topic" >/dev/null
 done
 may_plan() { local status=0; topics plan >"$OUT" 2>"$ERR" || status=$?; [ "$status" = 1 ]; }
 within 15 may_plan
 expect 2 topics apply
-complains "authorization failed"
+assert_stderr "authorization failed"
 kafka_tool AclCommand --add --allow-principal User:ann --operation All --topic '*' >/dev/null
 may_apply() { topics apply >"$OUT" 2>"$ERR"; }
 within 15 may_apply

@@ -8,7 +8,7 @@ need_moto || skip "moto is missing"
 need_sqlglot || skip "sqlglot is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; s3_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 s3_up "$WORK"
 s3_bucket lake
 
@@ -20,7 +20,7 @@ for url in file:lake s3://lake/place; do
   expect 0 sink "$url" rows
   expect 0 sink "$url" last --append
   expect 0 lake-sink -v --check --url "$url"
-  complains "2 commits, 24 files, 24 rows; 0 problems"
+  assert_stderr "2 commits, 24 files, 24 rows; 0 problems"
 done
 proved "an intact lake is one, in a folder and in S3"
 
@@ -69,7 +69,7 @@ END
 proved "the statements are Hive's, and name all folders with their hostile names, or have Hive find them"
 for topic in a.b A-b; do echo '{"n":1}' | lake-sink --url file:alike --topic "$topic" --partition topic >/dev/null; done
 expect 2 lake-query ddl --lake file:alike
-complains "several topics would be the table a_b"
+assert_stderr "several topics would be the table a_b"
 expect 0 lake-query ddl --lake file:alike --table a.b
 grep -q "topic=a.b" "$OUT" || fail "it is another's table: $(cat "$OUT")"
 proved "topics whose tables would have one name are not made one"

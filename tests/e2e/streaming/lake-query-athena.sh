@@ -7,7 +7,7 @@ uses oracles s3
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; s3_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 s3_up "$WORK"
 s3_bucket answers
 
@@ -17,9 +17,9 @@ curl -sf "$S3/moto-api/static/athena/query-results" -H 'content-type: applicatio
   "column_info": [{"Name": "country", "Type": "varchar"}, {"Name": "n", "Type": "bigint"}]}]}'
 expect 0 ask --database lakedb --output s3://answers/ --param country=SE --sql 'SELECT country, count(*) AS n FROM p WHERE country = $country GROUP BY country'
 printf '{"country":"SE","n":9007199254740993}\n{"country":null,"n":1}\n' | cmp - "$OUT" || fail "other rows"
-complains "Athena scanned 0 bytes"
+assert_stderr "Athena scanned 0 bytes"
 expect 1 ask --sql 'SELECT 1 AS nothing'
-complains "no rows"
+assert_stderr "no rows"
 proved "moto's rows come as they are, and none is status 1"
 
 # From here on it misbehaves.
@@ -27,11 +27,11 @@ port=$(free_port)
 export AWS_ENDPOINT_URL_ATHENA=http://127.0.0.1:$port
 "$MOTO" "$ROOT/tests/oracles/athena.py" "$port" >asked 2>asked.err &
 echo $! >faults.pid
-s3_answers "$AWS_ENDPOINT_URL_ATHENA"
+s3_wait "$AWS_ENDPOINT_URL_ATHENA"
 expect 0 ask --database lakedb --workgroup reports --output s3://answers/x/ --param a=1.50 --param "b=it's" --sql "SELECT 'pages' WHERE 1 = \$a AND 'x' = \$b AND 2 = \$a"
-says 'length == 2500 and .[1].country == null and .[2].country == "" and (.[2499] | .at == "2026-01-31T12:00:00Z" and .ok)'
+assert_records 'length == 2500 and .[1].country == null and .[2].country == "" and (.[2499] | .at == "2026-01-31T12:00:00Z" and .ok)'
 grep -q '"n":9007199254743491,"total":2499.50,' "$OUT" || fail "digits are lost: $(tail -1 "$OUT")"
-complains "Athena scanned 12345 bytes"
+assert_stderr "Athena scanned 12345 bytes"
 sed -n 's/^started //p' asked | jq -e '.QueryString == "SELECT '\''pages'\'' WHERE 1 = ? AND '\''x'\'' = ? AND 2 = ?"
   and .ExecutionParameters == ["1.50", "'\''it'\'''\''s'\''", "1.50"] and .WorkGroup == "reports" and .QueryExecutionContext.Database == "lakedb"' >asked.ok || fail "asked was $(cat asked)"
 proved "2500 rows in three pages, each once, and values apart from the text"
@@ -39,15 +39,15 @@ expect 0 ask --sql "SELECT 'lost'"
 [ "$(grep -c "^started.*'lost'" asked) $(grep -c "^known.*'lost'" asked)" = "1 1" ] || fail "it was started twice"
 proved "a start whose answer is lost starts nothing twice"
 expect 2 ask --sql "SELECT 'wrong'"
-complains "Column 'x' cannot be resolved"
+assert_stderr "Column 'x' cannot be resolved"
 expect 3 ask --sql "SELECT 'passing'"
 expect 2 ask --sql "SELECT 'denied'"
-complains AccessDeniedException
+assert_stderr AccessDeniedException
 expect 2 ask --sql "DROP TABLE p"
 ! grep -q "DROP" asked || fail "Athena was asked to drop a table"
 expect 3 ask --timeout 5s --sql "SELECT 'forever'"
-complains "deadline"
-complains "was asked to stop"
+assert_stderr "deadline"
+assert_stderr "was asked to stop"
 grep -q '^stopped' asked || fail "it runs on"
 : >asked
 lake-query --athena --sql "SELECT 'forever' AS again" >"$OUT" 2>"$ERR" &
@@ -61,7 +61,7 @@ grep -q '^stopped' asked || fail "it runs on after a signal"
 proved "what always fails is status 2, what may not is 3, and nothing runs on that nobody waits for"
 expect 0 ask --sql "SELECT 'cut'"
 expect 0 ask --sql "SELECT 'busy'"
-says 'length == 2500'
+assert_records 'length == 2500'
 expect 3 ask --tries 1 --sql "SELECT 'busy'"
 proved "cut answers and too many calls are tried again, within bounds"
 

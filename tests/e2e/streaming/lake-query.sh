@@ -10,7 +10,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 # A query that is broken off leaves what it had on disk.
 export TMPDIR=$WORK
-trap 'status=$?; s3_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 s3_up "$WORK"
 s3_bucket lake
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
@@ -63,7 +63,7 @@ cp "$one" "${one%.parquet}-left-over.parquet"
 [ "$(count)" = "$all" ] || fail "a file that no commit knows is counted"
 rm "$one"
 expect 2 lake-query --lake file:lake --sql 'SELECT sum(amount) FROM rows'
-complains "lake-sink --check"
+assert_stderr "lake-sink --check"
 mv "${one%.parquet}-left-over.parquet" "$one"
 [ "$(count)" = "$all" ] || fail "the lake is not what it was"
 proved "what no commit names is not seen, and what one names is missed"
@@ -80,14 +80,14 @@ proved "an hour's rows are read from that hour's folder alone"
 # Far more groups than fit: they go to disk, and the answer is the same.
 wide="SELECT count(*) AS groups, sum(n) AS n FROM (SELECT value, repeat(CAST(value AS varchar), 8) AS text, count(*) AS n FROM generate_series(1, 400000) GROUP BY 1, 2)"
 expect 0 lake-query --lake file:lake --max-memory 32MiB --sql "$wide"
-says '.[0] == {"groups": 400000, "n": 400000}'
+assert_records '.[0] == {"groups": 400000, "n": 400000}'
 expect 2 lake-query --lake file:lake --max-memory 1MiB --sql "$wide"
-complains "the query needs more than 1 MiB of memory"
+assert_stderr "the query needs more than 1 MiB of memory"
 proved "what does not fit into memory goes to disk, or is refused"
 
 endless='SELECT count(*) FROM generate_series(1, 1000000000000000)'
 expect 3 lake-query --lake file:lake --timeout 300ms --sql "$endless"
-complains "deadline"
+assert_stderr "deadline"
 lake-query --lake file:lake --sql "$endless" >"$OUT" 2>"$ERR" &
 pid=$!
 # Once it catches SIGTERM, the fifteenth of these bits, it may be told.
@@ -97,7 +97,7 @@ kill "$pid"
 status=0
 wait "$pid" || status=$?
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains "interrupted"
+assert_stderr "interrupted"
 expect 0 bash -c 'set -o pipefail; lake-query --lake file:lake --sql "SELECT * FROM rows" | head -1'
 mkdir spilled
 expect 3 env TMPDIR="$WORK/spilled" lake-query --lake file:lake --max-memory 32MiB --timeout 3s --sql "${wide/400000/400000000}"

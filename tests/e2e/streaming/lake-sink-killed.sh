@@ -39,7 +39,7 @@ commits=$(find once/_log -name '0*.json' | wc -l)
 expect 0 judge once once.reject
 proved "one run: $(cat "$OUT"), in $commits commits"
 expect 0 sink once file:once -v
-complains "16000 in = 0 written + 16000 held already + 0 rejected"
+assert_stderr "16000 in = 0 written + 16000 held already + 0 rejected"
 proved "the same input again adds nothing"
 
 # killed NAME URL MS: rounds of a run that is killed at any of so many milliseconds, one that is killed
@@ -54,14 +54,14 @@ killed() {
       : >"$OUT"
       EXEC="exec" sink "$name" "$url/$name" >"$OUT" 2>"$ERR" &
       pid=$!
-      if [ "$moment" = any ]; then nap "$3"; elif stopped_when "$pid" committed; then halfway=$((halfway + 1)); fi
+      if [ "$moment" = any ]; then random_sleep "$3"; elif pause_when "$pid" committed; then halfway=$((halfway + 1)); fi
       kill -KILL "$pid" 2>/dev/null || true
       wait "$pid" 2>/dev/null || true
     done
     expect 0 sink "$name" "$url/$name"
     expect 0 lake-sink -v --check --url "$url/$name"
     [ ! -s "$OUT" ] || fail "round $round: $(cat "$OUT")"
-    complains "$good rows"
+    assert_stderr "$good rows"
     # No gap, no overlap, as many rows: reading them all, which takes longer, is for some rounds.
     if [ $((round % 4)) = 1 ]; then
       place=$(folder "$name" "$url")
@@ -105,7 +105,7 @@ expect 0 judge cut cut.reject
 proved "a commit that was broken off is made again as it was"
 
 s3_up "$WORK"
-trap 'status=$?; s3_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 s3_bucket lake
 started=$(date +%s%3N)
 expect 0 sink s3once s3://lake/s3once

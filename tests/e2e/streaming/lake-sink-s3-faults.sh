@@ -8,7 +8,7 @@ need_duckdb || skip "DuckDB is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; s3_down "$WORK"; umount "$WORK/small" 2>/dev/null || true; story_end $status' EXIT
+trap 'status=$?; s3_down "$WORK"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
 judge() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
 # Rows nothing can shrink: files large enough to be put in parts.
@@ -30,7 +30,7 @@ expect 0 lake-sink --url s3://lake/large --endpoint "$S3_FAULTS" --in large --sp
 grep -c '^[0-9]* [a-z]*$' faults.log >count
 grep -q uploadId faults.log || fail "the large file was not put in parts"
 expect 0 lake-sink -v --check --url s3://lake/large
-complains "300000 rows"
+assert_stderr "300000 rows"
 proved "$(cat count) requests stalled, cut, refused or left without their answer: each row is there once"
 
 # refuses MODE STATUS TEXT: what a server that always does this leads to, and what the lake holds afterwards.
@@ -38,7 +38,7 @@ refuses() {
   s3_down_faults
   s3_faults "$WORK" "$1"
   expect "$2" sink --url s3://lake/refused --endpoint "$S3_FAULTS" --reject refused.reject --attempt 300ms --tries 3
-  complains "$3"
+  assert_stderr "$3"
   ! grep -q secret-of-the-tests "$ERR" || fail "the secret is in the message"
 }
 s3_down_faults() {
@@ -52,11 +52,11 @@ refuses broken 3 "refused/_log/"
 refuses forbidden 2 "answered 403: AccessDenied"
 refuses unauthorized 2 "answered 401: InvalidAccessKeyId"
 expect 3 sink --url s3://lake/refused --endpoint http://127.0.0.1:1 --reject refused.reject --tries 2
-complains "connection refused"
+assert_stderr "connection refused"
 expect 2 sink --url s3://nobodys/refused --reject refused.reject
-complains "NoSuchBucket"
+assert_stderr "NoSuchBucket"
 expect 2 env -u AWS_ACCESS_KEY_ID HOME=/nonexistent lake-sink --url s3://lake/refused --in rows
-complains "looking for credentials"
+assert_stderr "looking for credentials"
 rm -f refused.reject
 expect 0 sink --url s3://lake/refused --reject refused.reject
 got
@@ -73,7 +73,7 @@ proved "credentials come from the environment or a file"
 mkdir small
 if mount -t tmpfs -o size=600k none small 2>/dev/null; then
   expect 3 sink --url file:small/lake --roll-bytes 64KiB --reject small.reject
-  complains "No space left on device"
+  assert_stderr "No space left on device"
   expect 0 lake-sink --check --url file:small/lake
   mount -o remount,size=20m none small
   expect 0 sink --url file:small/lake --roll-bytes 64KiB --reject small.reject

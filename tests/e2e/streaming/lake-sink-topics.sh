@@ -10,7 +10,7 @@ need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
-trap 'status=$?; kafka_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK"; end_test $status' EXIT
 kafka_shared "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
@@ -29,11 +29,11 @@ sink() {
 
 started=$(date +%s%3N)
 expect 0 sink once --until end -v
-complains "16000 in = $good written + 0 held already + $((16000 - good)) rejected"
+assert_stderr "16000 in = $good written + 0 held already + $((16000 - good)) rejected"
 whole_ms=$(($(date +%s%3N) - started))
 expect 0 judge once once.reject
 expect 0 sink once --until end -v
-complains "0 in = 0 written"
+assert_stderr "0 in = 0 written"
 proved "four partitions, one run: each message is there once; the next run has nothing to do"
 
 halfway=0
@@ -44,14 +44,14 @@ for ((round = 1; round <= ROUNDS; round++)); do
     : >"$OUT"
     EXEC="exec" sink killed --until end >"$OUT" 2>"$ERR" &
     pid=$!
-    if [ "$moment" = any ]; then nap "$whole_ms"; elif stopped_when "$pid" committed; then halfway=$((halfway + 1)); fi
+    if [ "$moment" = any ]; then random_sleep "$whole_ms"; elif pause_when "$pid" committed; then halfway=$((halfway + 1)); fi
     kill -KILL "$pid" 2>/dev/null || true
     wait "$pid" 2>/dev/null || true
   done
   expect 0 sink killed --until end
   expect 0 lake-sink -v --check --url file:killed
   [ ! -s "$OUT" ] || fail "round $round: $(cat "$OUT")"
-  complains "$good rows"
+  assert_stderr "$good rows"
   [ $((round % 4)) != 1 ] || expect 0 judge killed killed.reject
   rm -rf killed killed.reject
 done
@@ -65,7 +65,7 @@ expect 0 lake-sink --messages --in messages --url file:piped --partition 'topic,
 expect 0 judge piped piped.reject
 diff <(cd once && find topic=R -type f | sort) <(cd piped && find topic=R -type f | sort) || fail "other files by a pipe"
 expect 0 sink piped --until end -v
-complains "0 in = 0 written"
+assert_stderr "0 in = 0 written"
 proved "through kafka-relay it is the same lake, and the topic goes on from there"
 
 EXEC="exec" sink live --roll-age 200ms >live.out 2>"$ERR" &
@@ -81,5 +81,5 @@ expect 0 lake-sink --check --url file:live
 proved "without an end it takes what comes, until a signal"
 expect 3 lake-sink --in topic:R --until end --brokers 127.0.0.1:1 --url file:nobody --timeout 2s
 expect 2 lake-sink --in topic:Z --until end --brokers "$KAFKA" --url file:nobody
-complains no_such_topic
+assert_stderr no_such_topic
 proved "nobody there is status 3, no such topic status 2"

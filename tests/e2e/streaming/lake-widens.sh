@@ -7,7 +7,7 @@ uses databases oracles
 { need_duckdb && need_databases; } || skip "a partner is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
@@ -20,7 +20,7 @@ for rows in one two three; do expect 0 sink --append --in "$rows"; done
 echo '{"id":5,"fee":1}' | expect 0 sink --source other
 echo '{"id":6,"fee":"much"}' >bad
 expect 2 sink --append --in bad
-complains 'fee: the column has'
+assert_stderr 'fee: the column has'
 expect 0 lake-sink --check --url file:lake
 
 sums="SELECT count(*) AS n, CAST(sum(fee) AS text) AS fees, count(shop) AS shops, count(paid) AS paid FROM"

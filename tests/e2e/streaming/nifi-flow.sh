@@ -8,7 +8,7 @@ need_databases || skip "a database is missing"
 need_kafka || skip "Kafka is missing"
 need_nifi || skip "NiFi is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; nifi_down "$WORK/nifi"; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; mariadb_down "$WORK/maria"; story_end $status' EXIT
+trap 'status=$?; nifi_down "$WORK/nifi"; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; mariadb_down "$WORK/maria"; end_test $status' EXIT
 cd "$WORK"
 # NiFi takes longest: the others come up meanwhile.
 { nifi_up "$WORK/nifi" && echo "$NIFI" >nifi.url; } &
@@ -156,7 +156,7 @@ within 60 eval '! kill -0 "$pid" 2>/dev/null'
 status=0
 wait "$pid" || status=$?
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains interrupted
+assert_stderr interrupted
 ! working || fail "the flow runs on after a signal: $(cat found)"
 proved "who is told to end leaves nothing running"
 kafka_start "$WORK/kafka" 1

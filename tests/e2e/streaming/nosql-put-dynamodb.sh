@@ -7,7 +7,7 @@ uses oracles s3 stores
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; s3_down "$WORK"; story_end $ended' EXIT
+trap 'ended=$?; s3_down "$WORK"; end_test $ended' EXIT
 s3_up "$WORK"
 put() { nosql-put -v --store dynamodb "$@"; }
 # table NAME PK [SK]: of texts, and a number.
@@ -48,14 +48,14 @@ table t id
 row() { put --table t --pk id --newer-by v "$@"; }
 printf '{"id":"a","v":%s,"n":12.50,"l":[1,{"é":null}]}\n' 1 3 2 3 >rows
 expect 0 row --in rows
-complains "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
+assert_stderr "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
 expect 0 row <rows
-complains "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
+assert_stderr "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
 [ "$(items t)" = '{"id":"a","l":[1,{"é":null}],"n":12.5,"v":3}' ] || fail "the table has $(items t)"
 { message 9 null && message 8 '{"id":"a","old":true}'; } | expect 0 put --table t --messages --pk id
-complains "2 in = 0 put + 1 deleted + 0 there already + 1 older"
+assert_stderr "2 in = 0 put + 1 deleted + 0 there already + 1 older"
 message 8 '{"id":"a","old":true}' | expect 0 put --table t --messages --pk id
-complains "1 older"
+assert_stderr "1 older"
 [ "$(ALL=1 items t)" = '{"_deleted":true,"_v":9,"id":"a"}' ] || fail "the table has $(ALL=1 items t)"
 proved "only what is newer is put, the same again changes nothing, a tombstone keeps older rows away"
 
@@ -75,26 +75,26 @@ print(json.dumps({"id": "f", "v": 1}))
 print(json.dumps({"id": "f", "v": 2, "x": "x" * (400 << 10)}))
 END
 expect 2 row --in bad
-complains "line 2: larger than 400 KB"
+assert_stderr "line 2: larger than 400 KB"
 expect 0 row --in bad --reject aside
-complains "7 in = 1 put + 0 deleted + 1 there already + 0 older + 5 rejected"
+assert_stderr "7 in = 1 put + 0 deleted + 1 there already + 0 older + 5 rejected"
 [ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 null size 3 id key 4 n number 5 _v name 7 null size" ] || fail "put aside: $(jq -c 'del(.row)' aside)"
 echo '{"country":"x","window":{"start":"soon"},"rev":1}' | expect 2 nested
-complains "window.start: the table's start is a number"
+assert_stderr "window.start: the table's start is a number"
 expect 2 put --table minutes --pk country --newer-by rev --in rows
-complains "the table has a sort key start"
+assert_stderr "the table has a sort key start"
 expect 2 put --table nowhere --pk id --newer-by v --in rows
-complains "no_such_table"
+assert_stderr "no_such_table"
 "$MOTO" -c 'import boto3, sys; boto3.resource("dynamodb", endpoint_url=sys.argv[1]).Table("t").put_item(Item={"id": "theirs"})' "$S3"
 echo '{"id":"theirs","v":1}' | expect 2 row
-complains "foreign: theirs was not written by nosql-put"
+assert_stderr "foreign: theirs was not written by nosql-put"
 proved "too large rows, numbers and keys the table cannot hold are put aside; what is not ours is not touched"
 
 # refuses MODE STATUS TEXT
 refuses() {
   s3_faults "$WORK" "$1"
   expect "$2" row --in rows --endpoint "$S3_FAULTS" --attempt 300ms --tries 3
-  complains "$3"
+  assert_stderr "$3"
   ! grep -q secret-of-the-tests "$ERR" || fail "the secret is in the message"
   kill "$(cat faults.pid)"
   wait "$(cat faults.pid)" 2>/dev/null || true
@@ -112,11 +112,11 @@ messages 600 200
 table many id
 s3_faults "$WORK" dynamodb
 all() { nosql-put -v --store dynamodb --table many --messages --pk id --in many --endpoint "$S3_FAULTS" --tries 20; }
-killed_often nosql-put 2000 all
+kill_repeatedly nosql-put 2000 all
 expect 0 all
-complains "600 in = "
+assert_stderr "600 in = "
 expect 0 all
-complains "600 in = 0 put + 0 deleted + "
+assert_stderr "600 in = 0 put + 0 deleted + "
 items many >got
 cmp want got || fail "the table is not the source after $KILLED kills"
 grep -q throttled faults.log || fail "nothing was throttled"

@@ -8,7 +8,7 @@ need_databases || skip "openssl or jq is missing"
 need_mongodb || skip "MongoDB is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; mongodb_down "$WORK"; story_end $ended' EXIT
+trap 'ended=$?; mongodb_down "$WORK"; end_test $ended' EXIT
 mongodb_up "$WORK"
 URL=mongodb://127.0.0.1:$(cat mongo/port)/shop
 put() { nosql-put -v --store mongo --url "$URL" "$@"; }
@@ -28,19 +28,19 @@ END
 row() { put --table t --pk id --newer-by v "$@"; }
 printf '{"id":"a","v":%s,"n":12.50,"l":[1,{"é":null}]}\n' 1 3 2 3 >rows
 expect 0 row --in rows
-complains "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
+assert_stderr "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
 expect 0 row <rows
-complains "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
+assert_stderr "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
 echo '{"id":"a","v":4,"n":1}' | expect 0 row
-complains "1 in = 1 put"
+assert_stderr "1 in = 1 put"
 [ "$(ALL=1 documents t)" = '{"_id":"a","_v":4,"id":"a","n":1,"v":4}' ] || fail "the collection has $(ALL=1 documents t)"
 { message 9 null && message 8 '{"id":"a","old":true}'; } | expect 0 put --table t --messages --pk id
-complains "2 in = 0 put + 1 deleted + 0 there already + 1 older"
+assert_stderr "2 in = 0 put + 1 deleted + 0 there already + 1 older"
 message 8 '{"id":"a","old":true}' | expect 0 put --table t --messages --pk id
-complains "1 older"
+assert_stderr "1 older"
 [ "$(ALL=1 documents t)" = '{"_deleted":true,"_id":"a","_v":9}' ] || fail "the collection has $(ALL=1 documents t)"
 { message 1 '{"id":5}' && message 2 null; } | sed 's/"key":"a"/"key":"5"/' | expect 0 put --table numbers --messages --pk id
-complains "2 in = 1 put + 1 deleted"
+assert_stderr "2 in = 1 put + 1 deleted"
 [ -z "$(documents numbers)" ] || fail "the row of the number 5 is still there: $(documents numbers)"
 proved "only what is newer is put, the same again changes nothing, a tombstone keeps older rows away"
 
@@ -51,7 +51,7 @@ nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@
   echo '{"country":1.0,"window":{"start":"s"},"rev":2}'
 } | expect 0 nested
 # 1 and 1.0 are one key; of what comes together the older row is not put first.
-complains "3 in = [23] put + 0 deleted + 0 there already + [01] older"
+assert_stderr "3 in = [23] put + 0 deleted + 0 there already + [01] older"
 [ "$(ALL=1 documents minutes | jq -c ._id | paste -sd' ')" = '{"pk":"x'\''\"$k; DROP","sk":1500} {"pk":1,"sk":"s"}' ] || fail "the keys are $(ALL=1 documents minutes | jq -c ._id)"
 echo '{"_id":7,"v":1,"x":"own"}' | expect 0 put --table own --pk _id --newer-by v
 [ "$(ALL=1 documents own)" = '{"_id":7,"_v":1,"v":1,"x":"own"}' ] || fail "the collection has $(ALL=1 documents own)"
@@ -70,22 +70,22 @@ END
 "$PYMONGO" -c 'import pymongo, sys
 pymongo.MongoClient(sys.argv[1]).get_default_database().command("collMod", "t", validator={"x": {"$exists": False}})' "$URL"
 expect 2 row --in bad
-complains "line 2: "
+assert_stderr "line 2: "
 expect 0 row --in bad --reject aside
-complains "8 in = 2 put + 0 deleted + 1 there already + 0 older + 5 rejected"
+assert_stderr "8 in = 2 put + 0 deleted + 1 there already + 0 older + 5 rejected"
 [ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 n number 3 _v name 4 \$set name 5 null version 7 null null" ] || fail "put aside: $(jq -c 'del(.row)' aside)"
 "$PYMONGO" -c 'import pymongo, sys; pymongo.MongoClient(sys.argv[1]).get_default_database().t.insert_one({"_id": "theirs"})' "$URL"
 echo '{"id":"theirs","v":1}' | expect 2 row
-complains "foreign: theirs was not written by nosql-put"
+assert_stderr "foreign: theirs was not written by nosql-put"
 proved "keys stay apart; what a document cannot hold is put aside; what is not ours is not touched"
 
 messages 3000 300
 all() { put --table many --messages --pk id --in many; }
-killed_often nosql-put 500 all
+kill_repeatedly nosql-put 500 all
 expect 0 all
-complains "3000 in = "
+assert_stderr "3000 in = "
 expect 0 all
-complains "3000 in = 0 put + 0 deleted + "
+assert_stderr "3000 in = 0 put + 0 deleted + "
 documents many >got
 cmp want got || fail "the collection is not the source after $KILLED kills"
 proved "killed $KILLED times: each key has its newest row, nothing else is there"
@@ -93,16 +93,16 @@ proved "killed $KILLED times: each key has its newest row, nothing else is there
 # Users, TLS, and nobody there.
 mongodb_down "$WORK"
 expect 3 row --in rows
-complains "network: connection refused"
+assert_stderr "network: connection refused"
 mongodb_up "$WORK" secure
 URL="mongodb://app@127.0.0.1:$(cat mongo/port)/shop?authSource=shop&tls=true"
 (umask 077 && echo app-secret >pw && echo wrong >wrong)
 expect 2 row --in rows --password file:pw
-complains "tls: "
+assert_stderr "tls: "
 URL="$URL&tlsCAFile=$WORK/mongo/tls/ca.crt"
 expect 2 row --in rows --password file:wrong
-complains "auth: "
+assert_stderr "auth: "
 ! grep -q wrong "$ERR" || fail "the password is in the message"
 expect 0 row --in rows --password file:pw
-complains "4 in = "
+assert_stderr "4 in = "
 proved "TLS is verified, SCRAM-SHA-256 lets in who has the password"

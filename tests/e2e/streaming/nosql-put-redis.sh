@@ -7,7 +7,7 @@ uses stores
 need_redis || skip "Redis is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; redis_down "$WORK"; story_end $ended' EXIT
+trap 'ended=$?; redis_down "$WORK"; end_test $ended' EXIT
 redis_up "$WORK"
 URL=redis://127.0.0.1:$(cat redis.port)
 put() { nosql-put -v --store redis --url "$URL" --table t "$@"; }
@@ -15,19 +15,19 @@ store() { redis_do "$WORK" "$@"; }
 
 printf '{"id":"a","v":%s}\n' 1 3 2 3 >rows
 expect 0 put --pk id --newer-by v --in rows
-complains "4 in = 2 put + 0 deleted + 1 there already + 1 older + 0 rejected"
+assert_stderr "4 in = 2 put + 0 deleted + 1 there already + 1 older + 0 rejected"
 expect 0 put --pk id --newer-by v <rows
-complains "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
+assert_stderr "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
 [ "$(store GET t:a)" = '{"v":"00000000000000000003","row":{"id":"a","v":3}}' ] || fail "the store has $(store GET t:a)"
 message 9 null | expect 0 put --messages --pk id
-complains "1 deleted"
+assert_stderr "1 deleted"
 { message 8 '{"id":"a","old":true}' && message 9 null; } | expect 0 put --messages --pk id
-complains "2 in = 0 put + 0 deleted + 1 there already + 1 older"
+assert_stderr "2 in = 0 put + 0 deleted + 1 there already + 1 older"
 [ "$(store GET t:a)" = '{"v":"00000000000000000009"}' ] || fail "an older row came back"
 message 18446744073709551615 '{"id":"a"}' | expect 2 put --messages --pk id
 echo '{"id":"a","v":18446744073709551615}' | expect 0 put --pk id --newer-by v
 echo '{"id":"a","v":9223372036854775808}' | expect 0 put --pk id --newer-by v
-complains "1 older"
+assert_stderr "1 older"
 proved "only what is newer is put, the same again changes nothing, a tombstone keeps older rows away"
 
 # Keys that would be one, or a command.
@@ -38,23 +38,23 @@ proved "only what is newer is put, the same again changes nothing, a tombstone k
   printf '%s\n' '{"a":"\r\nFLUSHALL\r\n","b":"é\u0000","v":1,"n":4}'
 } >keys
 expect 0 put --pk a --sk b --newer-by v --in keys
-complains "4 in = 4 put"
+assert_stderr "4 in = 4 put"
 [ "$(for key in t:x%3Ay:z t:x:y%3Az t:x%253Ay:z; do store GET "$key" | jq .row.n; done | xargs)" = "1 2 3" ] || fail "keys are mixed up: $(store KEYS 't:*')"
 [ "$(store DBSIZE)" = 5 ] || fail "the store has $(store DBSIZE) keys"
 printf '%s\n' '{"id":"b","v":1}' '{"v":1}' '{"id":"c","v":-1}' 'x' '{"id":"d","v":1}' >bad
 expect 2 put --pk id --newer-by v --in bad
-complains "line 2: id: a key is a text or a number, this is missing"
+assert_stderr "line 2: id: a key is a text or a number, this is missing"
 [ "$(store EXISTS t:b t:d)" = 1 ] || fail "not what stands before the bad row"
 expect 0 put --pk id --newer-by v --in bad --reject aside
-complains "5 in = 1 put + 0 deleted + 1 there already + 0 older + 3 rejected"
+assert_stderr "5 in = 1 put + 0 deleted + 1 there already + 0 older + 3 rejected"
 [ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 id key 3 v version 4 null null" ] || fail "put aside: $(cat aside)"
 expect 1 put --pk id --newer-by v --in bad --reject aside --max-reject 2
 store SET t:s x >/dev/null
 store LPUSH t:l x >/dev/null
 echo '{"id":"s","v":1}' | expect 2 put --pk id --newer-by v
-complains FOREIGN
+assert_stderr FOREIGN
 echo '{"id":"l","v":1}' | expect 2 put --pk id --newer-by v
-complains WRONGTYPE
+assert_stderr WRONGTYPE
 proved "keys stay apart whatever they hold; bad rows are told or put aside; what is not ours is not touched"
 
 # A server that is busy, forgets the script, wants a password, or is not there.
@@ -75,7 +75,7 @@ wait "$busy" || true
 within 20 eval '[ "$(store EXISTS t:w3)" = 1 ]'
 exec 7>&-
 wait "$pid" || fail "status $?: $(cat "$ERR")"
-complains "3 in = 3 put"
+assert_stderr "3 in = 3 put"
 mkfifo open
 nosql-put -v --store redis --url "$URL" --table t --pk id --newer-by v --in open 2>"$ERR" &
 pid=$!
@@ -87,13 +87,13 @@ status=0
 wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains interrupted
+assert_stderr interrupted
 store CONFIG SET requirepass secret-of-the-tests >/dev/null
 expect 2 put --pk id --newer-by v --in rows
-complains "auth: NOAUTH"
+assert_stderr "auth: NOAUTH"
 (umask 077 && echo secret-of-the-tests >pw && echo wrong >wrong)
 expect 2 put --password file:wrong --pk id --newer-by v --in rows
-complains "auth: "
+assert_stderr "auth: "
 expect 0 put --password file:pw --pk id --newer-by v --in rows
 redis-cli -p "$(cat redis.port)" --no-auth-warning -a secret-of-the-tests CONFIG SET requirepass '' >/dev/null
 proved "a busy server is asked again, a forgotten script told again; passwords and signals are answered"
@@ -106,11 +106,11 @@ with open("many", "w") as out:
         print(json.dumps({"id": random.randrange(50000), "v": version, "note": "x" * random.randrange(100)}), file=out)
 END
 store FLUSHALL >/dev/null
-killed_often nosql-put 200 put --pk id --newer-by v --in many
+kill_repeatedly nosql-put 200 put --pk id --newer-by v --in many
 expect 0 put --pk id --newer-by v --in many
-complains "300000 in = "
+assert_stderr "300000 in = "
 expect 0 put --pk id --newer-by v --in many
-complains "300000 in = 0 put + 0 deleted + "
+assert_stderr "300000 in = 0 put + 0 deleted + "
 jq -r '"\(.id)\t\(.)"' many | awk -F'\t' '{last[$1] = $2} END {for (id in last) print last[id]}' | sort >want
 store --scan --pattern 't:*' | sed 's/^/GET /' | redis-cli -p "$(cat redis.port)" | jq -c .row | sort >got
 cmp want got || fail "the store is not the source after $KILLED kills"

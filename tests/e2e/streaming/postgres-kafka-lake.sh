@@ -9,7 +9,7 @@ uses oracles databases kafka
 { need_postgres && need_kafka && need_duckdb; } || skip "PostgreSQL, Kafka or DuckDB is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 kafka_shared "$WORK/kafka" || fail "Kafka does not start"
 kafka_topic orders 3

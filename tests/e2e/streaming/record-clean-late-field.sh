@@ -11,13 +11,13 @@ expect 2 record-clean --rule 'mask: {pin: 0}' rows
 [ ! -s "$OUT" ] || fail "rows were written although the mask matched nothing"
 echo '{"id":0,"pin":"2580"}' >>rows
 expect 0 record-clean --rule 'mask: {pin: 0}' rows
-says 'length == 30001 and .[0].id == 1 and .[-1].pin == "****"'
+assert_records 'length == 30001 and .[0].id == 1 and .[-1].pin == "****"'
 proved "a field in the last row lets all rows pass, in order"
 
 mkfifo open-pipe
 exec 3<>open-pipe
 head -1 rows >&3
 expect 2 timeout 60 record-clean --rule 'mask: {pin: 0}' open-pipe
-complains "the rows have no field pin"
+assert_stderr "the rows have no field pin"
 [ ! -s "$OUT" ] || fail "a row was written before the run ended"
 proved "an input without an end is not awaited forever"

@@ -7,7 +7,7 @@ uses oracles controlplane
 need_kubernetes || skip "Kubernetes is missing"
 requires etcd
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; control_plane_down "$WORK"; story_end $status' EXIT
+trap 'status=$?; control_plane_down "$WORK"; end_test $status' EXIT
 cd "$WORK"
 
 # The server alone: nothing has to run.

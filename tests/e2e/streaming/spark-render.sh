@@ -9,7 +9,7 @@ need_duckdb || skip "DuckDB is missing"
 need_kafka || skip "Kafka is missing"
 need_spark || skip "Spark is missing"
 PATH=$BAREPLANE_BIN:$PATH
-trap 'status=$?; kafka_down "$WORK/kafka"; story_end $status' EXIT
+trap 'status=$?; kafka_down "$WORK/kafka"; end_test $status' EXIT
 cd "$WORK"
 ROWS=${ROWS:-20000}
 "$DUCKDB" "$ROOT/tests/oracles/windows.py" make rows "$ROWS"
@@ -99,7 +99,7 @@ printf 'ssl.ca.location=%s\nssl.key.password=a"b\n' "$WORK/ca" >security
 sed "s|^kafka: .*|kafka: {brokers: [\"b:1\"], security: \"file:$WORK/security\", config: {ssl.endpoint.identification.algorithm: none}}|" spark.yaml |
   spark-render --pipeline - --step minutes >settings.py
 "$SPARK" -c 'import json, settings; print(json.dumps(settings.kafka_options("b:1")))' >"$OUT" 2>"$ERR" || fail "the settings cannot be read"
-says '.[0] == {"kafka.bootstrap.servers": "b:1", "kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": "certificates\n",
+assert_records '.[0] == {"kafka.bootstrap.servers": "b:1", "kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": "certificates\n",
   "kafka.ssl.key.password": "a\"b", "kafka.ssl.endpoint.identification.algorithm": ""}'
 proved "settings of TLS are what the Java client makes the same of, on every executor"
 "$SPARK" - >"$OUT" 2>"$ERR" <<'PY' || fail "an error that Spark does not hear of"
@@ -132,6 +132,6 @@ for ts, amount in (("00:00:01", 1), ("00:01:10", 2), ("00:00:02", 5)):
 PY
 export JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 expect 1 spark-render --pipeline hostile.yaml --step hostile --late batch --check-run hostile.rows --python "$SPARK"
-says 'map([.before, .after]) | sort == ([["1", "2"], ["1", "6"], ["late", null]] | sort)'
+assert_records 'map([.before, .after]) | sort == ([["1", "2"], ["1", "6"], ["late", null]] | sort)'
 [ -z "$(find . -name owned)" ] || fail "a name became code"
 proved "--check-run tells what differs and nothing else, and hostile names and values are data in a real Spark"

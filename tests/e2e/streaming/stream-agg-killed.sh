@@ -37,14 +37,14 @@ for _ in 1 2 3 4 5 6 7 8 9 10; do
   # shellcheck disable=SC2046
   stream-agg "${WORDS[@]}" $(outputs killed) $(state killed) >"$OUT" 2>"$ERR" &
   pid=$!
-  stopped_when "$pid" newer || true
+  pause_when "$pid" newer || true
   kill -KILL "$pid" 2>/dev/null || true
   wait "$pid" 2>/dev/null || true
   if [ -s killed.cp ] && [ "$(stat -c %s killed.out)" -lt "$(stat -c %s once.out)" ]; then halfway=$((halfway + 1)); fi
 done
 [ "$halfway" -ge 1 ] || fail "only $halfway of ten kills came between the first checkpoint and the end"
 expect 0 kept killed
-complains "400000 in = "
+assert_stderr "400000 in = "
 for output in out late reject; do cmp "once.$output" "killed.$output" || fail "$output differs after ten kills"; done
 expect 0 "$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows killed.out killed.late
 proved "killed ten times, $halfway of them halfway: byte for byte what one run makes"
@@ -82,10 +82,10 @@ proved "sessions over an input that grew, cut in the middle of a line, are those
 
 printf '%s\n' '{"ts":"2026-01-02T00:00:00Z"}' >>growing
 expect 2 grown
-complains "new rows came after its windows were closed"
+assert_stderr "new rows came after its windows were closed"
 sed -i '1s/SE/XX/;1s/DE/XX/;1s/FR/XX/' rows && truncate -s 100 rows
 expect 2 kept killed
-complains "not the input that the checkpoint belongs to"
+assert_stderr "not the input that the checkpoint belongs to"
 proved "an input that is another one, or that grew after its end, is refused"
 
 # Through a pipe rows come as soon as they are final; a signal ends the run.
@@ -99,7 +99,7 @@ kill "$pid"
 status=0
 wait "$pid" || status=$?
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains interrupted
+assert_stderr interrupted
 proved "rows come out while the input goes on; a signal is told"
 
 # By id every row is two groups of its own.
@@ -125,7 +125,7 @@ for _ in $(seq "$ROUNDS"); do
   before=$(put_at spilled.cp)
   "${spilling[@]}" 2>"$ERR" &
   pid=$!
-  stopped_when "$pid" went_on || true
+  pause_when "$pid" went_on || true
   kill -KILL "$pid" 2>/dev/null || true
   wait "$pid" 2>/dev/null || true
   [ -s spilled.cp.spool ] || continue
@@ -142,9 +142,9 @@ done
 [ -e half.spool ] || fail "no checkpoint of $ROUNDS needs what was spilled"
 : >half.cp.spool
 expect 2 "${HALVED[@]}"
-complains "use the same --max-state as before"
+assert_stderr "use the same --max-state as before"
 expect 2 "${HALVED[@]}" --max-state 2MiB
-complains "not the file that the checkpoint belongs to"
+assert_stderr "not the file that the checkpoint belongs to"
 expect 0 "${spilling[@]}"
 cmp in-memory spilled.out || fail "spilled windows are others after $ROUNDS kills"
 proved "spilled windows and checkpoints: killed $ROUNDS times, $spilled of them with something spilled, the rows are the same"

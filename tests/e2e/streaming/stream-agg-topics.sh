@@ -8,7 +8,7 @@ need_duckdb || skip "DuckDB is missing"
 need_kafka || skip "Kafka is missing"
 PATH=$BAREPLANE_BIN:$PATH
 PIDS=()
-trap 'status=$?; stop_all; kafka_down "$WORK/kafka"; story_end $status' EXIT
+trap 'status=$?; stop_all; kafka_down "$WORK/kafka"; end_test $status' EXIT
 stop_all() { [ ${#PIDS[@]} = 0 ] || kill -KILL "${PIDS[@]}" 2>/dev/null || true; }
 cd "$WORK"
 ROWS=${ROWS:-200000} ROUNDS=10
@@ -50,7 +50,7 @@ judge() { judged "$1" || fail "not what DuckDB says"; }
 
 topics_of once
 expect 0 aggregate once
-complains "$ROWS in = "
+assert_stderr "$ROWS in = "
 judge once
 proved "DuckDB has the same groups, sums and late rows: $(cat "$OUT")"
 
@@ -87,9 +87,9 @@ for round in $(seq "$ROUNDS"); do
   pid=$!
   # Every third is killed at any moment, the others when some of their work is done.
   if [ $((round % 3)) = 0 ]; then
-    nap 300
+    random_sleep 300
   else
-    stopped_when "$pid" told_more || true
+    pause_when "$pid" told_more || true
   fi
   if kill -KILL "$pid" 2>/dev/null; then kills=$((kills + 1)); fi
   wait "$pid" 2>/dev/null || true
@@ -130,7 +130,7 @@ seen() {
 }
 expect 0 seen 01
 expect 0 seen 02
-complains "1 in = 0 aggregated + 0 late + 1 duplicate"
+assert_stderr "1 in = 0 aggregated + 0 late + 1 duplicate"
 echo '{"version":1,"partitions":[{"topic":"J","partition":0,"offset":-1}]}' >all.json
 kafka_tool DeleteRecordsCommand --offset-json-file all.json >/dev/null
 expect 0 seen 03
@@ -140,7 +140,7 @@ for topic in long short; do kafka_topic "$topic" 1; done
 kafka_tool ConfigCommand --alter --entity-type topics --entity-name long --add-config max.message.bytes=5000000 >/dev/null
 head -c 3000000 /dev/zero | tr '\0' x | kafka-relay --brokers "$KAFKA" --raw --max-bytes 4MiB --to topic:long
 expect 0 stream-agg "${WORDS[@]}" --brokers "$KAFKA" --from topic:long --to topic:short --reject topic:short --group long --until end
-complains "1 in = 0 aggregated + 0 late + 1 rejected"
+assert_stderr "1 in = 0 aggregated + 0 late + 1 rejected"
 [ "$(read_topic short)" = "$(head -c 1024 /dev/zero | tr '\0' x)" ] || fail "the topic of bad rows has not the beginning of the row"
 proved "a row longer than any other topic takes ends aside, its beginning at least"
 
@@ -159,7 +159,7 @@ has_windows() { [ "$(read_topic "$1" | wc -l)" = "$2" ]; }
 has_windows idle 1 || fail "an empty partition holds windows up: $(read_topic idle)"
 printf '{"ts":"2026-01-01T00:01:30Z"}\n' | kcat -b "$KAFKA" -P -t I -p 1
 expect 0 idle
-complains "1 more rows came from a partition that windows had not waited"
+assert_stderr "1 more rows came from a partition that windows had not waited"
 proved "a partition that was silent between two runs is idle in the second; what comes from it too late is told"
 
 # minutes NAME [FLAG…]: counts by the minute, from the topic NAME.in.
@@ -206,11 +206,11 @@ grep -q 'fenced' "$WORK/twin.err" || fail "it does not say that it was fenced: $
 proved "one that only its group fences goes on; one with the same transactional id is fenced: status 1"
 
 expect 2 aggregate once
-complains 'came after its windows were closed'
+assert_stderr 'came after its windows were closed'
 expect 2 stream-agg "${WORDS[@]}" --brokers "$KAFKA" --from topic:none --to topic:once --group g
-complains 'no topic none'
+assert_stderr 'no topic none'
 expect 2 stream-agg --window tumbling:2m --time ts --watermark 5s --agg n=count --brokers "$KAFKA" --from topic:V --to topic:once --group once --until end
-complains 'another --group starts over'
+assert_stderr 'another --group starts over'
 kafka_kill "$WORK/kafka" 1
 expect 3 stream-agg "${WORDS[@]}" --brokers "$KAFKA" --from topic:V --to topic:once --group g --timeout 2s
 proved "no such topic, another question and rows after the end are status 2, brokers that are gone status 3"

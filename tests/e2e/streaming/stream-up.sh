@@ -7,7 +7,7 @@ uses oracles kafka databases s3 stores spark airflow
 { need_kafka && need_databases && need_moto && need_redis && need_duckdb && need_spark && need_airflow; } || skip "a partner is missing"
 cd "$WORK"
 expect 2 "$ROOT/scripts/stream-up" --keep "$WORK/shop"
-complains "who cannot get in there"
+assert_stderr "who cannot get in there"
 chmod a+x "$WORK"
 # What its commands keep among temporary files goes with the story.
 mkdir -m 1777 "$WORK/tmp"
@@ -15,9 +15,9 @@ TMPDIR=$WORK/tmp expect 0 "$ROOT/scripts/stream-up" --rows 5000 --keep "$WORK/sh
 grep -q 'Every window is in the lake, once' "$OUT" || fail "it does not say that all is there"
 proved "every window of four topics is in the lake once, as DuckDB makes it, and the second run changed nothing of the first"
 cat shop/{monday,tuesday}.records >"$OUT"
-says 'map(select(.task == "b-orders" and .ended_at != null and (.state | IN("up_for_retry", "success"))) | .state) | .[0] == "up_for_retry" and .[-1] == "success"'
-says 'map(select(.record == "dag-run") | .state) == ["success", "success"]'
-says 'map(select(.task == "w-minutes" and .state == "success")) | length == 2'
+assert_records 'map(select(.task == "b-orders" and .ended_at != null and (.state | IN("up_for_retry", "success"))) | .state) | .[0] == "up_for_retry" and .[-1] == "success"'
+assert_records 'map(select(.record == "dag-run") | .state) == ["success", "success"]'
+assert_records 'map(select(.task == "w-minutes" and .state == "success")) | length == 2'
 proved "a source whose database was down was tried again until it was back; Spark ran one of the windows"
 jq -e '[.next[]] | add > 0' shop/state/latest.state >"$OUT" || fail "the store of keys would get everything again"
 [ "$(grep -c '<svg' page.html)" -ge 7 ] || fail "the page has $(grep -c '<svg' page.html) drawings"

@@ -7,7 +7,7 @@ uses databases
 need_databases || skip "PostgreSQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
@@ -32,21 +32,21 @@ cat >kinds <<'END'
 END
 merge() { load "$1" --table "s'x.$HOSTILE" --mode merge --key "id'; --" --ledger "led\"ger" "${@:2}"; }
 expect 1 merge plan --in kinds
-says '.[0].record == "load-plan" and .[0].rows == 3 and (.[0].sql | length) >= 6'
+assert_records '.[0].record == "load-plan" and .[0].rows == 3 and (.[0].sql | length) >= 6'
 [ "$(pg -c "SELECT count(*) FROM pg_tables WHERE tablename LIKE 'led%'")" = 0 ] || fail "plan made a ledger"
 expect 0 merge apply --in kinds
-says '.[0] | .rows == 3 and .inserted == 2 and .superseded == 1 and .already == false'
+assert_records '.[0] | .rows == 3 and .inserted == 2 and .superseded == 1 and .already == false'
 pg -c "TABLE canary" >/dev/null || fail "a name became SQL"
 [ "$(pg -c "SELECT \"a \"\"b\"\"\", b, n IS NULL, twice FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" ORDER BY \"id'; --\" LIMIT 1")" = 'later|f|f|-1' ] || fail "the last row of a key is another, or what it does not say is lost"
 expect 0 merge plan --in kinds
 [ ! -s "$OUT" ] || fail "a plan of a load that was made prints: $(cat "$OUT")"
 expect 0 merge apply --in kinds
-says '.[0].already'
+assert_records '.[0].already'
 expect 0 merge apply --load-id again --in kinds
-says '.[0] | .unchanged == 2 and .superseded == 1 and .inserted + .updated == 0'
+assert_records '.[0] | .unchanged == 2 and .superseded == 1 and .inserted + .updated == 0'
 head -1 kinds >first
 expect 0 merge apply --in first
-says '.[0] | .updated == 1 and .inserted == 0'
+assert_records '.[0] | .updated == 1 and .inserted == 0'
 pg -c "SET TimeZone = 'UTC'" -c "SELECT row_to_json(t) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" t WHERE \"id'; --\" = 1" >there
 jq -e --slurpfile source first '. as $t | $source[0] | .["a \"b\""] == $t["a \"b\""] and .j == $t.j and .js == $t.js and $t.by == "\\x00ff"
   and $t.r == 1e-7 and $t.n == 12345.6 and $t.v == "äöü" and $t.ts == "2025-12-31T22:00:00.5+00:00" and $t.d == "2026-02-28" and $t.u == .u' there >/dev/null ||
@@ -55,37 +55,37 @@ proved "every kind of value arrives as it was, whatever tables and columns are c
 
 echo "{\"id'; --\":5}" >second
 expect 2 merge apply --load-id again --in second
-complains load_changed
+assert_stderr load_changed
 for bad in '{"id'\''; --":1,"n":1.005}|line 2: n: does not fit' '{"id'\''; --":1,"nn":1}|line 2: nn: schema_changed' '{"id'\''; --":1,"ts":"soon"}|line 2: ts: not a time' \
   '{"b":true}|line 2: id.*: the key is null' '{"id'\''; --":1,"p":"(x)"}|line 2: p: invalid input syntax' '[]|line 2: '; do
   { echo "{\"id'; --\":7}" && echo "${bad%%|*}"; } >bad
   expect 2 merge apply --in bad
-  complains "${bad#*|}"
+  assert_stderr "${bad#*|}"
 done
 [ "$(pg -c "SELECT count(*) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" WHERE \"id'; --\" = 7")" = 0 ] || fail "half a load is there"
 proved "what does not fit is told with line and field, by us and by the server, and nothing of it is loaded"
 
 expect 2 load apply --table orders --in first
-complains no_such_table
+assert_stderr no_such_table
 (umask 077 && echo wrong >wrong)
 expect 2 warehouse-load apply --url "$PG" --password file:wrong --table canary --in first
-complains auth
+assert_stderr auth
 expect 2 load apply --table canary --mode merge --key n --in first
-complains "no unique index"
+assert_stderr "no unique index"
 pg -c 'CREATE TABLE swallowed(n int); ALTER TABLE swallowed OWNER TO app' -c "CREATE FUNCTION swallow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN IF NEW.n = 2 THEN RETURN NULL; END IF; RETURN NEW; END'" \
   -c 'CREATE TRIGGER t BEFORE INSERT ON swallowed FOR EACH ROW EXECUTE FUNCTION swallow()'
 printf '{"n":%s}\n' 1 2 3 >three
 expect 1 load apply --table swallowed --in three
-complains "counts differ: 3 rows sent, 2 copied"
+assert_stderr "counts differ: 3 rows sent, 2 copied"
 expect 1 load apply --table swallowed <three
-complains "counts differ"
+assert_stderr "counts differ"
 [ "$(pg -c 'SELECT count(*) FROM swallowed')" = 0 ] || fail "a load whose counts differ is there"
 { cat three && echo '{"n":"x"}' && echo '{"m":1}'; } >five
 expect 1 load apply --table canary --in five --reject aside --max-reject 1
 [ "$(pg -c 'SELECT count(*) FROM canary')" = 0 ] || fail "a load with too many rejects is there"
 rm aside
 expect 0 load apply --table canary --in five --reject aside
-says '.[0] | .rows == 5 and .inserted == 3 and .rejected == 2'
+assert_records '.[0] | .rows == 5 and .inserted == 3 and .rejected == 2'
 [ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "4 n type 5 m column" ] || fail "put aside: $(cat aside)"
 proved "guards: wrong password, no table, no unique key, swallowed rows, too many rejects"
 
@@ -113,7 +113,7 @@ for ((part = 0; part < ROUNDS; part++)); do
     for (( ; ; most += most / 2 + 1)); do
       $into "$part" >"$OUT" 2>"$ERR" &
       pid=$!
-      nap "$most"
+      random_sleep "$most"
       # The function runs in a shell of its own: its child is the command.
       command=$(pgrep -P "$pid" -x warehouse-load || true)
       [ -z "$command" ] || kill -KILL "$command" 2>/dev/null || true
@@ -123,12 +123,12 @@ for ((part = 0; part < ROUNDS; part++)); do
         0) most=$((most * 2 / 3)) && break ;;
         137) killed=$((killed + 1)) ;;
         # The server may not have seen yet that the killed one is gone.
-        3) complains locked ;;
+        3) assert_stderr locked ;;
         *) fail "status $status" ;;
       esac
     done
     expect 0 $into "$part"
-    says '.[0].already and .[0].rows == 20000'
+    assert_records '.[0].already and .[0].rows == 20000'
   done
 done
 [ "$killed" -gt 0 ] || fail "nothing was killed"

@@ -8,7 +8,7 @@ need_databases || skip "PostgreSQL is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; s3_down "$WORK"; story_end $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 s3_up "$WORK"
 s3_bucket lake
@@ -43,12 +43,12 @@ for place in folder bucket; do
   [ "$place" = folder ] || lake=s3://lake/agg
   expect 0 into "$lake" a one
   expect 1 warehouse-load plan --url "$URL" --password file:pw --table $place --mode merge --key id --lake "$lake" --topic P
-  says '.[0] | .load_id == "lake:P/a/0-4999" and .rows == 5000 and (.sql | length) > 3'
+  assert_records '.[0] | .load_id == "lake:P/a/0-4999" and .rows == 5000 and (.sql | length) > 3'
   expect 0 load --table $place --lake "$lake"
-  says 'length == 1 and (.[0] | .load_id == "lake:P/a/0-4999" and .inserted == 5000)'
+  assert_records 'length == 1 and (.[0] | .load_id == "lake:P/a/0-4999" and .inserted == 5000)'
   expect 0 into "$lake" b two
   expect 0 load --table $place --lake "$lake"
-  says 'length == 1 and (.[0] | .load_id == "lake:P/b/0-14999" and .rows == 15000 and .superseded == 6000 and .inserted + .updated == 9000)'
+  assert_records 'length == 1 and (.[0] | .load_id == "lake:P/b/0-14999" and .rows == 15000 and .superseded == 6000 and .inserted + .updated == 9000)'
   expect 0 load --table $place --lake "$lake"
   [ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
   # Folders have an order of their own within a commit, so of two rows with one key in one
@@ -84,7 +84,7 @@ killed=0
 for ((most = 100; ; most += most / 3)); do
   warehouse-load apply --pipeline pipeline.yaml --step wh >"$OUT" 2>"$ERR" &
   pid=$!
-  nap "$most"
+  random_sleep "$most"
   kill -KILL "$pid" 2>/dev/null || true
   status=0
   wait "$pid" 2>/dev/null || status=$?
@@ -97,7 +97,7 @@ for ((most = 100; ; most += most / 3)); do
       most=$((most / 3 + 1))
       ;;
     137) killed=$((killed + 1)) ;;
-    3) complains locked ;;
+    3) assert_stderr locked ;;
     *) fail "status $status" ;;
   esac
 done
@@ -112,13 +112,13 @@ proved "killed $killed times, by the document: the table is the source, each com
 
 pg -c 'CREATE TABLE gone(id bigint, country text)' -c 'ALTER TABLE gone OWNER TO app'
 expect 2 warehouse-load apply --url "$URL" --password file:pw --table gone --lake file:lines
-complains "amount: schema_changed"
+assert_stderr "amount: schema_changed"
 truncate -s -1 lines/P-s0-*.parquet
 pg -c 'TRUNCATE step' -c "DELETE FROM bareplane_loads WHERE target = 'public.step'"
 expect 2 warehouse-load apply --pipeline pipeline.yaml --step wh
-complains "bytes, not"
+assert_stderr "bytes, not"
 rm lines/P-s0-*.parquet
 expect 2 warehouse-load apply --pipeline pipeline.yaml --step wh
-complains "it no longer exists"
+assert_stderr "it no longer exists"
 [ "$(pg -c 'SELECT count(*) FROM step')" = 0 ] || fail "rows of a broken commit are there"
 proved "a column too many, a file cut short and one that is gone are told, and nothing of them is loaded"

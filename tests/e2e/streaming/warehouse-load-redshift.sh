@@ -10,7 +10,7 @@ need_duckdb || skip "DuckDB is missing"
 need_sqlglot || skip "sqlglot is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; redshift_down "$WORK"; postgres_down "$WORK/pg"; s3_down "$WORK"; story_end $ended' EXIT
+trap 'ended=$?; redshift_down "$WORK"; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $ended' EXIT
 postgres_up "$WORK/pg"
 s3_up "$WORK"
 s3_bucket lake
@@ -18,7 +18,7 @@ redshift_up "$WORK" "$WORK/pg"
 pg() { postgres_do "$WORK/pg" -At "$@"; }
 load() { warehouse-load "$1" --url redshift://app@prod/shop --lake s3://lake/agg --topic P "${@:2}"; }
 merge() { load apply --table orders --mode merge --key id "$@"; }
-fails() { redshift_fails "$WORK" "$@"; }
+fails() { redshift_faults "$WORK" "$@"; }
 pg -c 'SET ROLE app' -c 'CREATE TABLE orders(made timestamp DEFAULT now(), note super, id bigint, country varchar(2), amount numeric(12,2), ts timestamptz, d date, ok boolean)' \
   -c 'CREATE TABLE events(id bigint NOT NULL, country text, amount numeric(12,2), ts timestamp, d date, ok boolean, note text)'
 echo '{"id":"int","country":"string","amount":"decimal(18,2)","ts":"timestamp","d":"date","ok":"bool","note":"json"}' >row-schema
@@ -46,7 +46,7 @@ want() { cat lines-* | jq -nSc 'reduce inputs as $row ({}; if .[$row.id | tostri
 
 commit 0 800
 expect 1 load plan --table orders --mode merge --key id
-says 'length == 1 and (.[0] | .record == "load-plan" and .load_id == "lake:P/s0/0-799" and .rows == 800 and (.sql | length) > 8)'
+assert_records 'length == 1 and (.[0] | .record == "load-plan" and .load_id == "lake:P/s0/0-799" and .rows == 800 and (.sql | length) > 8)'
 cp "$OUT" plan
 expect 1 load plan --table orders --mode merge --key id --newer-by ts --role arn:aws:iam::123456789012:role/reads-the-lake
 cat "$OUT" >>plan
@@ -70,17 +70,17 @@ END
 proved "plan prints SQL that Redshift's grammar reads, and touches nothing"
 
 expect 0 merge
-says 'length == 1 and (.[0] | .rows == 800 and .inserted == 800 and .updated == 0 and .already == false)'
+assert_records 'length == 1 and (.[0] | .rows == 800 and .inserted == 800 and .updated == 0 and .already == false)'
 commit 800 1700
 expect 0 merge
-says 'length == 1 and (.[0] | .load_id == "lake:P/s1/0-899" and .inserted == 100 and .updated == 800)'
+assert_records 'length == 1 and (.[0] | .load_id == "lake:P/s1/0-899" and .inserted == 100 and .updated == 800)'
 expect 0 merge
 [ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
 want >source
 got orders >table
 cmp source table || fail "the table is not the source: $(diff source table | head -4)"
 expect 0 load apply --table events
-says 'length == 2 and map(.inserted) == [800, 900]'
+assert_records 'length == 2 and map(.inserted) == [800, 900]'
 [ "$(got events | uniq | wc -l)" = 1700 ] || fail "events has $(pg -c 'SELECT count(*) FROM events') rows"
 expect 0 load plan --table events
 manifests() { rm -rf there && s3_get lake there && find there/agg/_load -type f 2>/dev/null | wc -l; }
@@ -90,35 +90,35 @@ proved "what is new is merged or added, commit by commit; every value arrives; t
 # Two rows with one key in a commit, and nobody knows which came first.
 commit 1700 2700
 expect 2 merge
-complains "100 keys occur twice"
+assert_stderr "100 keys occur twice"
 expect 0 merge --newer-by note
-says '.[0] | .rows == 1000 and .superseded == 100 and .inserted == 0 and .updated == 900'
+assert_records '.[0] | .rows == 1000 and .superseded == 100 and .inserted == 0 and .updated == 900'
 proved "of two rows with one key the newer stays, if somebody says which that is"
 
 # What Redshift and its API do on bad days.
 commit 2700 3500
 fails half
 expect 1 merge
-complains "counts differ: the lake has 800 rows, [0-9]* were copied; nothing was loaded"
+assert_stderr "counts differ: the lake has 800 rows, [0-9]* were copied; nothing was loaded"
 [ ! -s "$OUT" ] || fail "a load whose counts differ is told as one"
 pg -c "INSERT INTO sys_load_error_detail SELECT q, now(), 's3://lake/agg/x.parquet', 7, 'amount', 1207, 'Invalid digit' FROM generate_series(1, 1000) q"
 fails bad-file
 expect 2 merge
-complains "load_errors: ERROR: Load into table"
-complains "s3://lake/agg/x.parquet line 7: amount: Invalid digit (1207)"
+assert_stderr "load_errors: ERROR: Load into table"
+assert_stderr "s3://lake/agg/x.parquet line 7: amount: Invalid digit (1207)"
 fails aborted
 expect 3 merge
-complains "was cancelled"
+assert_stderr "was cancelled"
 [ "$(pg -c 'SELECT count(*) FROM bareplane_loads')" = 5 ] || fail "the ledger has $(pg -c 'SELECT count(*) FROM bareplane_loads') loads"
-before=$(redshift_asked "$WORK")
+before=$(redshift_batch_count "$WORK")
 fails lost throttled
 expect 0 merge
-says 'length == 1 and .[0].updated == 800'
+assert_records 'length == 1 and .[0].updated == 800'
 fails
-[ "$(redshift_asked "$WORK")" = $((before + 1)) ] || fail "a lost answer made a second load"
+[ "$(redshift_batch_count "$WORK")" = $((before + 1)) ] || fail "a lost answer made a second load"
 fails throttled
 expect 3 merge --tries 0
-complains "throttled: ThrottlingException"
+assert_stderr "throttled: ThrottlingException"
 fails
 proved "half a COPY is found and undone, its errors are shown, an answer that is lost runs nothing twice"
 
@@ -126,17 +126,17 @@ proved "half a COPY is found and undone, its errors are shown, an answer that is
 pg -c 'SET ROLE app' -c 'CREATE TABLE narrow(id int, country text, amount numeric(12,1), ts timestamp, d date, ok boolean, note text)' \
   -c 'CREATE TABLE other(id bigint, amount text, must text NOT NULL)' -c 'CREATE TABLE twice AS TABLE orders' -c 'INSERT INTO twice TABLE orders'
 expect 2 load apply --table narrow
-complains "rows have numbers that the table's columns would round"
+assert_stderr "rows have numbers that the table's columns would round"
 expect 2 load apply --table other
-complains "country: schema_changed: the table has no such column"
-complains "amount: schema_changed: the column holds text, the lake decimal"
-complains "must: the column does not allow nulls"
+assert_stderr "country: schema_changed: the table has no such column"
+assert_stderr "amount: schema_changed: the column holds text, the lake decimal"
+assert_stderr "must: the column does not allow nulls"
 expect 2 load apply --table events --mode merge --key d --newer-by ts
-complains "the key of [0-9]* rows is null"
+assert_stderr "the key of [0-9]* rows is null"
 expect 1 load apply --table twice --mode merge --key id --newer-by note
-complains "counts differ: .* of its keys are in the table"
+assert_stderr "counts differ: .* of its keys are in the table"
 expect 2 load apply --table nowhere
-complains no_such_table
+assert_stderr no_such_table
 [ "$(pg -c 'SELECT count(*) FROM narrow')" = 0 ] || fail "half a load is there"
 proved "what does not fit is told, and nothing of it is loaded"
 
@@ -159,7 +159,7 @@ next
 for ((most = 100; ; most += most / 3)); do
   step >"$OUT" 2>"$ERR" &
   pid=$!
-  nap "$most"
+  random_sleep "$most"
   command=$(pgrep -P "$pid" -x warehouse-load || true)
   [ -z "$command" ] || kill -KILL "$command" 2>/dev/null || true
   status=0
@@ -186,18 +186,18 @@ proved "killed $killed times: the table is the source, each of $commits commits 
 # A signal cancels what is on its way.
 next
 fails slow
-before=$(redshift_asked "$WORK")
+before=$(redshift_batch_count "$WORK")
 step >"$OUT" 2>"$ERR" &
 pid=$!
-within 20 eval '[ "$(redshift_asked "$WORK")" -gt '"$before"' ]'
+within 20 eval '[ "$(redshift_batch_count "$WORK")" -gt '"$before"' ]'
 kill "$(pgrep -P "$pid" -x warehouse-load)"
 status=0
 wait "$pid" || status=$?
 fails
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
-complains interrupted
+assert_stderr interrupted
 [ "$(pg -c "SELECT count(*) FROM bareplane_loads WHERE target = 'public.orders'")" = $((commits - 1)) ] || fail "a cancelled load is there"
 # Amazon's names and signatures, by somebody else's reading: moto takes statements and never ends them.
 AWS_ENDPOINT_URL_REDSHIFT_DATA=$S3 expect 3 load plan --table orders --timeout 1s
-complains "deadline: --timeout reached"
+assert_stderr "deadline: --timeout reached"
 proved "a signal or the end of the time cancels the statement"

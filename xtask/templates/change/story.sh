@@ -8,34 +8,34 @@ cd "$WORK"
 there() { curl -sS -u "story:$PASSWORD" "$URL/objects/$1"; }
 
 # shellcheck disable=SC2119 # it has no faults
-small_server
-on_server PUT /objects/old '{"size": 1}'
+start_http_server
+http_server_request PUT /objects/old '{"size": 1}'
 echo '{"a": {"size": 3}, "old": null}' >wanted.json
 expect 1 {{tool}} check --url "$URL" "${LOGIN[@]}" wanted.json
-says '[.[].status] == ["fail", "fail"]'
+assert_records '[.[].status] == ["fail", "fail"]'
 expect 1 {{tool}} plan --url "$URL" "${LOGIN[@]}" wanted.json
-says '[.[] | "\(.action) \(.target)"] == ["create a", "delete old"]'
+assert_records '[.[] | "\(.action) \(.target)"] == ["create a", "delete old"]'
 there a | grep -q "not found" || fail "plan changed something"
 proved "plan says what apply would do, and does nothing"
 
 expect 0 {{tool}} apply --url "$URL" "${LOGIN[@]}" --journal undo.json wanted.json
-says 'length == 2'
+assert_records 'length == 2'
 expect 0 {{tool}} apply --url "$URL" "${LOGIN[@]}" --journal undo.json wanted.json
-says 'length == 0'
+assert_records 'length == 0'
 expect 0 {{tool}} check --url "$URL" "${LOGIN[@]}" wanted.json
 proved "a second apply changes nothing"
 
-on_server PUT /objects/a '{"size": 4}'
+http_server_request PUT /objects/a '{"size": 4}'
 expect 1 {{tool}} undo --url "$URL" "${LOGIN[@]}" --journal undo.json
-complains "a was changed since"
-on_server PUT /objects/a '{"size": 3}'
+assert_stderr "a was changed since"
+http_server_request PUT /objects/a '{"size": 3}'
 expect 0 {{tool}} undo --url "$URL" "${LOGIN[@]}" --journal undo.json
 { there a | grep -q "not found" && there old | grep -q '"size": 1'; } || fail "undo did not bring back what was there"
 proved "undo brings back what was there, but not over somebody else's work"
 
 OTHER_URL=$URL other_server=$SERVER SERVER=''
-trap 'status=$?; end_server; SERVER=$other_server end_server; story_end $status' EXIT
+trap 'status=$?; stop_http_server; SERVER=$other_server stop_http_server; end_test $status' EXIT
 # shellcheck disable=SC2119 # it has no faults
-small_server
+start_http_server
 export URL OTHER_URL
 conformance {{tool}}

@@ -6,17 +6,17 @@
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
-small_server 503 429 cut
+start_http_server 503 429 cut
 expect 0 {{tool}} --url "$URL" "${LOGIN[@]}"
-says '.[0].record == "finding" and .[0].status == "pass"'
+assert_records '.[0].record == "finding" and .[0].status == "pass"'
 proved "a server that is well is well, though it was busy at first"
 
-on_server PUT /health '{"disk_percent": 97}'
+http_server_request PUT /health '{"disk_percent": 97}'
 expect 1 {{tool}} --url "$URL" "${LOGIN[@]}"
-says '.[0] | .status == "fail" and .current == "97 %" and .fix != null'
+assert_records '.[0] | .status == "fail" and .current == "97 %" and .fix != null'
 proved "a full disk is a no, with what to do"
 
 expect 2 {{tool}} --url "$URL"
-complains "answered 401"
-complains "^hint: "
+assert_stderr "answered 401"
+assert_stderr "^hint: "
 proved "who does not say who he is hears how to"

@@ -7,18 +7,18 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
 # shellcheck disable=SC2119 # it has no faults
-small_server
-on_server POST /events '{"what": "started"}'
+start_http_server
+http_server_request POST /events '{"what": "started"}'
 expect 0 {{tool}} --url "$URL" "${LOGIN[@]}" --state events.state
-says '[.[].what] == ["started"]'
-on_server POST /events '{"what": "stopped"}'
+assert_records '[.[].what] == ["started"]'
+http_server_request POST /events '{"what": "stopped"}'
 expect 0 {{tool}} --url "$URL" "${LOGIN[@]}" --state events.state
-says '[.[].what] == ["stopped"]'
+assert_records '[.[].what] == ["stopped"]'
 proved "a run goes on behind the last event that was printed"
 
 {{tool}} --url "$URL" "${LOGIN[@]}" --state events.state --every 50ms --metrics looks.prom >followed &
 watcher=$!
-on_server POST /events '{"what": "again"}'
+http_server_request POST /events '{"what": "again"}'
 within 20 grep -q again followed
 kill "$watcher"
 wait "$watcher" || fail "a signal is no failure: status $?"

@@ -137,7 +137,7 @@ mod tests {
         assert!(Running::parse("").is_none());
     }
 
-    /// What a real kubelet said (tests/judges/image-id).
+    /// What a real kubelet said (tests/slow-oracles/image-id).
     #[test]
     fn a_kubelet_tells_an_index_a_manifest_a_config_or_a_twin() {
         let recorded = include_str!("../../../../tests/fixtures/image-ids.json");

@@ -12,14 +12,14 @@ die() {
 # What a script says of itself, at its top.
 usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0"; }
 
-# given WHAT OPTION [VALUE]: an option, or a verb, without what it takes is bad usage.
-given() { [ -n "${3:-}" ] || die 2 "$2 takes $1"; }
+# require_value WHAT OPTION [VALUE]: an option, or a verb, without what it takes is bad usage.
+require_value() { [ -n "${3:-}" ] || die 2 "$2 takes $1"; }
 
 # wait_for SECONDS COMMAND…: until it answers yes; no if it does not in time. What takes
-# long to come needs the processors itself, and is asked for less often. PATIENCE=N makes
+# long to come needs the processors itself, and is asked for less often. TIMEOUT_FACTOR=N makes
 # every time N times as long.
 wait_for() {
-  local until=$((SECONDS + $1 * ${PATIENCE:-1} + 1)) tries=0
+  local until=$((SECONDS + $1 * ${TIMEOUT_FACTOR:-1} + 1)) tries=0
   shift
   until "$@" >/dev/null 2>&1; do
     [ "$SECONDS" -lt "$until" ] || return 1

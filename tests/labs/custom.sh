@@ -2,7 +2,7 @@
 # The balancers as a folder has them, such as those in tests/fixtures/balancers:
 # haproxy.cfg, keepalived.conf of lb1, keepalived-backup.conf of lb2, scripts.
 
-foreign_configure() {
+custom_configure() {
   local node=$1 folder=$2 file=keepalived.conf
   [ "$node" = lb1 ] || file=keepalived-backup.conf
   on "$node" tee /etc/keepalived/keepalived.conf <"$folder/$file" >/dev/null

@@ -62,7 +62,7 @@ helpers_up() {
     unit "$1" ha-vipcheck $units/bareplane-vipcheck.service
 }
 
-ours_up() {
+bareplane_up() {
   local node
   platform "$@" >"$STATE/platform.yaml"
   for node in lb1 lb2; do
