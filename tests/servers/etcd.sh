@@ -11,7 +11,7 @@
 # In the folder: pki/{ca.crt,client.crt,client.key,…}, endpoints, and of each
 # member NAME.env, NAME.log, NAME.pid and its data.
 
-need_etcd() { need etcd=etcd-server etcdctl=etcd-client openssl=openssl jq=jq curl=curl; }
+etcd_install() { need etcd=etcd-server etcdctl=etcd-client openssl=openssl jq=jq curl=curl; }
 
 # A CA, and one certificate for servers and clients alike, as kubeadm's peers have.
 etcd_pki() {

@@ -4,7 +4,7 @@
 # Needs: need_kubernetes, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses oracles kubernetes etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 need_kubernetes || skip "Kubernetes is missing"
 E=$WORK/etcd PKI=$WORK/kubernetes/pki
 served=''

@@ -4,7 +4,7 @@
 # Needs: root, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 [ "$(id -u)" = 0 ] || skip "a small file system needs root"
 E=$WORK/etcd B=$WORK/backups
 trap 'status=$?; etcd_down "$E"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT

@@ -5,7 +5,7 @@
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 E=$WORK/etcd R=$WORK/restored
 trap 'status=$?; [ -z "${writer:-}" ] || kill "$writer" 2>/dev/null || true; etcd_down "$E"; etcd_down "$R"; end_test $status' EXIT
 umask 022

@@ -4,7 +4,7 @@
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; etcd_down "$WORK/five"; end_test $status' EXIT
 

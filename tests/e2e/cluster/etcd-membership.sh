@@ -4,7 +4,7 @@
 # Needs: root, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 can_namespace || skip "network namespaces need root"
 NS=${LAB}etcd E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; ip netns del "$NS" 2>/dev/null || true; end_test $status' EXIT

@@ -4,7 +4,7 @@
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses etcd
-need_etcd || skip "etcd is missing"
+etcd_install || skip "etcd is missing"
 E=$WORK/etcd
 trap 'status=$?; etcd_down "$E"; end_test $status' EXIT
 TLS=(--ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key")

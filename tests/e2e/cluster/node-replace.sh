@@ -7,7 +7,7 @@ uses oracles controlplane objects etcd
 if [ -z "${IN_NAMESPACE:-}" ]; then
   can_namespace || skip "network namespaces need root"
   need_kubernetes || skip "Kubernetes is missing"
-  { need_etcd && need curl=curl; } || skip "etcd, jq or curl is missing"
+  { etcd_install && need curl=curl; } || skip "etcd, jq or curl is missing"
   rm -rf "$WORK"
   # Everything happens in a network of its own, so that nobody else has these addresses.
   IN_NAMESPACE=1 exec unshare --net "$BASH" "$0"
