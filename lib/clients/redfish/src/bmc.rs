@@ -15,9 +15,10 @@ use http_client::{Client, Request, Response};
 use process::Stop;
 use serde_json::{Value, json};
 
+use crate::error::{Error, Result};
 use crate::field::path;
+use crate::source::Source;
 use crate::tree::parse;
-use crate::{Error, Result, Source};
 
 /// No resource is longer.
 const LIMIT_BYTES: u64 = 32 << 20;

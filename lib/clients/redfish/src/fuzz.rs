@@ -6,7 +6,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use fault::Kind;
 use serde_json::Value;
 
-use crate::{Error, Group, Result, Source, Wanted, read, tree};
+use crate::collect::read;
+use crate::error::{Error, Result};
+use crate::source::Source;
+use crate::tree;
+use crate::walk::{Group, Wanted};
 
 /// One resource, whatever is asked for; the connection ends after many questions.
 #[derive(Debug)]

@@ -14,6 +14,8 @@
 
 mod bmc;
 mod chassis;
+mod collect;
+mod drive;
 mod error;
 mod field;
 mod fuzz;
@@ -21,26 +23,15 @@ mod log;
 mod parts;
 mod sensor;
 mod smart_storage;
+mod source;
 mod telemetry;
 mod tree;
 mod walk;
 
-use std::fmt;
-
-use serde_json::Value;
-
 pub use bmc::{Access, Auth, Bmc};
+pub use collect::read;
 pub use error::{Error, Result};
 pub use fuzz::fuzz;
-pub use log::Seen;
+pub use source::Source;
 pub use tree::{Saving, Tree};
-pub use walk::{Group, Told, Wanted, read};
-
-/// Whoever answers a path with a resource.
-pub trait Source: Sync + fmt::Debug {
-    /// The resource at a path, such as `/redfish/v1/Chassis?$expand=.`.
-    ///
-    /// # Errors
-    /// Says whether it is not there, and whether asking for anything else makes sense.
-    fn get(&self, path: &str) -> Result<Value>;
-}
+pub use walk::{Group, Seen, Told, Wanted};

@@ -1,16 +1,10 @@
 //! The logs a machine keeps itself.
 
-use std::collections::BTreeSet;
-
 use monitoring_records::HardwareEvent;
 use serde_json::{Value, json};
 
 use crate::field::{health, last, path, text};
-use crate::walk::{Group, Walk};
-
-/// The delivered entries of one log. Each has two keys: `Id` and time, which all releases read, and a hash
-/// that includes the message, since a cleared log reuses its IDs and a clock that is not set its times.
-pub type Seen = BTreeSet<String>;
+use crate::walk::{Group, Seen, Walk};
 
 pub(crate) fn read(walk: &mut Walk, root: &Value) {
     if !walk.wants(Group::Logs) {

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use monitoring_records::Metric;
 use serde_json::Value;
 
 use crate::chassis::part;
-use crate::field::{is_link, list, path, text};
-use crate::sensor::metric;
-use crate::smart_storage;
+use crate::field::{list, path, text};
+use crate::sensor::metric_with_unit;
 use crate::walk::{Group, Walk};
+use crate::{drive, smart_storage};
 
 pub(crate) fn read(walk: &mut Walk, root: &Value) {
     use Group::{Memory, Network, Processors, Storage, System};
@@ -44,7 +43,7 @@ fn whole(walk: &mut Walk, system: &Value, kind: &str) {
     walk.told.metrics.extend(part(system, kind));
     let (Some(id), Some(power)) = (path(system), text(system, "PowerState")) else { return };
     let on = u8::from(power != "Off" && power != "PoweringOff");
-    let mut metric = numbered(system, "power_on", &Value::Null, "", id);
+    let mut metric = metric_with_unit(system, "power_on", &Value::Null, "", id);
     // What is off is `StandbyOffline` too, which leaves other numbers without a meaning.
     metric.value = Some(on.into());
     walk.told.metrics.push(metric);
@@ -54,7 +53,13 @@ fn interfaces(walk: &mut Walk, system: &Value) {
     for one in walk.members(system, "EthernetInterfaces") {
         walk.told.metrics.extend(part(&one, "network_interface"));
         let (Some(id), Some(link)) = (path(&one), text(&one, "LinkStatus")) else { continue };
-        walk.told.metrics.push(numbered(&one, "link_up", &Value::from(u8::from(link == "LinkUp")), "", id));
+        walk.told.metrics.push(metric_with_unit(
+            &one,
+            "link_up",
+            &Value::from(u8::from(link == "LinkUp")),
+            "",
+            id,
+        ));
     }
 }
 
@@ -72,25 +77,12 @@ fn storage(walk: &mut Walk, system: &Value) {
         if !drives.is_empty() {
             known.extend(controllers.iter().filter_map(|one| text(one, "SerialNumber")).map(str::to_owned));
         }
-        drives.iter().for_each(|one| drive(walk, one));
+        drives.iter().for_each(|one| drive::add_metrics(walk, one));
         let volumes = walk.members(storage, "Volumes");
         walk.told.metrics.extend(volumes.iter().filter_map(|one| part(one, "volume")));
     }
     if !smart_storage::read(walk, system, &known) && all.is_empty() {
         simple_storage(walk, system);
-    }
-}
-
-pub(crate) fn drive(walk: &mut Walk, drive: &Value) {
-    let Some(id) = path(drive).filter(|_| !is_link(drive)) else { return };
-    let metrics = &mut walk.told.metrics;
-    metrics.extend(part(drive, "drive"));
-    let left = &drive["PredictedMediaLifeLeftPercent"];
-    if !left.is_null() {
-        metrics.push(numbered(drive, "drive_life_left_percent", left, "percent", id));
-    }
-    if let Some(fails) = drive["FailurePredicted"].as_bool() {
-        metrics.push(numbered(drive, "drive_failure_predicted", &Value::from(u8::from(fails)), "", id));
     }
 }
 
@@ -106,10 +98,4 @@ fn simple_storage(walk: &mut Walk, system: &Value) {
             walk.told.metrics.extend(part(&device, "drive"));
         }
     }
-}
-
-fn numbered(of: &Value, name: &str, value: &Value, unit: &str, id: &str) -> Metric {
-    let mut metric = metric(of, name, value, id);
-    metric.unit = (!unit.is_empty()).then(|| unit.to_owned());
-    metric
 }

@@ -104,6 +104,13 @@ fn limits(name: &str, all: [Option<f64>; 6]) -> Option<Limits> {
     (limits != Limits::default()).then_some(limits)
 }
 
+/// Builds a [`metric`] with an explicit unit. An empty `unit` means that the value has none.
+pub(crate) fn metric_with_unit(resource: &Value, name: &str, value: &Value, unit: &str, id: &str) -> Metric {
+    let mut metric = metric(resource, name, value, id);
+    metric.unit = (!unit.is_empty()).then(|| unit.to_owned());
+    metric
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::chassis::part;
+use crate::drive;
 use crate::field::{list, number, text};
-use crate::parts::drive;
 use crate::walk::Walk;
 
 /// Reads the controllers of a system, but those whose serial numbers are known. Answers whether
@@ -26,7 +26,7 @@ pub(crate) fn read(walk: &mut Walk, system: &Value, known: &BTreeSet<String>) ->
         let name = text(controller, "Model").unwrap_or("Array controller").to_owned();
         walk.told.metrics.extend(part(&with(controller, json!({"Name": name})), "storage_controller"));
         for one in walk.members(links(controller), "PhysicalDrives") {
-            drive(walk, &with(&one, as_standard(&one)));
+            drive::add_metrics(walk, &with(&one, as_standard(&one)));
         }
         for one in walk.members(links(controller), "LogicalDrives") {
             let name = text(&one, "LogicalDriveName")

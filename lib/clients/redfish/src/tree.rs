@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use fault::Kind;
 use serde_json::Value;
 
-use crate::{Error, Result, Source};
+use crate::error::{Error, Result};
+use crate::source::Source;
 
 /// No resource is longer.
 const LIMIT_BYTES: u64 = 32 << 20;

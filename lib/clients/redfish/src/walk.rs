@@ -1,4 +1,5 @@
-//! From the root to everything that is wanted.
+//! Follows links between Redfish resources, with paging, `$expand` and parallel requests, and holds the
+//! options and the result of one collection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,10 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use monitoring_records::{HardwareEvent, Metric, Missed};
 use serde_json::Value;
 
-use crate::error::is_the_end;
+use crate::error::{Error, Result, is_the_end};
 use crate::field::{is_link, list, path};
-use crate::log::Seen;
-use crate::{Error, Source, chassis, log, parts, telemetry};
+use crate::source::Source;
 
 /// What can be asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,27 +77,12 @@ pub struct Told {
     pub known: BTreeMap<String, Seen>,
 }
 
+/// The delivered entries of one log. Each has two keys: `Id` and time, which all releases read, and a hash
+/// that includes the message, since a cleared log reuses its IDs and a clock that is not set its times.
+pub type Seen = BTreeSet<String>;
+
 /// No collection has more pages; whoever links them in a circle is not followed for ever.
 const PAGES: usize = 1000;
-
-/// Asks for everything that is wanted.
-pub fn read(source: &dyn Source, wanted: &Wanted) -> Told {
-    let mut walk = Walk { source, wanted, expand: None, told: Told::default() };
-    let root = match source.get("/redfish/v1/") {
-        Ok(root) => root,
-        Err(error) => return Told { end: Some(error), ..Told::default() },
-    };
-    if wanted.expand {
-        walk.expand = Expand::of(&root);
-    }
-    chassis::read(&mut walk, &root);
-    parts::read(&mut walk, &root);
-    telemetry::read(&mut walk, &root);
-    log::read(&mut walk, &root);
-    let mut told = walk.told;
-    unique(&mut told.metrics);
-    told
-}
 
 /// How the machine puts many resources into one answer.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +116,13 @@ pub(crate) struct Walk<'a> {
     pub(crate) told: Told,
 }
 
-impl Walk<'_> {
+impl<'a> Walk<'a> {
+    /// Starts a walk at the service root, which tells whether the BMC supports `$expand`.
+    pub(crate) fn new(source: &'a dyn Source, wanted: &'a Wanted, root: &Value) -> Self {
+        let expand = if wanted.expand { Expand::of(root) } else { None };
+        Self { source, wanted, expand, told: Told::default() }
+    }
+
     pub(crate) fn wants(&self, group: Group) -> bool {
         self.wanted.groups.contains(&group)
     }
@@ -215,7 +206,7 @@ impl Walk<'_> {
     }
 
     /// Several resources, as many at once as is wanted.
-    fn many(&self, paths: &[&str]) -> Vec<crate::Result<Value>> {
+    fn many(&self, paths: &[&str]) -> Vec<Result<Value>> {
         let at_once = self.wanted.parallel.clamp(1, 64).min(paths.len());
         if at_once <= 1 {
             let mut ended = self.told.end.clone();
@@ -246,7 +237,7 @@ impl Walk<'_> {
     }
 
     /// An answer; a failure is noted once, and what is not there is none.
-    fn judged(&mut self, path: &str, answer: crate::Result<Value>) -> Option<Value> {
+    fn judged(&mut self, path: &str, answer: Result<Value>) -> Option<Value> {
         match answer {
             Ok(value) => return Some(value),
             Err(error) if error.is_absence() || self.told.end.is_some() => {}
@@ -260,18 +251,5 @@ impl Walk<'_> {
             }
         }
         None
-    }
-}
-
-/// Gives what has one name and one id, which no machine should have, ids of their own.
-fn unique(metrics: &mut [Metric]) {
-    let mut seen = BTreeMap::<(String, String), u32>::new();
-    for metric in metrics {
-        let Some(id) = metric.labels.get_mut("id") else { continue };
-        let count = seen.entry((metric.name.clone(), id.clone())).or_default();
-        *count += 1;
-        if *count > 1 {
-            *id = format!("{id}~{count}");
-        }
     }
 }
