@@ -1,7 +1,9 @@
 //! Steps that expect plain rows, but read a topic of change records.
 
 use crate::clean::Rule;
-use crate::{Aggregate, Doubt, Mode, PartitionOf, Pipeline, Sink, Source, Windows};
+use crate::doubts::Doubt;
+use crate::model::{Mode, Pipeline, Sink, Source, Windows};
+use crate::words::{Aggregate, PartitionOf};
 
 /// The fields of a `row_change` record.
 const ENVELOPE: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];

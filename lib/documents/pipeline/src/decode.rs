@@ -4,8 +4,6 @@
 //! checks of [`check`](crate::check) can still judge the rest; nobody else
 //! sees such a model.
 
-pub(crate) mod clean;
-
 use std::collections::BTreeMap;
 
 use units::Span;
@@ -15,8 +13,9 @@ use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
     Role, Roll, Schedule, Shape, Sink, Source, Topic, Warehouse, Watch, Windows,
 };
+use crate::words::{Aggregate, Partition};
 use crate::zone::{Weekday, Zone};
-use crate::{defaults, rules};
+use crate::{clean, defaults, rules};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -184,7 +183,7 @@ fn source(field: &Field) -> Source {
     source.server_id = keys.optional("server_id", |f| f.number(1..=u32::MAX));
     source.accept_gaps = keys.or("accept_gaps", false, Field::boolean);
     source.every = keys.optional("every", rules::span);
-    source.clean = keys.or("clean", Vec::new(), |f| f.list(clean::rule));
+    source.clean = keys.or("clean", Vec::new(), |f| f.list(clean::decode::rule));
     source.to = keys.required("to", rules::topic).unwrap_or_default();
     keys.finish();
     source
@@ -251,7 +250,7 @@ fn windows(field: &Field) -> Windows {
     windows
 }
 
-fn aggregates(field: &Field) -> Option<BTreeMap<String, crate::Aggregate>> {
+fn aggregates(field: &Field) -> Option<BTreeMap<String, Aggregate>> {
     let aggregates = mapping(field, |name, f| Some((field_name(name, f)?, f.parse()?)))?;
     if matches!(field.value(), yaml::Value::Map(entries) if entries.is_empty()) {
         field.wrong_hint("at least one aggregate is required", "{n: count}");
@@ -377,8 +376,8 @@ fn lake(mut keys: Keys) -> Lake {
     lake
 }
 
-fn partition(field: &Field) -> Option<Vec<crate::Partition>> {
-    let folders: Vec<crate::Partition> = field.list(Field::parse)?;
+fn partition(field: &Field) -> Option<Vec<Partition>> {
+    let folders: Vec<Partition> = field.list(Field::parse)?;
     for (n, folder) in folders.iter().enumerate() {
         if folders[..n].iter().any(|other| other.name == folder.name) {
             field.wrong(format!("`{}` occurs twice", folder.name));

@@ -2,8 +2,6 @@
 
 use units::{Size, Span};
 
-use crate::model::{Roll, Watch};
-
 pub(crate) fn partitions() -> u32 {
     1
 }
@@ -51,16 +49,4 @@ pub(crate) fn timeout() -> Span {
 
 pub(crate) fn lag_for() -> Span {
     Span::ms(120_000)
-}
-
-impl Default for Roll {
-    fn default() -> Self {
-        Self { size: roll_size(), age: roll_age() }
-    }
-}
-
-impl Default for Watch {
-    fn default() -> Self {
-        Self { lag_max: None, lag_for: lag_for(), freshness: None }
-    }
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Aggregate, Function, LoadMode, Mode, Pipeline, Sink, Windows};
+use crate::model::{LoadMode, Mode, Pipeline, Sink, Windows};
+use crate::words::{Aggregate, Function};
 
 /// What will not come out as one thinks.
 #[derive(Clone, Debug, PartialEq, Eq)]

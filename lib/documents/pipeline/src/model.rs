@@ -6,6 +6,7 @@ use serde::Serialize;
 use units::{Size, Span};
 
 use crate::clean::Rule;
+use crate::defaults;
 use crate::words::{Aggregate, Partition, Secret};
 use crate::zone::{Weekday, Zone};
 
@@ -362,6 +363,12 @@ pub struct Roll {
     pub age: Span,
 }
 
+impl Default for Roll {
+    fn default() -> Self {
+        Self { size: defaults::roll_size(), age: defaults::roll_age() }
+    }
+}
+
 /// A table of an analytical database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -497,6 +504,12 @@ pub struct Watch {
     /// How old the newest record of a topic may be; null for any age.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub freshness: Option<Span>,
+}
+
+impl Default for Watch {
+    fn default() -> Self {
+        Self { lag_max: None, lag_for: defaults::lag_for(), freshness: None }
+    }
 }
 
 impl Sink {

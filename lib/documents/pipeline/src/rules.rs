@@ -1,9 +1,9 @@
 //! What the texts of the document must look like, each rule by itself.
 
+use fault::Secret;
 use units::Span;
 use yaml::Field;
 
-use crate::words::Secret;
 use crate::zone::Zone;
 
 /// A name of a pipeline or a step: it goes into consumer groups, DAGs and files.

@@ -1,4 +1,4 @@
-//! Rules of cleaning: each a mapping with one key.
+//! Decodes cleaning rules from YAML. Each rule is a mapping with one key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -6,18 +6,19 @@ use std::str::FromStr;
 
 use yaml::{Field, Value};
 
-use crate::clean::{Dedupe, FieldPath, Hash, NAMES, Rule, Scalar};
+use super::rule::{Dedupe, Hash, NAMES, Rule, Scalar};
+use crate::field_path::FieldPath;
 use crate::{defaults, rules};
 
 /// One rule, or a list of them.
-pub(crate) fn rules(field: &Field) -> Option<Vec<Rule>> {
+pub(super) fn rules(field: &Field) -> Option<Vec<Rule>> {
     match field.value() {
         Value::Map(_) => rule(field).map(|rule| vec![rule]),
         _ => field.list(rule),
     }
 }
 
-pub(super) fn rule(field: &Field) -> Option<Rule> {
+pub(crate) fn rule(field: &Field) -> Option<Rule> {
     let entries = field.entries()?;
     let [(name, below)] = entries.as_slice() else {
         field.wrong_hint("expected one rule", "each rule is an item of the list: - trim: [name]");
