@@ -1,0 +1,141 @@
+//! Assigns and revokes partitions, and finds the offsets at which reading starts.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use super::Relay;
+use super::lifecycle::{Assignment, CommitTimer};
+use super::partition::{self, Partition};
+use crate::job::{Begin, Place};
+use crate::progress::{Result, told};
+
+impl Relay<'_, '_> {
+    /// Starts reading these partitions. With a group they replace the assignment; without one they extend it.
+    pub(super) fn assign(&mut self, ids: &[kafka::Place]) -> Result<()> {
+        if self.assignment == Assignment::Initial {
+            self.assignment = Assignment::Rebalancing;
+            self.warn_if_offsets_expired(ids)?;
+        }
+        let mut offsets = self.start_offsets(ids)?;
+        if self.job.group.is_none() {
+            offsets.extend(self.assigned().map(Partition::position));
+        }
+        partition::grow(&mut self.partitions, ids);
+        // A start at the latest offset is committed at once, or the next run would skip the messages that
+        // arrive in between. Every run writes its state file, even if no message arrives.
+        let should_commit = self.job.begin == Begin::Latest || self.job.keeps;
+        for partition in &mut self.partitions {
+            match offsets.get(&partition.id) {
+                Some(offset) => partition.assign(*offset, should_commit),
+                None => partition.abandon(),
+            }
+            if partition.is_done() {
+                offsets.remove(&partition.id);
+            }
+        }
+        if self.job.group.is_some() && self.partitions.iter().any(Partition::needs_commit) {
+            self.commit_timer = CommitTimer::DueNow;
+        }
+        self.assignment = Assignment::Active;
+        self.last_activity_at = Instant::now();
+        self.consumer.take(&offsets).map_err(told(&self.doing))
+    }
+
+    /// Returns all partitions to the group. Pending messages are committed first, unless the partitions are
+    /// already lost.
+    pub(super) fn revoke(&mut self) -> Result<()> {
+        if self.consumer.has_lost() {
+            self.abort_pending()?;
+        } else {
+            self.commit()?;
+        }
+        self.partitions.iter_mut().for_each(Partition::unassign);
+        self.await_assignment();
+        self.consumer.let_go().map_err(told(&self.doing))
+    }
+
+    /// Ends the current assignment, and gives the group a full `--stall` period to send the next one.
+    pub(super) fn await_assignment(&mut self) {
+        self.assignment.revoke();
+        self.last_activity_at = Instant::now();
+    }
+
+    /// Adds the partitions that the topic has gained to the assignment of a consumer without a group.
+    pub(super) fn assign_new_partitions(&mut self) -> Result<()> {
+        // A failed metadata request is ignored: the next interval retries it.
+        let topic =
+            self.partitions.first().and_then(|partition| self.cluster.topic(&partition.id.topic).ok());
+        let ids = topic.map(|topic| topic.places()).unwrap_or_default();
+        if ids.len() <= self.partitions.len() {
+            return Ok(());
+        }
+        self.commit()?;
+        self.assign(&ids[self.partitions.len()..])
+    }
+
+    /// Warns if the group has no offsets although the destination topic has messages. The group is then
+    /// either new, or was inactive for so long that Kafka has deleted its offsets.
+    fn warn_if_offsets_expired(&self, ids: &[kafka::Place]) -> Result<()> {
+        let (Some(group), Place::Topic(to)) = (&self.job.group, &self.job.to) else { return Ok(()) };
+        let source_ids: Vec<_> =
+            self.partitions.iter().map(|partition| &partition.id).chain(ids).cloned().collect();
+        if self.job.begin == Begin::Latest
+            || !self.consumer.committed(&source_ids).map_err(told(&self.doing))?.is_empty()
+        {
+            return Ok(());
+        }
+        let target_ids = self.cluster.known(to).map_err(told(&self.doing))?.places();
+        if self.cluster.ends(&target_ids).map_err(told(&self.doing))?.values().any(|end| *end > 0) {
+            cli::warn_hint(
+                format!(
+                    "{}: group {group} has no offsets, so it starts over, but {to} already has messages",
+                    self.doing
+                ),
+                "if the group is not new, Kafka has deleted its offsets (offsets.retention.minutes), and messages will be duplicated",
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the offset at which reading each of these partitions starts: the one stored in the state file
+    /// or committed by the group, and otherwise the job's start position.
+    pub(super) fn start_offsets(&self, ids: &[kafka::Place]) -> Result<BTreeMap<kafka::Place, i64>> {
+        let context = || told(&self.doing);
+        let mut offsets = BTreeMap::new();
+        if self.job.group.is_some() {
+            let committed = self.consumer.committed(ids).map_err(context())?;
+            offsets.extend(committed.into_iter().map(|(id, committed)| (id, committed.offset)));
+        }
+        if let Some(state) = &self.print.state {
+            for (id, end) in self.cluster.ends(ids).map_err(context())? {
+                // A partition that ends before the stored offset was recreated, so that offset is ignored.
+                match state.kept.next.get(&id.to_string()) {
+                    Some(next) if *next <= end => drop(offsets.insert(id, *next)),
+                    Some(next) => cli::warn(format!(
+                        "{}: {id} ends at offset {end}, before {next} of the state: it was created again, or this is another cluster; starting over",
+                        self.doing
+                    )),
+                    None => {}
+                }
+            }
+        }
+        let without_offset = ids.iter().filter(|id| !offsets.contains_key(id)).cloned();
+        // A partition that was added during the run holds only messages newer than the latest offsets at the
+        // start, so it is read from its first message.
+        let is_added = |id: &kafka::Place| {
+            let number = usize::try_from(id.partition).unwrap_or_default();
+            self.job.begin == Begin::Latest && number >= self.initial_partition_count
+        };
+        let (added, remaining): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
+        offsets.extend(self.cluster.begins(&added).map_err(context())?);
+        offsets.extend(
+            match self.job.begin {
+                Begin::Earliest => self.cluster.begins(&remaining),
+                Begin::Latest => self.cluster.ends(&remaining),
+                Begin::Since(time_ms) => self.cluster.since(&remaining, time_ms),
+            }
+            .map_err(context())?,
+        );
+        Ok(offsets)
+    }
+}

@@ -1,0 +1,136 @@
+//! Decides when to commit, commits offsets and transactions, and aborts those that cannot be committed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Relay;
+use super::lifecycle::{CommitTimer, Pending};
+use super::partition::Partition;
+use crate::job::Every;
+use crate::progress::{Result, told};
+use crate::target::Target;
+
+/// The longest time between two commits when the commit interval is a number of messages.
+const MAX_TRANSACTION_AGE: Duration = Duration::from_secs(10);
+
+/// The idle time after which fewer than that number of messages are committed.
+const IDLE_COMMIT_DELAY: Duration = Duration::from_secs(1);
+
+impl Relay<'_, '_> {
+    pub(super) fn is_commit_due(&self) -> bool {
+        let CommitTimer::Running(last_commit_at) = self.commit_timer else { return true };
+        match self.job.every {
+            Every::Time(interval) => last_commit_at.elapsed() >= interval,
+            // A transaction must not stay open while no messages arrive.
+            Every::Messages(_) => {
+                let is_overdue = self.last_activity_at.elapsed() > IDLE_COMMIT_DELAY
+                    || last_commit_at.elapsed() > MAX_TRANSACTION_AGE;
+                self.is_batch_full() || is_overdue && self.pending.read > 0
+            }
+        }
+    }
+
+    /// Whether the pending messages fill a commit or include the last one that `--until` asks for.
+    pub(super) fn is_batch_full(&self) -> bool {
+        matches!(self.job.every, Every::Messages(count) if self.pending.read >= count)
+            || self.has_reached_count()
+    }
+
+    /// Delivers the pending messages and then commits their offsets. A transaction does both atomically.
+    pub(super) fn commit(&mut self) -> Result<()> {
+        self.commit_timer = CommitTimer::start();
+        if !self.partitions.iter().any(Partition::needs_commit) {
+            return self.print.flush();
+        }
+        self.rejects.flush()?;
+        let offsets = self
+            .partitions
+            .iter()
+            .filter(|partition| partition.needs_commit())
+            .map(Partition::position)
+            .collect();
+        let result = match &mut self.target {
+            Some(target) if self.job.txn_id.is_some() => {
+                let group = self.consumer.group_metadata().map_err(told(&self.doing))?;
+                target.commit(Some((&offsets, group)))
+            }
+            Some(target) => target.commit(None).and_then(|()| self.commit_group_offsets(&offsets)),
+            None => {
+                if !self.print.taken()? {
+                    return Ok(());
+                }
+                self.commit_group_offsets(&offsets)
+            }
+        };
+        match result {
+            Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort_pending(),
+            Err(kafka::Error::Stuck) => return self.restart_producer(),
+            // Without a transaction the written messages stay, and the partitions' new owners read them again.
+            Ok(()) | Err(kafka::Error::Rebalanced) => {}
+            Err(error) => {
+                return Err(told(self.target.as_ref().map_or(self.doing.as_str(), Target::doing))(error));
+            }
+        }
+        self.print.keep(self.partitions.iter().map(Partition::position).collect())?;
+        self.record_commit();
+        Ok(())
+    }
+
+    pub(super) fn commit_or_abort(&mut self) -> Result<()> {
+        self.commit().inspect_err(|_| self.try_abort())
+    }
+
+    fn commit_group_offsets(&self, offsets: &BTreeMap<kafka::Place, i64>) -> kafka::Result<()> {
+        if self.job.group.is_some() { self.consumer.commit(offsets) } else { Ok(()) }
+    }
+
+    /// Adds the pending counts and offset ranges to the run's totals.
+    fn record_commit(&mut self) {
+        let Pending { read, rejected } = std::mem::take(&mut self.pending);
+        self.progress.read += read;
+        self.progress.rejected += rejected;
+        self.progress.out += read - rejected;
+        for partition in &mut self.partitions {
+            if let Some(range) = partition.mark_committed() {
+                let empty = kafka::Run { count: 0, ..range };
+                self.progress.from.entry(partition.id.clone()).or_insert(empty).add(range);
+            }
+        }
+    }
+
+    /// Aborts the transaction after the partitions were lost. Their new owners read the pending messages again.
+    pub(super) fn abort_pending(&mut self) -> Result<()> {
+        if let Some(target) = &mut self.target {
+            target.abort().map_err(told(target.doing().to_owned()))?;
+        }
+        self.discard_pending();
+        Ok(())
+    }
+
+    /// Aborts the transaction of a run that is already failing, and ignores a further error.
+    pub(super) fn try_abort(&mut self) {
+        if let Some(target) = &mut self.target {
+            let _ = target.abort();
+        }
+    }
+
+    /// Discards all progress since the last commit, and unassigns every partition.
+    pub(super) fn discard_pending(&mut self) {
+        self.pending = Pending::default();
+        self.partitions.iter_mut().for_each(Partition::abandon);
+    }
+
+    /// Recovers from a stuck transaction: a new producer aborts it, and its messages are read again.
+    fn restart_producer(&mut self) -> Result<()> {
+        let ids: Vec<_> = self.assigned().map(|partition| partition.id.clone()).collect();
+        self.discard_pending();
+        if let Some(target) = &mut self.target {
+            cli::note(format!(
+                "{}: no group coordinator within the time limit: starting again",
+                target.doing()
+            ));
+            target.again(self.job)?;
+        }
+        self.assign(&ids)
+    }
+}

@@ -1,0 +1,78 @@
+//! The consumer's assignment state, its timers and its uncommitted message counts.
+
+use std::time::{Duration, Instant};
+
+/// The state of the consumer's partition assignment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Assignment {
+    /// No assignment has arrived yet. The first one triggers the check for expired group offsets.
+    Initial,
+    /// The consumer has an assignment, which may be empty.
+    Active,
+    /// The consumer is between two assignments.
+    Rebalancing,
+}
+
+impl Assignment {
+    /// Ends an active assignment. `Initial` stays, since the check for expired offsets has yet to run.
+    pub(super) fn revoke(&mut self) {
+        if *self == Self::Active {
+            *self = Self::Rebalancing;
+        }
+    }
+}
+
+/// The timer that schedules the next commit.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CommitTimer {
+    /// The commit interval has been running since this time.
+    Running(Instant),
+    /// The start offsets of a new assignment must be committed to the group at once.
+    DueNow,
+}
+
+impl CommitTimer {
+    pub(super) fn start() -> Self {
+        Self::Running(Instant::now())
+    }
+}
+
+/// A timer for a periodic request.
+pub(super) struct Interval {
+    period: Duration,
+    last_tick_at: Instant,
+}
+
+impl Interval {
+    pub(super) fn new(period: Duration) -> Self {
+        Self { period, last_tick_at: Instant::now() }
+    }
+
+    /// Returns whether a period has elapsed, and starts the next one if so.
+    pub(super) fn tick(&mut self) -> bool {
+        let has_elapsed = self.last_tick_at.elapsed() >= self.period;
+        if has_elapsed {
+            self.last_tick_at = Instant::now();
+        }
+        has_elapsed
+    }
+}
+
+/// The message counts since the last commit.
+#[derive(Default)]
+pub(super) struct Pending {
+    pub(super) read: u64,
+    pub(super) rejected: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revocation_before_the_first_assignment_keeps_the_initial_state() {
+        let mut states = [Assignment::Initial, Assignment::Active];
+        states.iter_mut().for_each(Assignment::revoke);
+        assert_eq!(states, [Assignment::Initial, Assignment::Rebalancing]);
+    }
+}

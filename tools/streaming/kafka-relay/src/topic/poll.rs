@@ -1,0 +1,140 @@
+//! Polls the consumer, forwards or rejects its messages, and dispatches its other events.
+
+use std::time::{Duration, Instant};
+
+use kafka::{Event, Message};
+
+use super::{Relay, partition};
+use crate::form::{self, Bad, Form, Load};
+use crate::print::Print;
+use crate::progress::{Result, told};
+use crate::rejects::Rejection;
+use crate::target::Target;
+
+/// The most messages that are polled before the main loop checks its timers again.
+const MAX_POLL_MESSAGES: u32 = 1000;
+
+/// The outcome of one poll. Unlike [`Event`] it does not borrow the consumer, so handling it may change the
+/// assignment.
+enum Polled {
+    Message { value_bytes: usize },
+    PartitionEof(kafka::Place, i64),
+    Assigned(Vec<kafka::Place>),
+    Revoked,
+}
+
+impl Relay<'_, '_> {
+    /// Relays the available messages, waiting up to `timeout` for the first. Returns false if nothing arrived.
+    pub(super) fn poll_batch(&mut self, timeout: Duration) -> Result<bool> {
+        let mut has_messages = false;
+        for _ in 0..MAX_POLL_MESSAGES {
+            let timeout = if has_messages { Duration::ZERO } else { timeout };
+            let polled = match self.consumer.poll(timeout).map_err(told(&self.doing))? {
+                Event::Nothing => return Ok(has_messages),
+                Event::Message(message) => {
+                    let Some(partition) = partition::find(&mut self.partitions, message.partition()) else {
+                        continue;
+                    };
+                    let offset = message.offset();
+                    if !partition.accepts(offset) {
+                        partition.skip_to_end();
+                        continue;
+                    }
+                    let invalid = forward(
+                        &message,
+                        self.job.form,
+                        self.target.as_mut(),
+                        self.print,
+                        &mut self.writer,
+                        &mut self.line,
+                    )?;
+                    if let Some(bad) = invalid {
+                        encode_json(&message, &mut self.writer, &mut self.line);
+                        let rejection = Rejection {
+                            line: self.progress.read + self.pending.read + 1,
+                            bad: &bad,
+                            row: &self.line,
+                            row_bytes: self.line.len() as u64,
+                            message: Some(&message),
+                        };
+                        let context =
+                            format!("{}/{} offset {offset}, message", self.doing, partition.id.partition);
+                        self.rejects.put(&context, &rejection, self.target.as_ref())?;
+                        self.pending.rejected += 1;
+                    }
+                    self.pending.read += 1;
+                    partition.record_message(offset);
+                    has_messages = true;
+                    Polled::Message { value_bytes: message.value().map_or(0, <[u8]>::len) }
+                }
+                Event::End(id, offset) => Polled::PartitionEof(id, offset),
+                Event::Assigned(ids) => Polled::Assigned(ids),
+                Event::Revoked(_) => Polled::Revoked,
+            };
+            match polled {
+                Polled::Message { value_bytes } => {
+                    if self.pace.spend(value_bytes) || self.is_batch_full() {
+                        break;
+                    }
+                }
+                Polled::PartitionEof(id, offset) => {
+                    if let Some(partition) = partition::find(&mut self.partitions, id.partition) {
+                        partition.record_eof(offset);
+                    }
+                    return Ok(true);
+                }
+                Polled::Assigned(ids) => return self.assign(&ids).map(|()| true),
+                Polled::Revoked => return self.revoke().map(|()| true),
+            }
+        }
+        if has_messages {
+            self.last_activity_at = Instant::now();
+        }
+        Ok(true)
+    }
+}
+
+/// Sends a message to the destination topic, or prints it. Returns the reason if it must be rejected.
+#[inline]
+fn forward(
+    message: &Message,
+    form: Form,
+    target: Option<&mut Target>,
+    print: &mut Print,
+    writer: &mut message::Writer,
+    line: &mut Vec<u8>,
+) -> Result<Option<Bad>> {
+    if let Some(target) = target {
+        return target.send(Load {
+            partition: Some(message.partition()),
+            time_ms: message.time_ms(),
+            key: message.key().map(Into::into),
+            value: message.value().map(Into::into),
+            headers: message.headers().map(|(name, value)| (name.into(), value.map(Into::into))).collect(),
+        });
+    }
+    if form == Form::Raw {
+        match form::raw(message.value()) {
+            Err(bad) => return Ok(Some(bad)),
+            Ok(value) => print.line(value)?,
+        }
+    } else {
+        encode_json(message, writer, line);
+        print.line(line)?;
+    }
+    Ok(None)
+}
+
+/// Replaces the contents of `line` with the message as a JSON record.
+fn encode_json(message: &Message, writer: &mut message::Writer, line: &mut Vec<u8>) {
+    let parts = message::Parts {
+        topic: Some(message.topic()),
+        partition: Some(message.partition()),
+        offset: Some(message.offset()),
+        time_ms: message.time_ms(),
+        key: message.key(),
+        value: message.value(),
+    };
+    line.clear();
+    writer.write(&parts, message.headers(), line);
+}
