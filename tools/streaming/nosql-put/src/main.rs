@@ -100,7 +100,7 @@ use crate::dynamo::Dynamo;
 use crate::item::Reading;
 use crate::job::Job;
 use crate::mongo::Mongo;
-use crate::redis::{Place, Redis};
+use crate::redis::{Endpoint, Redis};
 use crate::run::{Counts, Run};
 use crate::store::Store;
 
@@ -206,9 +206,9 @@ fn open(job: &Job, args: &Args, stop: &Arc<Stop>) -> cli::Result<Box<dyn Store>>
             Ok(Box::new(Mongo::open(job, place, stop)?))
         }
         Kind::Redis => {
-            let place = Place::of(url("Redis", "redis://127.0.0.1")?, job.password.clone());
-            let place = place.map_err(|why| Error::invalid(doing, why))?;
-            Ok(Box::new(Redis::open(place, &job.table, stop)?))
+            let endpoint = Endpoint::parse(url("Redis", "redis://127.0.0.1")?, job.password.clone());
+            let endpoint = endpoint.map_err(|why| Error::invalid(doing, why))?;
+            Ok(Box::new(Redis::open(endpoint, &job.table, stop)?))
         }
     }
 }

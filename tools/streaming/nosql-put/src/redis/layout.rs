@@ -1,0 +1,83 @@
+//! The format of the keys and values stored in Redis, and the Lua script that relies on it.
+
+use super::resp;
+use crate::item::{Item, Key};
+
+/// The start of every value. The version follows, padded to 20 digits so that versions compare as text.
+const VALUE_PREFIX: &[u8] = b"{\"v\":\"";
+
+/// Sets each key whose stored version is older, and returns the counts of written, deleted, equal and older
+/// items. A value of 28 bytes has no row: it is a tombstone.
+pub(super) const SET_IF_NEWER_SCRIPT: &str = "local put,gone,same,older=0,0,0,0
+for i=1,#KEYS do
+ local k,new=KEYS[i],ARGV[i]
+ local cur=redis.call('GETRANGE',k,0,25)
+ local old,v=string.sub(cur,7),string.sub(new,7,26)
+ if cur~='' and (#cur~=26 or string.sub(cur,1,6)~='{\"v\":\"') then
+  return redis.error_reply('FOREIGN '..k..' holds what is not ours')
+ elseif cur~='' and old>=v then
+  if old==v then same=same+1 else older=older+1 end
+ else
+  redis.call('SET',k,new)
+  if #new==28 then gone=gone+1 else put=put+1 end
+ end
+end
+return {put,gone,same,older}";
+
+/// Replaces the contents of `key` with `TABLE:PK:SK`. `:` and `%` inside a component are percent-encoded, so
+/// that different primary keys never collide.
+pub(super) fn encode_key(table: &str, item: &Item, key: &mut Vec<u8>) {
+    key.clear();
+    key.extend_from_slice(table.as_bytes());
+    for component in [Some(&item.pk), item.sk.as_ref()].into_iter().flatten() {
+        key.push(b':');
+        for byte in Key::text(component).bytes() {
+            match byte {
+                b':' => key.extend_from_slice(b"%3A"),
+                b'%' => key.extend_from_slice(b"%25"),
+                byte => key.push(byte),
+            }
+        }
+    }
+}
+
+/// Writes `{"v":"00000000000000000007","row":…}` as a bulk string. A tombstone has no `row`.
+pub(super) fn write_value(item: &Item, out: &mut Vec<u8>) {
+    let version = format!("{:020}", item.version);
+    match item.row.as_deref() {
+        Some(row) => {
+            resp::write_bulk_chunks(&[VALUE_PREFIX, version.as_bytes(), b"\",\"row\":", row, b"}"], out);
+        }
+        None => resp::write_bulk_chunks(&[VALUE_PREFIX, version.as_bytes(), b"\"}"], out),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::resp::{Reply, read_reply};
+    use super::*;
+
+    #[test]
+    fn a_value_is_json_with_the_version_at_the_offset_that_the_script_reads() {
+        let item = |row: Option<&str>| Item {
+            line: 1,
+            pk: Key::Number("1".into()),
+            sk: None,
+            version: u64::MAX,
+            row: row.map(|row| row.as_bytes().into()),
+            message: None,
+        };
+        let written = |row| {
+            let mut out = Vec::new();
+            write_value(&item(row), &mut out);
+            match read_reply(&mut &out[..]).unwrap() {
+                Reply::Text(Some(text)) => String::from_utf8(text).unwrap(),
+                other => panic!("{other:?}"),
+            }
+        };
+        let put = written(Some(r#"{"a":1}"#));
+        assert_eq!(put, r#"{"v":"18446744073709551615","row":{"a":1}}"#);
+        assert_eq!((&put[..6], &put[6..26]), (r#"{"v":""#, "18446744073709551615"));
+        assert_eq!(written(None).len(), 28);
+    }
+}
