@@ -54,6 +54,17 @@ pub(crate) struct Found {
     pub(crate) policies: Vec<bool>,
 }
 
+impl Found {
+    /// Starts with every edit unmatched.
+    pub(crate) fn new(wishes: &Wishes) -> Self {
+        Self {
+            sets: vec![false; wishes.sets.len()],
+            images: vec![false; wishes.images.len()],
+            policies: vec![false; wishes.policies.len()],
+        }
+    }
+}
+
 /// One file, being edited.
 pub(crate) struct Editor<'s, 't> {
     file: &'s str,

@@ -1,0 +1,41 @@
+//! Parsers for the values of command-line options.
+
+use oci::Reference;
+
+use crate::path::Path;
+use crate::unset;
+
+const INCOMPLETE: &str = "it is incomplete: is a variable unset?";
+
+/// Parses the `PLACE=TEXT` of `--set` and `--set-literal`.
+pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
+    // An equals sign in brackets belongs to the path, as in `containers[name=api].image`.
+    let is_in_brackets =
+        |index: usize| text[..index].matches('[').count() > text[..index].matches(']').count();
+    let index = text.match_indices('=').map(|(index, _)| index).find(|index| !is_in_brackets(*index));
+    let index = index.ok_or("use PLACE=TEXT, such as image.tag=1.4.2")?;
+    Ok((text[..index].parse()?, text[index + 1..].to_owned()))
+}
+
+/// Accepts a version unless it looks like the result of an unset variable.
+pub(crate) fn parse_version(text: &str) -> Result<String, &'static str> {
+    if version::is_incomplete(text) { Err(INCOMPLETE) } else { Ok(text.to_owned()) }
+}
+
+/// Parses an image reference, which must have a tag or a digest.
+pub(crate) fn parse_image(text: &str) -> Result<Reference, String> {
+    match Reference::split(text) {
+        (_, None, None) => Err(format!("`{text}` has neither a tag nor a digest")),
+        _ if unset::is_incomplete_image(text) => Err(INCOMPLETE.to_owned()),
+        _ => text.parse().map_err(|error: oci::Error| error.to_string()),
+    }
+}
+
+/// Parses the `NAMESPACE:NAME=IMAGE` of `--policy`.
+pub(crate) fn parse_policy(text: &str) -> Result<(String, Reference), String> {
+    let (name, image) = text.split_once('=').ok_or("use NAMESPACE:NAME=IMAGE")?;
+    if name.split(':').any(str::is_empty) {
+        return Err(INCOMPLETE.to_owned());
+    }
+    Ok((name.to_owned(), parse_image(image)?))
+}
