@@ -114,16 +114,39 @@ pub(crate) struct Run<'a> {
     plain: PlainFields,
 }
 
-/// A topic: its columns, once they are known, and its partitions.
+/// A topic's columns, and an open stream for each of its partitions.
 #[derive(Default)]
 struct Topic {
-    /// Whether the lake was asked for them.
-    asked: bool,
-    table: Option<Arc<Table>>,
-    sample: Sample,
-    waiting: Vec<Waiting>,
-    waiting_bytes: usize,
+    columns: Columns,
     streams: BTreeMap<String, Stream>,
+}
+
+/// The progress of determining a topic's columns.
+#[derive(Default)]
+enum Columns {
+    /// The lake has not been queried for the topic's table yet.
+    #[default]
+    Unchecked,
+    /// Neither the lake nor the job has a schema, so rows are buffered to infer one.
+    Sampling(SampleBuffer),
+    Known(Arc<Table>),
+}
+
+impl Columns {
+    fn table(&self) -> Option<&Arc<Table>> {
+        match self {
+            Self::Known(table) => Some(table),
+            Self::Unchecked | Self::Sampling(_) => None,
+        }
+    }
+}
+
+/// The rows from which a schema is inferred. They are written once it is known.
+#[derive(Default)]
+struct SampleBuffer {
+    sample: Sample,
+    rows: Vec<Waiting>,
+    bytes: usize,
 }
 
 /// A row that waits for its columns.
@@ -259,7 +282,7 @@ impl Run<'_> {
             PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => Some(&**field),
         });
         let named: Vec<_> = named.collect();
-        let wider = state.table.as_ref().and_then(|table| table.schema().widened(row, &named));
+        let wider = state.columns.table().and_then(|table| table.schema().widened(row, &named));
         let Some(wider) = wider else { return Ok(false) };
         let doing = format!("writing {topic} to the lake {}", self.job.url);
         let table = Arc::new(Table::new(wider, self.job.folders.clone()).invalid(&doing)?);
@@ -272,7 +295,7 @@ impl Run<'_> {
             for stream in state.streams.values_mut() {
                 stream.widen(Arc::clone(&table)).doing(&doing)?;
             }
-            state.table = Some(table);
+            state.columns = Columns::Known(table);
         }
         Ok(true)
     }
@@ -284,11 +307,13 @@ impl Run<'_> {
             self.topics.insert(topic.to_owned(), Topic::default());
         }
         let Some(state) = self.topics.get_mut(topic) else { return Ok(None) };
-        if !state.asked {
-            state.asked = true;
-            state.table = table(self.job, &self.lake, topic, None)?;
+        if matches!(state.columns, Columns::Unchecked) {
+            state.columns = Columns::Sampling(SampleBuffer::default());
+            if let Some(table) = table(self.job, &self.lake, topic, None)? {
+                state.columns = Columns::Known(table);
+            }
         }
-        let Some(table) = &state.table else { return Ok(None) };
+        let Columns::Known(table) = &state.columns else { return Ok(None) };
         if !state.streams.contains_key(partition) {
             let mut stream = Stream::open(&self.lake, topic, partition, 0, Arc::clone(table), self.limits)
                 .doing(format!("opening the lake {}", self.job.url))?;
@@ -300,13 +325,15 @@ impl Run<'_> {
         Ok(state.streams.get_mut(partition))
     }
 
-    /// Keeps a row until its columns are known.
+    /// Buffers a row of a topic for which [`Self::stream`] found no columns.
     fn sample(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
-        let state = self.topics.entry(topic.to_owned()).or_default();
+        let Some(Topic { columns: Columns::Sampling(buffer), .. }) = self.topics.get_mut(topic) else {
+            unreachable!("a topic without a stream is being sampled");
+        };
         // What is no row is told when its turn comes.
-        let _ = state.sample.row(row.value);
-        state.waiting_bytes += row.value.len();
-        state.waiting.push(Waiting {
+        let _ = buffer.sample.row(row.value);
+        buffer.bytes += row.value.len();
+        buffer.rows.push(Waiting {
             partition: partition.to_owned(),
             offset: row.offset,
             number: row.number,
@@ -314,7 +341,7 @@ impl Run<'_> {
             name: row.whole.name(),
             value: row.value.to_vec(),
         });
-        if state.waiting.len() >= SAMPLE_ROWS || state.waiting_bytes >= SAMPLE_BYTES {
+        if buffer.rows.len() >= SAMPLE_ROWS || buffer.bytes >= SAMPLE_BYTES {
             self.settle(topic)?;
         }
         Ok(())
@@ -323,19 +350,20 @@ impl Run<'_> {
     /// Decides on the columns of a topic, and takes the rows that waited for that.
     pub(crate) fn settle(&mut self, topic: &str) -> cli::Result<()> {
         let Some(state) = self.topics.get_mut(topic) else { return Ok(()) };
-        if state.table.is_some() || state.waiting.is_empty() {
+        let Columns::Sampling(buffer) = &mut state.columns else { return Ok(()) };
+        if buffer.rows.is_empty() {
             return Ok(());
         }
-        state.waiting_bytes = 0;
-        let waiting = std::mem::take(&mut state.waiting);
-        let any = !state.sample.is_empty();
-        if any {
-            state.table = table(self.job, &self.lake, topic, Some(&state.sample))?;
+        buffer.bytes = 0;
+        let waiting = std::mem::take(&mut buffer.rows);
+        let has_fields = !buffer.sample.is_empty();
+        if has_fields && let Some(table) = table(self.job, &self.lake, topic, Some(&buffer.sample))? {
+            state.columns = Columns::Known(table);
         }
         for Waiting { partition, offset, number, whole, name, value } in waiting {
             let whole = Whole::Line { bytes: &whole, name: &name };
             let row = Row { offset, number, whole, value: &value };
-            if any {
+            if has_fields {
                 self.row(topic, &partition, row)?;
                 continue;
             }
