@@ -6,6 +6,7 @@
 //! | `BAREPLANE_SKIP` | these commands are left out of those, and of the stored samples |
 //! | `BAREPLANE_BIN` | the commands are taken from this directory; cargo is never called |
 
+mod aliases;
 mod common;
 mod contract;
 mod examples;

@@ -41,7 +41,10 @@ const OPTIONS: &[Word] = &[
     },
     Word { name: "at", others: &["now"], old: &["img-sbom", "record-clean", "nifi-flow"] },
     Word { name: "tries", others: &["retries", "attempts", "retry"], old: &["retry", "ssh-fan"] },
-    Word { name: "attempt", others: &["attempt-timeout", "request-timeout"], old: &["retry"] },
+    Word { name: "request-timeout", others: &["attempt", "attempt-timeout"], old: &["retry"] },
+    Word { name: "retry-timeout", others: &["patience"], old: &[] },
+    Word { name: "stall-timeout", others: &["stall"], old: &[] },
+    Word { name: "version-field", others: &["newer-by"], old: &[] },
     Word { name: "token", others: &["token-file", "api-token", "bearer"], old: &["dag-watch", "nifi-flow"] },
     Word { name: "junit", others: &["junit-xml", "junit-file", "junit-out"], old: &[] },
     Word { name: "user", others: &["username", "login-name"], old: &[] },
@@ -72,10 +75,10 @@ pub(crate) fn check(tool: &Package, workspace: &Workspace, say: &mut impl FnMut(
     }
 }
 
-/// The long options of a man page: `\fB\-\-ca\-file\fR`.
+/// The long options of a man page, without their aliases: `\fB\-\-ca\-file\fR`.
 fn options(page: &str) -> BTreeSet<String> {
     let heads = page.lines().filter(|line| line.starts_with("\\fB\\-"));
-    let names = heads.flat_map(|head| head.split("\\fB\\-\\-").skip(1));
+    let names = heads.filter_map(|head| head.split("\\fB\\-\\-").nth(1));
     names.filter_map(|rest| rest.split("\\fR").next()).map(|name| name.replace("\\-", "-")).collect()
 }
 
@@ -100,5 +103,11 @@ mod tests {
     fn options_are_read_as_man_pages_write_them() {
         let page = ".TP\n\\fB\\-c\\fR, \\fB\\-\\-ca\\-file\\fR \\fIFILE\\fR\nAs \\fB\\-\\-other\\fR says.\n";
         assert_eq!(options(page).into_iter().collect::<Vec<_>>(), ["ca-file"]);
+    }
+
+    #[test]
+    fn an_alias_is_not_a_second_name() {
+        let page = ".TP\n\\fB\\-\\-stall\\-timeout\\fR, \\fB\\-\\-stall\\fR \\fITIME\\fR\n";
+        assert_eq!(options(page).into_iter().collect::<Vec<_>>(), ["stall-timeout"]);
     }
 }

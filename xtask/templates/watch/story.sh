@@ -22,7 +22,7 @@ http_server_request POST /events '{"what": "again"}'
 within 20 grep -q again followed
 kill "$watcher"
 wait "$watcher" || fail "a signal is no failure: status $?"
-grep -q '^bareplane_looks_total' looks.prom || fail "no metrics"
+grep -q '^bareplane_checks_total' looks.prom || fail "no metrics"
 proved "a watcher prints what happens, and ends with yes when it is told to"
 
 export URL

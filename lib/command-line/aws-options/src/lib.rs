@@ -42,8 +42,8 @@ pub struct Aws {
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Time limit for one request
-    #[arg(long, value_name = "TIME", default_value = "30s")]
-    attempt: Duration,
+    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "30s")]
+    request_timeout: Duration,
     /// Number of tries for each request
     #[arg(long, value_name = "N", default_value = "8")]
     tries: u32,
@@ -80,7 +80,7 @@ impl Aws {
             region: region.unwrap_or_else(|| "us-east-1".to_owned()),
             endpoint: endpoint.or_else(|| set("AWS_ENDPOINT_URL")),
             trust,
-            attempt: self.attempt.into(),
+            attempt: self.request_timeout.into(),
             tries: self.tries,
         })
     }

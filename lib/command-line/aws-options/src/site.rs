@@ -79,7 +79,7 @@ impl Account {
         let region = region.ok_or_else(|| {
             Error::invalid("looking for the region", "no region given").hint("--region NAME, or AWS_REGION")
         })?;
-        let (endpoint, attempt) = (self.endpoint(api), self.aws.attempt.into());
+        let (endpoint, attempt) = (self.endpoint(api), self.aws.request_timeout.into());
         Ok(Options { endpoint, trust, attempt, ..Options::new(credentials, &region) })
     }
 }

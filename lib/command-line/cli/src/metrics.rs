@@ -4,6 +4,29 @@ use std::path::PathBuf;
 
 use crate::{Context, Result};
 
+/// Renamed metrics, as (name, former name). Both are written, since dashboards and alerts use the former.
+const ALIASES: &[(&str, &str)] = &[
+    ("bareplane_checks_total", "bareplane_looks_total"),
+    ("bareplane_checks_failed_total", "bareplane_looks_no_total"),
+    ("bareplane_checks_unanswered_total", "bareplane_looks_unanswered_total"),
+    ("bareplane_last_response_timestamp_seconds", "bareplane_look_answered_timestamp_seconds"),
+    ("efk_ship_duplicate_total", "efk_ship_same_total"),
+    ("efk_ship_retried_total", "efk_ship_again_total"),
+    ("efk_ship_stored_total", "efk_ship_put_total"),
+    ("fluent_in_duplicate_chunks_total", "fluent_in_again_total"),
+    ("fluent_out_retried_total", "fluent_out_again_total"),
+    ("hook_recv_duplicate_total", "hook_recv_again_total"),
+    ("lake_sink_duplicate_total", "lake_sink_held_total"),
+    ("log_parse_unparsed_total", "log_parse_text_total"),
+    ("log_tail_truncations_total", "log_tail_cuts_total"),
+    ("nosql_put_stale_total", "nosql_put_older_total"),
+    ("nosql_put_unchanged_total", "nosql_put_same_total"),
+    ("nosql_put_written_total", "nosql_put_put_total"),
+    ("vip_status_check_errors_total", "vip_status_blind_total"),
+    ("vip_status_checks_total", "vip_status_looks_total"),
+    ("zbx_send_accepted_total", "zbx_send_taken_total"),
+];
+
 /// The option `--metrics FILE` of everything that runs for long.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Metrics {
@@ -46,9 +69,35 @@ impl Metrics {
         let Some(file) = &self.file else { return Ok(()) };
         let mut page = exposition::Page::new(exposition::Form::Prometheus);
         for Series { name, help, values } in metrics {
-            page.family(name, help, values.iter().map(|(labels, value)| (labels.iter().cloned(), *value)));
+            let samples = || values.iter().map(|(labels, value)| (labels.iter().cloned(), *value));
+            page.family(name, help, samples());
+            if let Some((_, alias)) = ALIASES.iter().find(|(renamed, _)| renamed == name) {
+                page.family(alias, &format!("Alias of {name}."), samples());
+            }
         }
         files::replace(file, page.finish().as_bytes(), &files::Attributes::mode(0o644))
             .doing("writing metrics")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_a_renamed_metric_under_both_names() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("metrics");
+        let metrics = Metrics { file: Some(file.clone()) };
+        for (name, alias) in ALIASES {
+            metrics.write(&[(name, "Help.", 7.0), ("other", "Other.", 1.0)]).unwrap();
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            let expected = format!(
+                "# HELP {name} Help.\n# TYPE {name} {kind}\n{name} 7\n\
+                 # HELP {alias} Alias of {name}.\n# TYPE {alias} {kind}\n{alias} 7\n\
+                 # HELP other Other.\n# TYPE other gauge\nother 1\n"
+            );
+            assert_eq!(std::fs::read_to_string(&file).unwrap(), expected);
+        }
     }
 }

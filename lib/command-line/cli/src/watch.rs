@@ -85,11 +85,11 @@ impl Watch {
     fn tell(&self, counts: &Counts) -> Result<()> {
         let answered = counts.answered.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         self.metrics.write(&[
-            ("bareplane_looks_total", "Checks made.", f64::from(counts.looks)),
-            ("bareplane_looks_unanswered_total", "Checks without an answer.", f64::from(counts.unanswered)),
-            ("bareplane_looks_no_total", "Checks that failed.", f64::from(counts.no)),
+            ("bareplane_checks_total", "Checks made.", f64::from(counts.looks)),
+            ("bareplane_checks_unanswered_total", "Checks without an answer.", f64::from(counts.unanswered)),
+            ("bareplane_checks_failed_total", "Checks that failed.", f64::from(counts.no)),
             (
-                "bareplane_look_answered_timestamp_seconds",
+                "bareplane_last_response_timestamp_seconds",
                 "Time of the last answered check.",
                 answered.unwrap_or_default().as_secs_f64(),
             ),

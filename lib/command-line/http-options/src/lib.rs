@@ -44,8 +44,8 @@ pub struct Access {
     #[command(flatten)]
     way: Way,
     /// Time limit for each request
-    #[arg(long, value_name = "TIME", default_value = "10s")]
-    pub attempt: Duration,
+    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "10s")]
+    pub request_timeout: Duration,
     /// Number of attempts for each request
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub tries: u32,
@@ -155,7 +155,7 @@ impl Access {
             client,
             stop: Arc::clone(&look.stop),
             url: url.to_string(),
-            attempt: self.attempt.into(),
+            attempt: self.request_timeout.into(),
             tries: self.tries,
             deadline: look.deadline,
         })

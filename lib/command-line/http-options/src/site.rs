@@ -95,7 +95,8 @@ impl Site {
         self.client.send(request, self.until()).and_then(read).doing(format!("asking {}", request.url()))
     }
 
-    /// Asks once for what may take long to come, as long as it comes on: `--attempt` bounds each silence.
+    /// Asks once for what may take long to come, as long as it comes on: `--request-timeout` bounds each
+    /// silence.
     ///
     /// # Errors
     /// As [`Site::get`].

@@ -32,8 +32,8 @@ pub struct Registries {
     #[arg(long, value_name = "HOST")]
     plain_http: Vec<String>,
     /// Time limit for a response, and for a transfer without progress
-    #[arg(long, value_name = "TIME", default_value = "1m")]
-    stall: Duration,
+    #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "1m")]
+    stall_timeout: Duration,
     /// Number of attempts without progress before giving up
     #[arg(long, value_name = "N", default_value = "6")]
     tries: u32,
@@ -84,7 +84,7 @@ impl Registries {
             authorities: self.ca_file.as_ref().map(read).transpose()?,
             plain: self.plain_http.clone(),
             deadline: Instant::now() + timeout,
-            stall: (*self.stall).min(timeout),
+            stall: (*self.stall_timeout).min(timeout),
             tries: self.tries,
             rate: None,
         })

@@ -26,6 +26,6 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<Stop>) -> R
     let options = http_client::Options { token: None, ..access.options()? };
     let client = http_client::Client::new(&options).doing(&doing)?.stopped_by(stop);
     let patience =
-        Patience { attempt: *access.attempt, tries: access.tries, deadline, stop: Arc::clone(stop) };
+        Patience { attempt: *access.request_timeout, tries: access.tries, deadline, stop: Arc::clone(stop) };
     Api::open(client, url, login, patience).doing(doing)
 }

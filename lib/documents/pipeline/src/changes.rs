@@ -23,7 +23,7 @@ impl Pipeline {
                 Some((&*lake.name, &lake.from, fields.collect()))
             }
             Sink::Nosql(nosql) => {
-                let fields = std::iter::once(&nosql.pk).chain(&nosql.sk).chain(&nosql.newer_by);
+                let fields = std::iter::once(&nosql.pk).chain(&nosql.sk).chain(&nosql.version_field);
                 Some((&*nosql.name, &nosql.from, fields.collect()))
             }
             Sink::Warehouse(_) => None,

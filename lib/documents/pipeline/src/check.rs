@@ -193,8 +193,12 @@ impl Checks<'_> {
                 self.wrong(at("key"), "missing: merging needs key columns");
             }
             if warehouse.url.starts_with("postgres:") {
+                // An absent key is located at its sink.
+                let uses_alias =
+                    self.tree.locate(&at("newer_by")) != self.tree.locate(&format!("sinks[{n}]"));
+                let version_key = if uses_alias { "newer_by" } else { "version_field" };
                 for (key, given) in
-                    [("role", warehouse.role.is_some()), ("newer_by", warehouse.newer_by.is_some())]
+                    [("role", warehouse.role.is_some()), (version_key, warehouse.version_field.is_some())]
                 {
                     if given {
                         self.wrong(at(key), "only applies to Redshift");

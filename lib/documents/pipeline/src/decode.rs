@@ -407,7 +407,7 @@ fn warehouse(mut keys: Keys) -> Warehouse {
         role: keys.optional("role", rules::name),
         table: keys.required("table", rules::name).unwrap_or_default(),
         key: keys.or("key", Vec::new(), names_or_none),
-        newer_by: keys.optional("newer_by", rules::name),
+        version_field: keys.optional_with_alias("version_field", "newer_by", rules::name),
         mode: keys.or("mode", LoadMode::default(), |f| f.word(&mode)),
     };
     keys.finish();
@@ -424,7 +424,7 @@ fn nosql(mut keys: Keys) -> Nosql {
         table: keys.required("table", rules::name).unwrap_or_default(),
         pk: keys.required("pk", rules::name).unwrap_or_default(),
         sk: keys.optional("sk", rules::name),
-        newer_by: keys.optional("newer_by", rules::name),
+        version_field: keys.optional_with_alias("version_field", "newer_by", rules::name),
         password: keys.optional("password", Field::parse),
     };
     keys.finish();

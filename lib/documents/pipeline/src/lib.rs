@@ -180,7 +180,7 @@ mod tests {
             );
             told("\nschedule:", &format!("{sinks}schedule:")).join("; ")
         };
-        assert_eq!(with("s3://b/p", "url: \"redshift://app@c/d\", role: default, newer_by: rev"), "");
+        assert_eq!(with("s3://b/p", "url: \"redshift://app@c/d\", role: default, version_field: rev"), "");
         assert!(with("file:x", "url: \"redshift-serverless://w/d\"").contains("only loads from S3"));
         assert!(
             with("s3://b/p", "url: \"postgres://u@h/d\", role: default").contains("only applies to Redshift")

@@ -372,6 +372,7 @@ impl Default for Roll {
 /// A table of an analytical database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
 #[serde(deny_unknown_fields)]
 pub struct Warehouse {
     /// The step's name: an RFC 1123 label.
@@ -396,7 +397,7 @@ pub struct Warehouse {
     pub key: Vec<String>,
     /// The column that says which of two rows of one commit is newer, for Redshift, which keeps
     /// no order of rows; null if no key is in one twice.
-    pub newer_by: Option<String>,
+    pub version_field: Option<String>,
     /// What becomes of rows that are there already.
     #[serde(default)]
     pub mode: LoadMode,
@@ -417,6 +418,7 @@ pub enum LoadMode {
 /// A store of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
 #[serde(deny_unknown_fields)]
 pub struct Nosql {
     /// The step's name: an RFC 1123 label.
@@ -435,7 +437,7 @@ pub struct Nosql {
     /// The field that is the sort key; null if there is none.
     pub sk: Option<String>,
     /// The field that says which of two rows is newer; null if their offsets do.
-    pub newer_by: Option<String>,
+    pub version_field: Option<String>,
     /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<Secret>,

@@ -6,3 +6,17 @@ use schemars::{Schema, schema_for};
 pub fn schema() -> Schema {
     schema_for!(crate::model::Pipeline)
 }
+
+/// Adds `newer_by` to a sink's schema as an alias of `version_field`, and forbids giving both.
+pub(crate) fn add_newer_by_alias(schema: &mut schemars::Schema) {
+    if let Some(properties) = schema.get_mut("properties").and_then(serde_json::Value::as_object_mut) {
+        let alias =
+            serde_json::json!({"description": "Alias of `version_field`.", "type": ["string", "null"]});
+        properties.insert("newer_by".to_owned(), alias);
+    }
+    let both = serde_json::json!({
+        "required": ["version_field", "newer_by"],
+        "properties": {"version_field": {"type": "string"}, "newer_by": {"type": "string"}},
+    });
+    schema.insert("not".to_owned(), both);
+}

@@ -29,7 +29,7 @@ windows:
 sinks:
   - {kind: lake, name: l, from: [P], url: "s3://b/p", roll: {size: 1GiB, age: 1h}}
   - {kind: warehouse, name: w, from: l, url: env:W, password: file:p, table: t, key: [a], mode: merge}
-  - {kind: warehouse, name: r, from: l, url: "redshift://u@c/d", table: t, role: default, newer_by: a}
+  - {kind: warehouse, name: r, from: l, url: "redshift://u@c/d", table: t, role: default, version_field: a}
   - {kind: nosql, name: k, from: [P], store: redis, url: "redis://127.0.0.1", table: t, pk: a, sk: b}
 "#;
 

@@ -231,6 +231,22 @@ impl<'a> Keys<'a> {
         self.get(key).and_then(|field| read(&field))
     }
 
+    /// Reads an optional key that may also be written as `alias`. Giving both is a problem.
+    pub fn optional_with_alias<T>(
+        &mut self,
+        key: &'static str,
+        alias: &'static str,
+        read: impl FnOnce(&Field<'a>) -> Option<T>,
+    ) -> Option<T> {
+        match (self.get(key), self.get(alias)) {
+            (Some(field), Some(duplicate)) => {
+                duplicate.wrong(format!("is an alias of `{key}`: give only one of them"));
+                read(&field)
+            }
+            (field, aliased) => read(&field.or(aliased)?),
+        }
+    }
+
     /// A key that must be there.
     pub fn required<T>(
         &mut self,
@@ -330,6 +346,24 @@ mod tests {
             });
             assert_eq!(found.len(), 1, "{number}");
         }
+    }
+
+    #[test]
+    fn accepts_a_key_or_its_alias_but_not_both() {
+        let read = |text| {
+            noted(text, |root| {
+                let mut keys = root.keys().unwrap();
+                assert_eq!(keys.optional_with_alias("new", "old", Field::boolean), Some(true));
+                keys.finish();
+            })
+        };
+        for text in ["new: true", "old: true", "new: ~\nold: true"] {
+            assert!(read(text).is_empty(), "{text}");
+        }
+        assert_eq!(
+            read("new: true\nold: true"),
+            ["line 2 column 6: old: is an alias of `new`: give only one of them"]
+        );
     }
 
     #[test]

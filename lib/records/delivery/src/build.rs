@@ -15,7 +15,7 @@ pub struct Build {
     pub number: Option<u64>,
     /// Where people find it; null if it has not begun.
     pub url: Option<String>,
-    /// Whether it was there before, by `--once`.
+    /// Whether it was there before, by `--idempotency-param`.
     pub attached: bool,
     /// How it ended; null if that is not known.
     pub result: Option<BuildResult>,

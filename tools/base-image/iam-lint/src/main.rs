@@ -25,14 +25,15 @@
 //! $ iam-lint --one-role trust.json deploy-policy.json logs.json
 //! $ aws iam get-account-authorization-details >account.json
 //! $ iam-lint account.json
-//! $ iam-lint account.json --who 'imagebuilder:*' | jq -r .who | sort -u
+//! $ iam-lint account.json --who-can 'imagebuilder:*' | jq -r .who | sort -u
 //! ```
 //!
 //! # Least privilege
-//! `--used` reads `CloudTrail` events and reports unused actions. To get a smaller policy, add `--minimal`:
+//! `--cloudtrail` reads `CloudTrail` events and reports unused actions. To get a smaller policy, add
+//! `--minimal`:
 //!
 //! ```sh
-//! $ iam-lint deploy-policy.json --used AWSLogs --by deploy --minimal | jq 'select(.record == "smaller-policy").policy' >smaller.json
+//! $ iam-lint deploy-policy.json --cloudtrail AWSLogs --principal deploy --minimal | jq 'select(.record == "smaller-policy").policy' >smaller.json
 //! ```
 //!
 //! Most reads and writes of data are recorded only if the trail logs data events, and `iam:PassRole` never
@@ -48,12 +49,12 @@
 //!   missing
 //! - `size`: the policy is too long for AWS
 //! - `unknown-action`: no such action (needs `--actions`)
-//! - `unused`: nobody used the action (needs `--used`)
+//! - `unused`: nobody used the action (needs `--cloudtrail`)
 //! - `not-read`: a policy is attached, but not in the file
 //!
 //! # Exit status
-//! 0 no problems found; 1 findings, or something could not be checked, or with `--who`, nobody has the right;
-//! 2 invalid argument or file.
+//! 0 no problems found; 1 findings, or something could not be checked, or with `--who-can`, nobody has the
+//! right; 2 invalid argument or file.
 
 mod catalogue;
 mod holder;
@@ -91,16 +92,16 @@ struct Args {
     #[arg(long, value_name = "KIND", default_value = "managed")]
     kind: Written,
     /// List who may do this, such as 'imagebuilder:*', instead of findings
-    #[arg(long, value_name = "ACTION")]
-    who: Option<String>,
+    #[arg(long, visible_alias = "who", value_name = "ACTION")]
+    who_can: Option<String>,
     /// `CloudTrail` events, as files or folders, to find unused actions
-    #[arg(long, value_name = "EVENTS")]
-    used: Vec<PathBuf>,
+    #[arg(long, visible_alias = "used", value_name = "EVENTS")]
+    cloudtrail: Vec<PathBuf>,
     /// Use only events of this role or user, by name or ARN
-    #[arg(long, value_name = "NAME", requires = "used")]
-    by: Option<String>,
+    #[arg(long, visible_alias = "by", value_name = "NAME", requires = "cloudtrail")]
+    principal: Option<String>,
     /// Print smaller policies that allow only the used actions
-    #[arg(long, requires = "used")]
+    #[arg(long, requires = "cloudtrail")]
     minimal: bool,
     /// List of all actions: AWS service reference, or Parliament's `iam_definition.json`
     #[arg(long, value_name = "FILE")]
@@ -140,9 +141,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
     let catalogue = Catalogue::read(&args.actions)?;
-    let trail = match &args.used[..] {
+    let trail = match &args.cloudtrail[..] {
         [] => None,
-        paths => Some(Trail::read(paths, args.by.as_deref(), &catalogue)?),
+        paths => Some(Trail::read(paths, args.principal.as_deref(), &catalogue)?),
     };
     let mut sources = Vec::new();
     let is_foreign = |error: &iam::Error| matches!(error, iam::Error::None);
@@ -151,7 +152,7 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
     })?;
     sources.iter_mut().for_each(|source| args.kind.set(&mut source.found));
     let holders = holders(&sources, args.one_role);
-    if let Some(action) = &args.who {
+    if let Some(action) = &args.who_can {
         let access: Vec<_> = holders.iter().flat_map(|holder| holder.access(action)).collect();
         access.iter().try_for_each(|one| out.emit(one))?;
         let is_unsure = access.is_empty() && !unread.is_whole();

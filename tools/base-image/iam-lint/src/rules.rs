@@ -18,13 +18,13 @@ pub(crate) const FULL_ACCESS: Rule = rule(
     "full-access",
     Severity::Critical,
     "it allows everything in the account",
-    "list the needed actions; --used finds them",
+    "list the needed actions; --cloudtrail finds them",
 );
 pub(crate) const ACTION_STAR: Rule = rule(
     "action-star",
     Severity::High,
     "it also allows unintended and future actions",
-    "list the needed actions; --used finds them",
+    "list the needed actions; --cloudtrail finds them",
 );
 pub(crate) const RESOURCE_STAR: Rule = rule(
     "resource-star",

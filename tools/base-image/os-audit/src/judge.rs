@@ -87,7 +87,7 @@ pub(crate) fn judge(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFindin
     } else {
         vec![Found::not_applicable(format!("no {}", rule.needs.join(" or ")))]
     };
-    let may_mend = !rule.mend_unless.iter().any(|path| facts.system.has(path));
+    let may_mend = !rule.remediate_unless.iter().any(|path| facts.system.has(path));
     // A record cannot carry a file name that is not UTF-8.
     let has_exact_path =
         |found: &Found| found.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER));
@@ -118,9 +118,9 @@ fn look(rule: &Rule, facts: &Facts) -> Result<Vec<Found>, String> {
 }
 
 fn finding(rule: &Rule, target: &str, found: Found) -> AuditFinding {
-    let status = if found.status == Status::Fail && rule.advice { Status::Warn } else { found.status };
+    let status = if found.status == Status::Fail && rule.warn_only { Status::Warn } else { found.status };
     let is_broken = matches!(status, Status::Fail | Status::Warn);
-    let remedy = found.remedy.filter(|_| rule.mend && status == Status::Fail);
+    let remedy = found.remedy.filter(|_| rule.remediate && status == Status::Fail);
     let fix = if remedy.is_some() { Some("`os-harden apply`".to_owned()) } else { rule.fix.clone() };
     let why = match (&found.note, status) {
         (Some(note), Status::Unknown) => format!("could not be determined: {note}"),

@@ -76,8 +76,9 @@
 //! only), `content`, `setuid`, `search`, `accounts`, `sshd`,
 //! `sysctl`, `mount`, `module`, `service`, `package`, `setting`, `words`, `sources` or `release`. Compare the
 //! value with `is`, `min`, `max` or `without`. `set` is the value that os-harden writes, `default` the value
-//! if nothing sets it. With `advice: true` the rule only warns; with `mend: false` os-harden does not fix it,
-//! and with `mend_unless` not on a system that has one of these paths.
+//! if nothing sets it. With `warn_only: true` the rule only warns; with `remediate: false` os-harden does not
+//! fix it, and with `remediate_unless` not on a system that has one of these paths. `advice`, `mend` and
+//! `mend_unless` are aliases of these three keys.
 //!
 //! # Exit status
 //!

@@ -49,11 +49,11 @@ pub(crate) struct Rule {
     pub(crate) standards: Vec<String>,
     pub(crate) reference: Option<String>,
     /// Whoever breaks it is only warned.
-    pub(crate) advice: bool,
+    pub(crate) warn_only: bool,
     /// Whether os-harden may mend it.
-    pub(crate) mend: bool,
+    pub(crate) remediate: bool,
     /// With one of these paths it may not: another program has a say there.
-    pub(crate) mend_unless: Vec<String>,
+    pub(crate) remediate_unless: Vec<String>,
     /// Whether it is about what is copied to many machines, and not about one that runs.
     pub(crate) images: bool,
     /// Without one of these paths it means nothing.
@@ -314,9 +314,11 @@ fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
         fix: keys.optional("fix", Field::text),
         standards,
         reference: keys.optional("ref", Field::text),
-        advice: keys.or("advice", false, Field::boolean),
-        mend: keys.or("mend", true, Field::boolean),
-        mend_unless: keys.or("mend_unless", Vec::new(), texts),
+        warn_only: keys.optional_with_alias("warn_only", "advice", Field::boolean).unwrap_or(false),
+        remediate: keys.optional_with_alias("remediate", "mend", Field::boolean).unwrap_or(true),
+        remediate_unless: keys
+            .optional_with_alias("remediate_unless", "mend_unless", texts)
+            .unwrap_or_default(),
         images: keys.or("images", false, Field::boolean),
         needs: keys.or("needs", Vec::new(), texts),
         test: test(&mut keys, field)?,
@@ -488,9 +490,9 @@ pub(crate) fn of_nodes() -> Vec<Rule> {
         fix: None,
         standards: Vec::new(),
         reference: Some("node-prep(1)".to_owned()),
-        advice: false,
-        mend: true,
-        mend_unless: Vec::new(),
+        warn_only: false,
+        remediate: true,
+        remediate_unless: Vec::new(),
         images: false,
         needs: Vec::new(),
         test,

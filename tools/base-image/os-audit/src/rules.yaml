@@ -77,7 +77,7 @@ rules:
 - {id: world-writable, severity: high, cis: "7.1.11", why: everybody may change it, search: world-writable}
 - {id: sticky-missing, severity: high, cis: "7.1.11", stig: UBTU-22-232145, why: everybody may take away or replace what is others', search: unsticky}
 - {id: unowned, cis: "7.1.12", why: it will belong to whoever gets the number next, fix: "chown it, or remove it", search: unowned}
-- {id: preload-absent, severity: critical, why: every program loads what it names; intruders like it, fix: find out who wrote it, mend: false, content: {path: /etc/ld.so.preload, is: absent}}
+- {id: preload-absent, severity: critical, why: every program loads what it names; intruders like it, fix: find out who wrote it, remediate: false, content: {path: /etc/ld.so.preload, is: absent}}
 - {id: hosts-equiv-absent, severity: high, why: it lets in whoever comes from a host of that name, content: {path: /etc/hosts.equiv, is: absent}}
 - {id: rhosts-absent, severity: high, cis: "7.2.10", why: it lets in whoever comes from a host of that name, content: {path: /home/*/.rhosts, is: absent}}
 - {id: rhosts-root-absent, severity: high, cis: "7.2.10", why: it lets in whoever comes from a host of that name, content: {path: /root/.rhosts, is: absent}}
@@ -157,7 +157,7 @@ rules:
 - {id: module-hfs, for: machines, severity: low, cis: "1.1.1.3", why: a file system nobody uses, module: hfs}
 - {id: module-hfsplus, for: machines, severity: low, cis: "1.1.1.4", why: a file system nobody uses, module: hfsplus}
 - {id: module-jffs2, for: machines, severity: low, cis: "1.1.1.5", why: a file system nobody uses, module: jffs2}
-- {id: module-udf, for: [minimal], severity: low, cis: "1.1.1.8", why: a file system nobody uses, mend_unless: /etc/waagent.conf, fix: "Azure provisions a machine from a UDF disk: disable the module after the first boot", module: udf}
+- {id: module-udf, for: [minimal], severity: low, cis: "1.1.1.8", why: a file system nobody uses, remediate_unless: /etc/waagent.conf, fix: "Azure provisions a machine from a UDF disk: disable the module after the first boot", module: udf}
 - {id: module-usb-storage, for: machines, cis: "1.1.1.9", stig: UBTU-22-291010, why: a stick in the machine carries data away, module: usb-storage}
 - {id: module-dccp, for: machines, cis: "3.2.1", why: a protocol nobody uses that was the way into kernels, module: dccp}
 - {id: module-tipc, for: machines, cis: "3.2.2", why: a protocol nobody uses that was the way into kernels, module: tipc}
@@ -165,7 +165,7 @@ rules:
 - {id: module-sctp, for: [minimal], cis: "3.2.4", why: a protocol nobody uses that was the way into kernels, module: sctp}
 
 # Mounts.
-- {id: mount-tmp, for: machines, severity: low, advice: true, cis: "1.1.2.1.1", why: who fills it fills the whole system, fix: "systemctl enable tmp.mount, or a partition", mount: {path: /tmp}}
+- {id: mount-tmp, for: machines, severity: low, warn_only: true, cis: "1.1.2.1.1", why: who fills it fills the whole system, fix: "systemctl enable tmp.mount, or a partition", mount: {path: /tmp}}
 - {id: mount-tmp-nodev, for: machines, cis: "1.1.2.1.2", why: devices there reach disks, mount: {path: /tmp, options: nodev}}
 - {id: mount-tmp-nosuid, for: machines, cis: "1.1.2.1.3", why: programs there become root, mount: {path: /tmp, options: nosuid}}
 - {id: mount-tmp-noexec, for: [minimal], cis: "1.1.2.1.4", why: intruders start their programs there, mount: {path: /tmp, options: noexec}}
@@ -174,14 +174,14 @@ rules:
 - {id: mount-shm-noexec, for: [minimal], cis: "1.1.2.2.4", why: intruders start their programs there, mount: {path: /dev/shm, options: noexec}}
 - {id: mount-home-nodev, for: machines, cis: "1.1.2.3.2", why: devices there reach disks, mount: {path: /home, options: nodev}}
 - {id: mount-home-nosuid, for: machines, cis: "1.1.2.3.3", why: programs there become root, mount: {path: /home, options: nosuid}}
-- {id: mount-var, for: machines, severity: low, advice: true, cis: "1.1.2.4.1", why: images and logs that fill it fill the whole system, fix: give it a partition, mount: {path: /var}}
+- {id: mount-var, for: machines, severity: low, warn_only: true, cis: "1.1.2.4.1", why: images and logs that fill it fill the whole system, fix: give it a partition, mount: {path: /var}}
 - {id: mount-var-nosuid, for: [minimal], cis: "1.1.2.4.3", why: programs there become root, mount: {path: /var, options: nosuid}}
 - {id: mount-var-tmp-nodev, for: machines, cis: "1.1.2.5.2", why: devices there reach disks, mount: {path: /var/tmp, options: nodev}}
 - {id: mount-var-tmp-nosuid, for: machines, cis: "1.1.2.5.3", why: programs there become root, mount: {path: /var/tmp, options: nosuid}}
 - {id: mount-log-nodev, for: machines, cis: "1.1.2.6.2", why: devices there reach disks, mount: {path: /var/log, options: nodev}}
 - {id: mount-log-nosuid, for: machines, cis: "1.1.2.6.3", why: programs there become root, mount: {path: /var/log, options: nosuid}}
 - {id: mount-log-noexec, for: machines, cis: "1.1.2.6.4", why: nobody starts a log, mount: {path: /var/log, options: noexec}}
-- {id: swap-none, for: [kubernetes-node], severity: high, mend: false, why: a kubelet refuses to start with swap unless it is told otherwise, fix: "`node-prep apply`", ref: node-prep(1), needs: /etc/fstab, words: {path: /etc/fstab, lacks: swap}}
+- {id: swap-none, for: [kubernetes-node], severity: high, remediate: false, why: a kubelet refuses to start with swap unless it is told otherwise, fix: "`node-prep apply`", ref: node-prep(1), needs: /etc/fstab, words: {path: /etc/fstab, lacks: swap}}
 
 # Services that listen for others, or run for nobody.
 - {id: service-autofs, for: machines, cis: "2.1.1", why: whoever brings a disk has it mounted, service: {names: autofs.service, is: "off"}}
@@ -208,7 +208,7 @@ rules:
 - {id: service-telnet, for: machines, severity: critical, why: passwords go over the network as text, service: {names: [telnet.socket, inetutils-telnetd.service], is: "off"}}
 - {id: ctrl-alt-del, for: machines, severity: low, stig: UBTU-22-211015, why: three keys at the console restart the machine, service: {names: ctrl-alt-del.target, is: masked}}
 - {id: clock-kept, for: machines, severity: high, cis: "2.3.1.1", why: "certificates, leases and logs go by the clock", fix: install chrony, service: {names: [chrony.service, chronyd.service, systemd-timesyncd.service, ntp.service, ntpd.service, ntpsec.service, openntpd.service, ntpd-rs.service], is: "on"}}
-- {id: firewall-on, for: machines, advice: true, why: whatever listens is reached by all, fix: "`node-prep apply` opens what a node needs in the one you enable", service: {names: [nftables.service, ufw.service, firewalld.service, netfilter-persistent.service], is: "on"}}
+- {id: firewall-on, for: machines, warn_only: true, why: whatever listens is reached by all, fix: "`node-prep apply` opens what a node needs in the one you enable", service: {names: [nftables.service, ufw.service, firewalld.service, netfilter-persistent.service], is: "on"}}
 
 # Packages.
 - {id: package-telnetd, severity: high, stig: UBTU-22-215035, why: passwords go over the network as text, fix: remove it, package: {names: [telnetd, telnetd-ssl, inetutils-telnetd, telnet-server], is: absent}}
@@ -220,10 +220,10 @@ rules:
 - {id: package-ftp, severity: low, cis: "2.2.6", why: passwords go over the network as text, fix: remove it, package: {names: [ftp, tnftp, inetutils-ftp], is: absent}}
 - {id: package-prelink, severity: low, cis: "1.5.4", why: programs no longer are what their packages say, fix: remove it, package: {names: prelink, is: absent}}
 - {id: package-xserver, for: machines, severity: low, cis: "2.1.20", why: a server has no screen, fix: remove it, package: {names: [xserver-xorg, xserver-xorg-core, xorg-x11-server-Xorg, xorg-x11-server, gdm, gdm3, lightdm], is: absent}}
-- {id: package-apparmor, for: machines, advice: true, cis: "1.3.1.1", stig: UBTU-22-431010, why: containers and services have no other bounds, fix: install apparmor, needs: /etc/apt, package: {names: apparmor, is: present}}
+- {id: package-apparmor, for: machines, warn_only: true, cis: "1.3.1.1", stig: UBTU-22-431010, why: containers and services have no other bounds, fix: install apparmor, needs: /etc/apt, package: {names: apparmor, is: present}}
 - {id: container-sshd, for: [container], severity: high, why: a container is entered through its runtime, fix: leave it out of the image, package: {names: [openssh-server, dropbear, dropbear-bin], is: absent}}
 - {id: container-sudo, for: [container], why: who gets in becomes root, fix: leave it out of the image, package: {names: [sudo, doas], is: absent}}
-- {id: container-compiler, for: [container], severity: low, advice: true, why: intruders build their tools with it, fix: build in another stage, package: {names: [gcc, g++, gcc-c++, make, build-base], is: absent}}
+- {id: container-compiler, for: [container], severity: low, warn_only: true, why: intruders build their tools with it, fix: build in another stage, package: {names: [gcc, g++, gcc-c++, make, build-base], is: absent}}
 
 # Where packages come from, and whether they still come.
 - {id: release-supported, severity: critical, why: faults of a release that has ended stay, fix: upgrade to the next release, release: true}
@@ -233,7 +233,7 @@ rules:
 - {id: apt-one-release, severity: high, why: an upgrade takes half of another release, fix: name the release that is installed, sources: one-release}
 - {id: apt-signed, severity: critical, stig: UBTU-22-214010, why: packages are installed that nobody signed, needs: /etc/apt, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Get::AllowUnauthenticated", is: ["false", "0", "no"], default: "false"}}
 - {id: apt-insecure, severity: critical, why: lists of packages are believed that nobody signed, needs: /etc/apt, setting: {file: /etc/apt/apt.conf, form: apt, key: "Acquire::AllowInsecureRepositories", is: ["false", "0", "no"], default: "false"}}
-- {id: dnf-signed, severity: critical, mend: false, why: packages are installed that nobody signed, fix: "set gpgcheck=1 and name the key with gpgkey", words: {path: [/etc/dnf/dnf.conf, /etc/yum.conf, /etc/yum.repos.d/*.repo, /etc/zypp/repos.d/*.repo], lacks: ["0", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"], with: gpgcheck}}
+- {id: dnf-signed, severity: critical, remediate: false, why: packages are installed that nobody signed, fix: "set gpgcheck=1 and name the key with gpgkey", words: {path: [/etc/dnf/dnf.conf, /etc/yum.conf, /etc/yum.repos.d/*.repo, /etc/zypp/repos.d/*.repo], lacks: ["0", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"], with: gpgcheck}}
 - {id: upgrades-lists, for: machines, why: without new lists nothing is upgraded, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Periodic::Update-Package-Lists", min: 1, default: "0"}}
 - {id: upgrades-on, for: machines, why: it is installed and does nothing, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "APT::Periodic::Unattended-Upgrade", min: 1, default: "0"}}
 - {id: upgrades-no-reboot, for: [kubernetes-node], severity: high, why: a node has to be drained before it boots, needs: /usr/bin/unattended-upgrade, setting: {file: /etc/apt/apt.conf, form: apt, key: "Unattended-Upgrade::Automatic-Reboot", is: ["false", "0", "no"], default: "false"}}
@@ -242,19 +242,19 @@ rules:
 - {id: login-hash, severity: high, cis: "5.4.1.4", why: old hashes are guessed quickly, needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: ENCRYPT_METHOD, is: [YESCRYPT, SHA512], default: DES}}
 - {id: login-umask, for: [minimal], cis: "5.4.3.3", why: new files are everybody's to read, needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: UMASK, is: ["027", "077"], default: "022"}}
 - {id: login-warning, for: machines, severity: low, cis: "5.4.1.3", why: passwords end without a word, needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: PASS_WARN_AGE, min: 7}}
-- {id: login-expiry, for: [minimal], advice: true, mend: false, severity: low, cis: "5.4.1.1", why: a password that got out is good for ever, fix: "set PASS_MAX_DAYS, and `chage -M -1` for accounts that log in by key alone: an expired password shuts them out too", needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: PASS_MAX_DAYS, min: 1, max: 365}}
+- {id: login-expiry, for: [minimal], warn_only: true, remediate: false, severity: low, cis: "5.4.1.1", why: a password that got out is good for ever, fix: "set PASS_MAX_DAYS, and `chage -M -1` for accounts that log in by key alone: an expired password shuts them out too", needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: PASS_MAX_DAYS, min: 1, max: 365}}
 - {id: login-homes, for: machines, why: new homes are everybody's to read, needs: /etc/login.defs, setting: {file: /etc/login.defs, form: words, key: HOME_MODE, is: ["0750", "0700"]}}
 - {id: password-length, for: [minimal], cis: "5.3.3.2.2", why: short passwords are guessed, needs: /etc/security/pwquality.conf, setting: {file: /etc/security/pwquality.conf, key: minlen, min: 14, default: "8"}}
 - {id: core-dumps, for: machines, cis: "1.5.3", why: memory of programs holds their secrets, needs: /usr/lib/systemd/systemd-coredump, setting: {file: /etc/systemd/coredump.conf, section: Coredump, key: Storage, is: none, default: external}}
 - {id: journal-kept, for: machines, cis: "6.1.2.4", why: what happened before a crash is gone after the boot, needs: /usr/lib/systemd/systemd-journald, setting: {file: /etc/systemd/journald.conf, section: Journal, key: Storage, is: persistent, default: auto}}
 - {id: journal-compressed, for: machines, severity: low, cis: "6.1.2.3", why: logs fill the disk sooner, needs: /usr/lib/systemd/systemd-journald, setting: {file: /etc/systemd/journald.conf, section: Journal, key: Compress, is: "yes", default: "yes"}}
-- {id: pam-nullok, severity: high, cis: "5.3.3.4.1", stig: UBTU-22-611060, why: an empty password gets in, mend_unless: /etc/authselect/authselect.conf, fix: "`authselect enable-feature without-nullok`", words: {path: [/etc/pam.d/common-auth, /etc/pam.d/system-auth, /etc/pam.d/password-auth], lacks: nullok, with: pam_unix.so}}
-- {id: sudo-password, for: machines, advice: true, cis: "5.2.4", stig: UBTU-22-432010, why: who has the user has root, fix: "take NOPASSWD out, unless a machine logs in there", words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: NOPASSWD}}
-- {id: sudo-authenticate, for: machines, severity: high, cis: "5.2.5", why: who has the user has root, fix: take !authenticate out, mend: false, words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: "!authenticate"}}
+- {id: pam-nullok, severity: high, cis: "5.3.3.4.1", stig: UBTU-22-611060, why: an empty password gets in, remediate_unless: /etc/authselect/authselect.conf, fix: "`authselect enable-feature without-nullok`", words: {path: [/etc/pam.d/common-auth, /etc/pam.d/system-auth, /etc/pam.d/password-auth], lacks: nullok, with: pam_unix.so}}
+- {id: sudo-password, for: machines, warn_only: true, cis: "5.2.4", stig: UBTU-22-432010, why: who has the user has root, fix: "take NOPASSWD out, unless a machine logs in there", words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: NOPASSWD}}
+- {id: sudo-authenticate, for: machines, severity: high, cis: "5.2.5", why: who has the user has root, fix: take !authenticate out, remediate: false, words: {path: [/etc/sudoers, /etc/sudoers.d/*], lacks: "!authenticate"}}
 - {id: cron-allow, for: machines, severity: low, cis: "2.4.1.8", why: everybody has commands run while nobody looks, needs: /usr/bin/crontab, content: {path: /etc/cron.allow, is: present}}
 - {id: at-allow, for: machines, severity: low, cis: "2.4.2.1", why: everybody has commands run while nobody looks, needs: /usr/bin/at, content: {path: /etc/at.allow, is: present}}
 
 # What must not be copied to many machines.
 - {id: machine-id-empty, images: true, severity: high, why: machines with one identity take each other's addresses and logs, content: {path: /etc/machine-id, is: empty}}
-- {id: host-keys-absent, images: true, severity: critical, mend: false, why: every machine of the image could be any other, fix: "remove them, and have `ssh-keygen -A` run before the daemon starts", content: {path: /etc/ssh/ssh_host_*_key, is: absent}}
+- {id: host-keys-absent, images: true, severity: critical, remediate: false, why: every machine of the image could be any other, fix: "remove them, and have `ssh-keygen -A` run before the daemon starts", content: {path: /etc/ssh/ssh_host_*_key, is: absent}}
 - {id: random-seed-absent, images: true, why: machines begin with the same random numbers, content: {path: /var/lib/systemd/random-seed, is: absent}}

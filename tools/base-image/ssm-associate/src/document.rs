@@ -48,8 +48,8 @@ fn read(keys: &mut Keys) -> Option<Spec> {
     let targets = keys.required("targets", targets);
     let schedule = keys.optional("schedule", schedule);
     let now = keys.get("now");
-    let at_once = keys.optional("at_once", |field| amount(field, 1));
-    let errors = keys.optional("errors", |field| amount(field, 0));
+    let at_once = keys.optional_with_alias("max_concurrency", "at_once", |field| amount(field, 1));
+    let errors = keys.optional_with_alias("max_errors", "errors", |field| amount(field, 0));
     let severity = keys.optional("severity", |field| field.word(&SEVERITIES));
     let output = keys.optional("output", bucket);
     let timeout = keys.or("timeout", 3600, seconds);
@@ -252,8 +252,8 @@ mod tests {
             ("schedule: daily", "cron("),
             ("schedule: rate(1 day)\nnow: false", "only a `cron"),
             ("now: false", "only a `cron"),
-            ("at_once: 0", "at least 1"),
-            ("errors: 101%", "percentage"),
+            ("max_concurrency: 0", "at least 1"),
+            ("max_errors: 101%", "percentage"),
             ("timeout: 1s", "allows 5s"),
             ("output: logs", "s3://"),
         ] {

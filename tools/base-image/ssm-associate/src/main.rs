@@ -12,8 +12,8 @@
 //! name: base-hardening
 //! targets: {"tag:Role": [web, db]}
 //! schedule: cron(0 2 ? * SUN *)
-//! at_once: 10%
-//! errors: 1
+//! max_concurrency: 10%
+//! max_errors: 1
 //! $ os-audit | os-harden plan --as shell | ssm-associate apply --script - base.yaml
 //! $ ssm-associate status --timeout 30m base.yaml
 //! ```
@@ -24,8 +24,8 @@
 //! - `targets`: `all`; or `tag:KEY` or `instances`, each with its values. A machine must match every line
 //! - `schedule`: `cron(…)`, `rate(…)` or `at(…)`, in UTC [default: once]
 //! - `now`: also run at once; use `false` to run only on a `cron` schedule [default: true]
-//! - `at_once`: number or percentage of machines to run on at a time [default: 100%]
-//! - `errors`: number or percentage of machines that may fail before no more are started
+//! - `max_concurrency` (or `at_once`): number or percentage of machines to run on at a time [default: 100%]
+//! - `max_errors` (or `errors`): number or percentage of machines that may fail before no more are started
 //! - `severity`: severity of a machine that does not comply: critical, high, medium, low
 //! - `output`: where to store the script's output, such as `s3://logs/hardening`
 //! - `timeout`: time limit on each machine [default: 1h]
@@ -72,9 +72,9 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use plan_apply::{Document, Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Look, Out};
+use plan_apply::{Document, Verb, Wanted};
 
 use crate::document::Spec;
 use crate::store::Store;

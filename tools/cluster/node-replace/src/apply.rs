@@ -150,7 +150,7 @@ pub(crate) fn finished(job: &Job, reach: &Reach, journal: &Journal, out: &mut Ou
     if reach.api.get::<Node>(&Node::path(&journal.node), deadline).is_ok() {
         let message =
             format!("{} was replaced before, and a new node of that name is left running", journal.node);
-        cli::warn_hint(message, "to remove that one too, use --again");
+        cli::warn_hint(message, "to remove that one too, use --start-over");
     }
     Ok(Answer::Yes)
 }

@@ -71,7 +71,7 @@
 //! the platform document and render the balancers' configuration again
 //! (lb-render(1)).
 //!
-//! To replace a node of the same name once more, use `--again`. etcd members
+//! To replace a node of the same name once more, use `--start-over`. etcd members
 //! outside the platform document are found by etcd-check(1).
 
 mod apply;
@@ -137,8 +137,8 @@ struct Job {
     #[arg(long)]
     force: bool,
     /// Start again even if this node was replaced before
-    #[arg(long)]
-    again: bool,
+    #[arg(long, visible_alias = "again")]
+    start_over: bool,
     /// Grace period of the pods, in seconds [default: each pod's own]
     #[arg(long, value_name = "SECONDS")]
     grace: Option<u32>,
@@ -160,7 +160,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let platform = job.file.document(platform::parse)?;
     let host = job.host(&platform)?;
     let folder = job.folder(host, !matches!(args.verb, Verb::Plan(_)))?;
-    let journal = folder.load(job.again && !is_undo)?;
+    let journal = folder.load(job.start_over && !is_undo)?;
     if let Some(journal) = journal.as_ref().filter(|journal| is_undo || journal.state != State::Undone)
         && journal.node.split('.').next() != Some(&host.name)
         && !identify::is_host(&platform, host, &journal.node)

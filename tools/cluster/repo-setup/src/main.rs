@@ -32,7 +32,7 @@
 //!
 //! ```sh
 //! $ repo-setup plan --mirror https://mirror.lan/kubernetes --key kubernetes.asc platform.yaml
-//! $ repo-setup apply --with kubernetes,docker --key kubernetes.asc --docker-key docker.asc platform.yaml
+//! $ repo-setup apply --repos kubernetes,docker --key kubernetes.asc --docker-key docker.asc platform.yaml
 //! ```
 //!
 //! # Checks
@@ -79,7 +79,7 @@
 //! # Notes
 //!
 //! An existing source that uses a mirror keeps it, unless you set `--mirror`.
-//! Repositories that `--with` does not name are left as they are, and so are the
+//! Repositories that `--repos` does not name are left as they are, and so are the
 //! pins, exclusions and key files of other packages.
 //!
 //! Pin the key by its fingerprint. The key's own signatures are not verified here;
@@ -100,12 +100,12 @@ mod want;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use file_transaction::{Report, Tree};
-use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use conf::os_release::Family;
+use file_transaction::{Report, Tree};
 use node::Machine;
+use plan_apply::{Keep, Place, Undo};
 use platform::{Host, Platform, Role};
 use records::Status;
 
@@ -144,8 +144,14 @@ struct Job {
     #[command(flatten)]
     place: Place,
     /// Repositories to set up
-    #[arg(long, value_name = "NAME", value_delimiter = ',', default_value = "kubernetes")]
-    with: Vec<Repository>,
+    #[arg(
+        long,
+        visible_alias = "with",
+        value_name = "NAME",
+        value_delimiter = ',',
+        default_value = "kubernetes"
+    )]
+    repos: Vec<Repository>,
     /// The distribution, such as debian-12 [default: from os-release]
     #[arg(long, value_name = "NAME-VERSION")]
     os: Option<String>,
@@ -295,7 +301,7 @@ impl Job {
         let mut apt = apt::Files::load(&machine).doing(DOING)?;
         let mut dnf = dnf::Files::load(&machine).doing(DOING)?;
         apt.judge(report);
-        for repository in &self.with {
+        for repository in &self.repos {
             let want = self.want(*repository, &system, platform, host, keys)?;
             if *repository == Repository::Kubernetes && !self.force {
                 let (cluster, configured) = (&platform.cluster.kubernetes, apt.minor().or(dnf.minor()));

@@ -17,7 +17,7 @@
 //! event=$(cat)
 //! get() { jq -r "$1" <<<"$event"; }
 //! jenkins-run --url https://ci.lan --user hooks --password file:/etc/bareplane/ci-token --job "$(get .project)" \
-//!   --param "SHA=$(get .sha)" --param "HOOK=$(get .id)" --once HOOK
+//!   --param "SHA=$(get .sha)" --param "HOOK=$(get .id)" --idempotency-param HOOK
 //! ```
 //!
 //! # Events

@@ -58,7 +58,7 @@ impl Counts {
         let count = |count: &AtomicU64| count.load(Ordering::Relaxed) as f64;
         metrics.write(&[
             ("hook_recv_deliveries_total", "Deliveries accepted.", count(&self.taken)),
-            ("hook_recv_again_total", "Deliveries received before.", count(&self.again)),
+            ("hook_recv_duplicate_total", "Deliveries received before.", count(&self.again)),
             ("hook_recv_refused_total", "Requests that were refused.", count(&self.refused)),
             ("hook_recv_pending", "Events that wait for their command.", pending.into()),
         ])

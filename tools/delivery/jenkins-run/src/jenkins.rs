@@ -139,7 +139,7 @@ pub(crate) enum Place {
     Build(u64),
 }
 
-/// A build that `--once` has found.
+/// A build that `--idempotency-param` has found.
 #[derive(Debug)]
 pub(crate) struct Known {
     pub(crate) place: Place,

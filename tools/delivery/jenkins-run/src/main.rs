@@ -4,7 +4,7 @@
 //!
 //! ```sh
 //! $ jenkins-run --url https://ci.lan --user ship --password file:token --job shop/api --param "REF=$CI_COMMIT_REF_NAME" --follow
-//! $ jenkins-run --url https://ci.lan --user ship --password env:TOKEN --job shop/api --param "RUN=$CI_JOB_ID" --once RUN --follow --out build.log
+//! $ jenkins-run --url https://ci.lan --user ship --password env:TOKEN --job shop/api --param "RUN=$CI_JOB_ID" --idempotency-param RUN --follow --out build.log
 //! ```
 //!
 //! `--password` takes an API token or a password. Without `--follow`, the command ends as soon as the build
@@ -13,14 +13,14 @@
 //! # The log
 //! With `--follow`, the log is copied to standard error, or to the file of `--out`, while the build runs.
 //! Standard output gets one record, the result of the build. If the server restarts or stops answering,
-//! jenkins-run waits as long as `--patience` allows, and then continues where the log broke off.
+//! jenkins-run waits as long as `--retry-timeout` allows, and then continues where the log broke off.
 //!
 //! # Repeated runs
 //! Running the command again starts a second build. To prevent that, give the job a text parameter that
-//! identifies the run, and name it with `--once`. If one of the last 100 builds has the same value and is
-//! waiting, running or successful, jenkins-run follows that build. After a failed build it starts a new one.
-//! With `--once`, you can safely try again after status 3. If that build had another value for one of the
-//! other parameters, it is not the build you asked for: the run ends with status 2.
+//! identifies the run, and name it with `--idempotency-param`. If one of the last 100 builds has the same
+//! value and is waiting, running or successful, jenkins-run follows that build. After a failed build it
+//! starts a new one. With this option, you can safely try again after status 3. If that build had another
+//! value for one of the other parameters, it is not the build you asked for: the run ends with status 2.
 //!
 //! Two runs that start at the same moment do not see each other, and may start a build each.
 //!
@@ -58,8 +58,8 @@ struct Args {
     #[arg(long = "empty-param", value_name = "NAME")]
     empty_parameters: Vec<String>,
     /// Parameter that identifies the run; start no second build with its value
-    #[arg(long, value_name = "NAME")]
-    once: Option<String>,
+    #[arg(long, visible_alias = "once", value_name = "NAME")]
+    idempotency_param: Option<String>,
     /// Follow the log, and exit with the result of the build
     #[arg(long)]
     follow: bool,
@@ -76,8 +76,8 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "1d")]
     timeout: Duration,
     /// Give up if the server does not answer for this long
-    #[arg(long, value_name = "TIME", default_value = "5m")]
-    patience: Duration,
+    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "5m")]
+    retry_timeout: Duration,
     /// Interval between requests
     #[arg(long, value_name = "TIME", default_value = "2s")]
     every: Duration,

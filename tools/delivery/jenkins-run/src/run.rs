@@ -49,22 +49,22 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
 
 fn reach<'a>(args: &Args, look: &'a Look) -> Result<Jenkins<'a>> {
     let site = args.server.site(look)?;
-    Ok(Jenkins { site, stop: &look.stop, patience: *args.patience, path: jenkins::path(&args.job) })
+    Ok(Jenkins { site, stop: &look.stop, patience: *args.retry_timeout, path: jenkins::path(&args.job) })
 }
 
 /// The parameter that makes a build this one.
 fn once(args: &Args) -> Result<Option<&(String, String)>> {
-    let Some(name) = &args.once else { return Ok(None) };
+    let Some(name) = &args.idempotency_param else { return Ok(None) };
     let found = args.parameters.iter().find(|(given, _)| given == name);
     // Every later run would take the first build for its own.
     if let Some((_, value)) =
         found.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
     {
-        let why = format!("--once {name}: `{value}` identifies no run: is a variable unset?");
+        let why = format!("--idempotency-param {name}: `{value}` identifies no run: is a variable unset?");
         return Err(Error::invalid("reading arguments", why));
     }
     found.map(Some).ok_or_else(|| {
-        Error::invalid("reading arguments", format!("--once {name}: no --param sets it"))
+        Error::invalid("reading arguments", format!("--idempotency-param {name}: no --param sets it"))
             .hint(format!("add --param {name}=TEXT, with a text that stays the same when this runs again"))
     })
 }
@@ -93,8 +93,8 @@ fn is_good(result: BuildResult, allow_unstable: bool) -> bool {
     result == BuildResult::Success || result == BuildResult::Unstable && allow_unstable
 }
 
-/// Asks for a build, or finds the one that `--once` stands for; and whether it was there before. The place is
-/// none if the server does not tell it.
+/// Asks for a build, or finds the one that `--idempotency-param` stands for; and whether it was there before.
+/// The place is none if the server does not tell it.
 fn begin(
     jenkins: &Jenkins,
     args: &Args,
@@ -126,7 +126,7 @@ fn begin(
                         doing,
                         "the server accepted it, but did not return its place in the queue",
                     )
-                    .hint("use --once with a parameter that identifies the build"));
+                    .hint("use --idempotency-param with a parameter that identifies the build"));
                 }
                 Ok(Asked::Crumb) => {
                     crumb = jenkins.crumb()?;
@@ -138,14 +138,14 @@ fn begin(
                     cli::warn(error.to_string());
                 }
                 Err(error) if error.kind() == Kind::Unavailable => {
-                    return Err(
-                        error.hint("the build may have started; with --once it could be tried again safely")
-                    );
+                    return Err(error.hint(
+                        "the build may have started; with --idempotency-param it could be tried again safely",
+                    ));
                 }
                 Err(error) => return Err(error),
             }
         }
-        if since.elapsed() > *args.patience {
+        if since.elapsed() > *args.retry_timeout {
             return Err(Error::unavailable(doing, "the server accepts no builds"));
         }
         pause(jenkins, args)?;
@@ -211,7 +211,7 @@ fn leave_queue(jenkins: &Jenkins, args: &Args, place: Place) -> Result<Option<u6
             // Forgotten, since it has begun.
             None => match begun(jenkins, args, id)? {
                 Some(number) => return Ok(Some(number)),
-                None if lost.get_or_insert_with(Instant::now).elapsed() > *args.patience => {
+                None if lost.get_or_insert_with(Instant::now).elapsed() > *args.retry_timeout => {
                     let why =
                         format!("item {id} is no longer in the server's queue, and no build came from it");
                     return Err(Error::unavailable(format!("following {}", args.job), why));
@@ -223,7 +223,8 @@ fn leave_queue(jenkins: &Jenkins, args: &Args, place: Place) -> Result<Option<u6
     }
 }
 
-/// The build that had this place in the queue. Where builds do not say so, the parameter of `--once` does.
+/// The build that had this place in the queue. Where builds do not say so, the parameter of
+/// `--idempotency-param` does.
 fn begun(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<u64>> {
     if let Some(number) = jenkins.of_queue(id)? {
         return Ok(Some(number));

@@ -63,8 +63,8 @@ struct Args {
     #[arg(long, value_name = "KEY", requires = "project", conflicts_with = "branch")]
     pull_request: Option<String>,
     /// Result if the analysis has no quality gate
-    #[arg(long, value_name = "WHAT", default_value = "fail")]
-    none: Verdict,
+    #[arg(long, visible_alias = "none", value_name = "WHAT", default_value = "fail")]
+    if_no_gate: Verdict,
     /// Time limit for the analysis
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: cli::Duration,
@@ -99,12 +99,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let gate = ask(args, &args.server.site(&look)?, &look).map_err(hinted)?;
         cases.extend(gate.conditions.iter().map(case));
         out.emit(&gate)?;
-        if gate.status == "none" && args.none == Verdict::Fail {
+        if gate.status == "none" && args.if_no_gate == Verdict::Fail {
             let project = gate.project.as_deref().unwrap_or("the project");
             let why = "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
-            cli::warn_hint(format!("{project} has no gate: {why}"), "--none pass lets it pass");
+            cli::warn_hint(format!("{project} has no gate: {why}"), "--if-no-gate pass lets it pass");
         }
-        Ok(Answer::from(passes(&gate.status, args.none)))
+        Ok(Answer::from(passes(&gate.status, args.if_no_gate)))
     })
 }
 

@@ -14,7 +14,7 @@
 //! After a server did not answer:
 //!
 //! ```console
-//! $ echo '{"a":1}' | efk-ship --spool s --url http://127.0.0.1:1 --index logs-a --patience 0s 2>/dev/null || echo "status $?"
+//! $ echo '{"a":1}' | efk-ship --spool s --url http://127.0.0.1:1 --index logs-a --retry-timeout 0s 2>/dev/null || echo "status $?"
 //! status 3
 //! $ batch-list s || echo "status $?"
 //! {"record":"waiting-batch","state":"s","batch":1,"rows":1,"bytes":8,"whole":true}
@@ -31,9 +31,9 @@ use std::io::{ErrorKind, Read};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use batch_spool::Batch;
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use batch_spool::Batch;
 use logging_records::WaitingBatch;
 
 /// So much is printed at a time.

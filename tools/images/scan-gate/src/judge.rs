@@ -290,7 +290,8 @@ mod tests {
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, None, "a finding got lost");
         coverage = Coverage { findings: 0, error: Some("no_data".into()), ..coverage };
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).error.as_deref(), Some("no_data"));
-        for (rule, pass) in [("", None), ("unjudged: warn\n", Some(true)), ("unjudged: deny\n", Some(false))]
+        for (rule, pass) in
+            [("", None), ("incomplete_scan: warn\n", Some(true)), ("incomplete_scan: deny\n", Some(false))]
         {
             let policy = policy::parse(&format!("version: 1\n{rule}")).unwrap();
             assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, pass, "{rule}");

@@ -32,7 +32,7 @@
 //! grace: {critical: 3d, high: 14d}         # does not count yet, from the day there is a fix
 //! only_fixed: true                         # what has no fix does not count
 //! exploited: deny                          # what is known to be exploited never passes; or as_others
-//! unjudged: deny                           # neither does an image with packages nobody could judge; or warn
+//! incomplete_scan: deny                    # neither does an image with unchecked packages; or warn
 //! base: {max: {critical: 0}}               # other rules for packages of the base image
 //! waivers:
 //! - {id: CVE-2023-0464, package: openssl, reason: we verify no policies, expires: "2026-09-30"}
@@ -53,8 +53,8 @@
 //! An incomplete scan does not pass:
 //!
 //! - `truncated`: the last record of img-scan is missing, or names another number of findings
-//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked; `unjudged` in the
-//!   policy can decide these cases
+//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked; `incomplete_scan` (or
+//!   `unjudged`) in the policy can decide these cases
 //!
 //! It can still fail for the findings it has.
 //!

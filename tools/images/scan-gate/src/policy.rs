@@ -70,7 +70,9 @@ fn decode(root: &Field) -> Option<Policy> {
         keys.finish();
         Some(base)
     });
-    let unjudged = keys.optional("unjudged", |field| field.word(&[("deny", false), ("warn", true)]));
+    let unjudged = keys.optional_with_alias("incomplete_scan", "unjudged", |field| {
+        field.word(&[("deny", false), ("warn", true)])
+    });
     let waivers = keys.or("waivers", Vec::new(), |field| field.list(Waiver::read)).into_iter().collect();
     keys.finish();
     Some(Policy { base: base.unwrap_or_else(|| app.clone()), app, unjudged, waivers })

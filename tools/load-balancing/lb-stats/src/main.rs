@@ -46,7 +46,7 @@
 //!
 //! An unknown backend or server makes the assertion invalid (status 2).
 //!
-//! `--typed FILE` reads the servers from a file instead, with the output of
+//! `--stats-file FILE` reads the servers from a file instead, with the output of
 //! haproxy's command `show stat -1 4 -1 typed`.
 //!
 //! # In and out of service
@@ -92,8 +92,8 @@ struct Args {
     #[arg(long, value_name = "SOCKET", global = true)]
     master: Option<PathBuf>,
     /// Read saved output of `show stat -1 4 -1 typed` from FILE; `-` for standard input
-    #[arg(long, value_name = "FILE", global = true, conflicts_with = "socket")]
-    typed: Option<cli::Input>,
+    #[arg(long, visible_alias = "typed", value_name = "FILE", global = true, conflicts_with = "socket")]
+    stats_file: Option<cli::Input>,
     /// Fail (status 1) unless this is true, such as `up(apiservers) >= 2`; may be repeated
     #[arg(long = "assert", value_name = "EXPRESSION", global = true)]
     assertions: Vec<Expression>,
@@ -206,16 +206,16 @@ const TYPED_BYTES: u64 = 16 << 20;
 impl Haproxy {
     fn of(args: &Args) -> cli::Result<Self> {
         let master = args.master.clone().map(Socket::new);
-        let stats = match &args.typed {
+        let stats = match &args.stats_file {
             Some(_) => None,
             None => args.socket.clone().map(Socket::new).or_else(|| master.clone().map(Socket::worker)),
         };
-        if stats.is_none() && args.typed.is_none() {
+        if stats.is_none() && args.stats_file.is_none() {
             return Err(Error::invalid("reading arguments", "no haproxy socket given")
                 .hint("use --socket /run/haproxy/admin.sock, or --master for the master socket"));
         }
         let typed =
-            args.typed.clone().map(|input| saved(&input).map(|servers| (input, servers))).transpose()?;
+            args.stats_file.clone().map(|input| saved(&input).map(|servers| (input, servers))).transpose()?;
         Ok(Self { stats, typed, master, deadline: Instant::now() + *args.timeout })
     }
 

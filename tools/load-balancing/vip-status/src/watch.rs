@@ -52,9 +52,9 @@ pub(crate) fn run(question: &Question, mut keepalived: Keepalived, out: &mut Out
         }
     }
     question.ask.metrics.write(&[
-        ("vip_status_looks_total", "Number of checks.", looks),
+        ("vip_status_checks_total", "Number of checks.", looks),
         ("vip_status_changes_total", "Number of records printed.", changes),
-        ("vip_status_blind_total", "Number of checks that could not run.", blind),
+        ("vip_status_check_errors_total", "Number of checks that could not run.", blind),
     ])?;
     keepalived.heard()?;
     Ok(Answer::from(last?.iter().all(look::is_well)))

@@ -19,7 +19,7 @@
 //! # Retries
 //! After 429, 502, 503, 504 or a broken connection the request is sent again, after 0.2 s, 0.4 s, … up
 //! to 20 s, or when the server says. So are single documents, for example while the disk of the server
-//! is full. Meanwhile nothing more is read. After `--patience` without progress the status is 3.
+//! is full. Meanwhile nothing more is read. After `--retry-timeout` without progress the status is 3.
 //!
 //! Requests that are too large (413) or take too long are halved.
 //!
@@ -85,8 +85,8 @@ struct Args {
     #[arg(long)]
     gzip: bool,
     /// Give up after this time without progress
-    #[arg(long, value_name = "TIME", default_value = "15m")]
-    patience: Duration,
+    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
+    retry_timeout: Duration,
     #[command(flatten)]
     metrics: cli::Metrics,
     /// URL of the server, such as <https://host.lan:9200>
@@ -95,8 +95,14 @@ struct Args {
     #[command(flatten)]
     way: Way,
     /// Time limit for each request
-    #[arg(long, value_name = "TIME", default_value = "1m", help_heading = "Server options")]
-    attempt: Duration,
+    #[arg(
+        long,
+        visible_alias = "attempt",
+        value_name = "TIME",
+        default_value = "1m",
+        help_heading = "Server options"
+    )]
+    request_timeout: Duration,
 }
 
 fn main() -> ExitCode {

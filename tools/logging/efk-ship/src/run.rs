@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
     let index = |_| {
         let client = Client::new(&options).doing(format!("asking {}", args.url))?;
         let server = args.url.to_string();
-        Ok(Index::new(client, &server, &args.index, *args.attempt, *args.patience, args.gzip))
+        Ok(Index::new(client, &server, &args.index, *args.request_timeout, *args.retry_timeout, args.gzip))
     };
     let indexes = (0..args.parallel).map(index).collect::<cli::Result<_>>()?;
     let ids = match Batch::current()? {
@@ -192,10 +192,10 @@ impl Run {
         }
         args.metrics.write(&[
             ("efk_ship_in_total", "Events read.", read as f64),
-            ("efk_ship_put_total", "Events stored.", created as f64),
-            ("efk_ship_same_total", "Events that were already stored.", duplicates as f64),
+            ("efk_ship_stored_total", "Events stored.", created as f64),
+            ("efk_ship_duplicate_total", "Events that were already stored.", duplicates as f64),
             ("efk_ship_rejected_total", "Events rejected.", rejected as f64),
-            ("efk_ship_again_total", "Events sent again.", again as f64),
+            ("efk_ship_retried_total", "Events sent again.", again as f64),
             ("efk_ship_sent_bytes_total", "Bytes sent.", sent_bytes as f64),
         ])
     }

@@ -101,7 +101,7 @@ fn count(args: &Args, sink: &Sink, refused: u64) -> cli::Result<()> {
     args.metrics.write(&[
         ("fluent_in_events_total", "Events received.", counts.events as f64),
         ("fluent_in_chunks_total", "Chunks received.", counts.chunks as f64),
-        ("fluent_in_again_total", "Repeated chunks.", counts.again as f64),
+        ("fluent_in_duplicate_chunks_total", "Repeated chunks.", counts.again as f64),
         (
             "fluent_in_refused_total",
             "Connections refused, or closed after an invalid message.",

@@ -9,10 +9,10 @@
 //! $ log-tail --state s --into 'log-parse --checkpoint p | fluent-out --to logs1.lan:24224,logs2.lan:24224 --shared-key file:key --mode gzip' '/var/log/pods/*/*/*.log'
 //! ```
 //!
-//! If no receiver answers within `--patience`, run it again:
+//! If no receiver answers within `--retry-timeout`, run it again:
 //!
 //! ```console
-//! $ echo '{"message":"hello"}' | fluent-out --to 127.0.0.1:1 --patience 0s || echo "status $?"
+//! $ echo '{"message":"hello"}' | fluent-out --to 127.0.0.1:1 --retry-timeout 0s || echo "status $?"
 //! fluent-out: 1 in = 0 acknowledged + 0 rejected + 1 not sent; 0 sent again
 //! fluent-out: asking 127.0.0.1:1: connection refused
 //! status 3
@@ -24,9 +24,9 @@
 //! text.
 //!
 //! # Retries
-//! A chunk that is not acknowledged within `--attempt`, or before the connection breaks, is sent again
+//! A chunk that is not acknowledged within `--ack-timeout`, or before the connection breaks, is sent again
 //! to the next host of `--to`. fluent-in recognizes repeated chunks; other receivers may store them
-//! twice. Meanwhile nothing more is read. After `--patience` without an acknowledgement the status is
+//! twice. Meanwhile nothing more is read. After `--retry-timeout` without an acknowledgement the status is
 //! 3.
 //!
 //! # Access denied
@@ -71,11 +71,11 @@ struct Args {
     #[command(flatten)]
     aside: cli::Aside,
     /// Time limit for an acknowledgement
-    #[arg(long, value_name = "TIME", default_value = "1m")]
-    attempt: Duration,
+    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "1m")]
+    ack_timeout: Duration,
     /// Give up after this time without an acknowledgement
-    #[arg(long, value_name = "TIME", default_value = "15m")]
-    patience: Duration,
+    #[arg(long, visible_alias = "patience", value_name = "TIME", default_value = "15m")]
+    retry_timeout: Duration,
     #[command(flatten)]
     who: Who,
     #[command(flatten)]

@@ -175,7 +175,7 @@ impl Run<'_> {
             ("fluent_out_in_total", "Events read.", read as f64),
             ("fluent_out_acknowledged_total", "Events acknowledged.", acknowledged as f64),
             ("fluent_out_rejected_total", "Events rejected.", rejected as f64),
-            ("fluent_out_again_total", "Events sent again.", again as f64),
+            ("fluent_out_retried_total", "Events sent again.", again as f64),
         ])
     }
 }

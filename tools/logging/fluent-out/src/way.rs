@@ -112,14 +112,15 @@ impl<'a> Way<'a> {
     /// Goes to the host whose turn it is, and sends what nobody has acknowledged.
     fn reach(&mut self) -> cli::Result<()> {
         let place: &HostPort = &self.args.to[self.at];
-        let went = Host::open(place, &self.papers, *self.args.attempt, &self.stop).and_then(|mut host| {
-            for sent in &mut self.waiting {
-                self.again += if sent.was_said { sent.count } else { 0 };
-                sent.was_said = true;
-                host.say(&sent.message)?;
-            }
-            Ok(host)
-        });
+        let went =
+            Host::open(place, &self.papers, *self.args.ack_timeout, &self.stop).and_then(|mut host| {
+                for sent in &mut self.waiting {
+                    self.again += if sent.was_said { sent.count } else { 0 };
+                    sent.was_said = true;
+                    host.say(&sent.message)?;
+                }
+                Ok(host)
+            });
         match went {
             Ok(host) => {
                 self.host = Some(host);
@@ -136,7 +137,8 @@ impl<'a> Way<'a> {
         self.at = (self.at + 1) % hosts;
         self.failed += 1;
         self.refused = if error.kind() == Kind::Invalid { self.refused + 1 } else { 0 };
-        if self.refused >= hosts || self.since.elapsed() >= *self.args.patience || self.stop.requested() {
+        if self.refused >= hosts || self.since.elapsed() >= *self.args.retry_timeout || self.stop.requested()
+        {
             return Err(error);
         }
         let told = error.to_string();
@@ -150,7 +152,7 @@ impl<'a> Way<'a> {
         // Not before all of them have had their turn.
         if self.failed.is_multiple_of(hosts) {
             let round = u32::try_from(self.failed / hosts).unwrap_or(u32::MAX);
-            let left = self.args.patience.saturating_sub(self.since.elapsed());
+            let left = self.args.retry_timeout.saturating_sub(self.since.elapsed());
             self.stop.sleep(process::pause(FIRST, MOST, round).min(left));
         }
         Ok(())

@@ -32,8 +32,8 @@
 //! status 1
 //! ```
 //!
-//! `--begins` describes the first line of an event, for multi-line formats that are not detected. All
-//! other lines belong to the event before them.
+//! `--multiline-start` describes the first line of an event, for multi-line formats that are not detected.
+//! All other lines belong to the event before them.
 //!
 //! # Fields
 //! `_id` is unique, and the same when a line is read again; it needs the output of log-tail.
@@ -78,8 +78,8 @@ struct Args {
     #[arg(long = "rule", value_name = "REGEX")]
     rules: Vec<Rule>,
     /// Pattern of the first line of an event [default: any line that is not part of a stack trace]
-    #[arg(long, value_name = "REGEX")]
-    begins: Option<Regex>,
+    #[arg(long, visible_alias = "begins", value_name = "REGEX")]
+    multiline_start: Option<Regex>,
     /// Print the detected format of each line; exit with status 1 if one is unknown
     #[arg(long, conflicts_with = "checkpoint")]
     test: bool,

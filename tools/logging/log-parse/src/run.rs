@@ -4,10 +4,10 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
-use text_input::Intake;
 use log_lines::{Counts, Events, Rules};
 use logging_records::{LogLines, LogMatch};
 use process::{Awaited, Stop};
+use text_input::Intake;
 
 use crate::Args;
 use crate::blocks::Blocks;
@@ -86,7 +86,7 @@ pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn events(args: &Args) -> Events {
-    let rules = Rules { rules: args.rules.clone(), begins: args.begins.clone() };
+    let rules = Rules { rules: args.rules.clone(), begins: args.multiline_start.clone() };
     Events::new(rules, &cli::rfc3339(args.at.time()).to_string())
 }
 
@@ -128,7 +128,7 @@ fn told(args: &Args, counts: &Counts) -> cli::Result {
         ("log_parse_lines_total", "Lines read.", *lines as f64),
         ("log_parse_joined_total", "Lines joined to the event before them.", *joined as f64),
         ("log_parse_events_total", "Events printed.", events as f64),
-        ("log_parse_text_total", "Events without a known format.", *text as f64),
+        ("log_parse_unparsed_total", "Events without a known format.", *text as f64),
     ])?;
     Ok(Answer::Yes)
 }

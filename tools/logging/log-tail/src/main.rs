@@ -39,8 +39,8 @@
 //!
 //! # Delivery
 //! `--into` saves lines on disk until the pipeline has taken them; see db-extract(1). When 16 batches
-//! wait, reading stops. Files that are deleted meanwhile are kept open, up to `--hold` unread bytes.
-//! Lines that are lost are counted, and the status is 1.
+//! wait, reading stops. Files that are deleted meanwhile are kept open, up to `--max-deleted-bytes` unread
+//! bytes. Lines that are lost are counted, and the status is 1.
 //!
 //! Without `--into` a line is done when the reader has taken it from the pipe.
 //!
@@ -84,8 +84,8 @@ struct Args {
     #[command(flatten)]
     into: batch_options::Into,
     /// Keep deleted files open, up to this size of unread data
-    #[arg(long, value_name = "SIZE", default_value = "1GiB")]
-    hold: units::Size,
+    #[arg(long, visible_alias = "hold", value_name = "SIZE", default_value = "1GiB")]
+    max_deleted_bytes: units::Size,
     /// Host name in the records [default: that of this machine]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,

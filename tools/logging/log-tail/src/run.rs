@@ -194,7 +194,7 @@ impl<'a> Run<'a> {
         self.logs.extend(new.cloned().map(Log::new));
         let room =
             self.args.state.as_deref().and_then(Path::parent).filter(|folder| !folder.as_os_str().is_empty());
-        let (host, hold_bytes, from_end) = (&*self.host, self.args.hold.bytes, self.from_end);
+        let (host, hold_bytes, from_end) = (&*self.host, self.args.max_deleted_bytes.bytes, self.from_end);
         let look = Look { host, room: room.unwrap_or(Path::new(".")), from_end, hold_bytes, is_last };
         for log in &mut self.logs {
             if let Some(folder) = log.path.parent() {
@@ -245,7 +245,7 @@ impl<'a> Run<'a> {
             ("log_tail_unread_bytes", "Bytes not read yet.", unread as f64),
             ("log_tail_lost_bytes_total", "Bytes deleted before they were read.", self.lost.bytes as f64),
             (
-                "log_tail_cuts_total",
+                "log_tail_truncations_total",
                 "Files that were truncated, such as by copytruncate.",
                 self.lost.cuts as f64,
             ),

@@ -27,8 +27,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SUITE", default_value = "auto")]
     cipher: Suite,
     /// Time limit for each request
-    #[arg(long, value_name = "TIME", default_value = "2s")]
-    attempt: Duration,
+    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "2s")]
+    request_timeout: Duration,
     /// Number of attempts for each request
     #[arg(long, value_name = "N", default_value = "4", value_parser = clap::value_parser!(u32).range(1..=100))]
     tries: u32,
@@ -71,7 +71,7 @@ impl Options {
                 Level::Operator => Privilege::Operator,
                 Level::Admin => Privilege::Admin,
             },
-            attempt: self.attempt.into(),
+            attempt: self.request_timeout.into(),
             tries: self.tries,
             deadline: look.deadline,
             stop: Arc::clone(&look.stop),

@@ -168,7 +168,7 @@ fn access(args: &Args, look: &Look) -> cli::Result<Access> {
             Way::Session => Auth::Session,
             Way::Basic => Auth::Basic,
         },
-        attempt: args.server.attempt.into(),
+        attempt: args.server.request_timeout.into(),
         tries: args.server.tries,
         deadline: look.deadline,
         stop: Arc::clone(&look.stop),

@@ -14,11 +14,11 @@ groups:
     labels: {phase: 4, bank: 5}
     part: phase
     metrics:
-      part_health: {oid: 3, means: {1: ok, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 3, enum_values: {1: ok, 2: ok, 3: warning, 4: critical}}
       current_amperes: {oid: 2, unit: amperes, scale: 0.1, none: [-1]}
   outlet:
     table: 1.3.6.1.4.1.318.1.1.12.3.5.1.1
     labels: {name: 2}
     optional: true
     metrics:
-      power_on: {oid: 4, means: {1: 1, 2: 0}}
+      power_on: {oid: 4, enum_values: {1: 1, 2: 0}}

@@ -7,7 +7,7 @@ groups:
     labels: {name: 3}
     part: pdu
     metrics:
-      part_health: {oid: 4, means: {1: ok, 2: ok, 3: warning, 4: critical, 5: unknown}}
+      part_health: {oid: 4, enum_values: {1: ok, 2: ok, 3: warning, 4: critical, 5: unknown}}
       power_watts: {oid: 5, unit: watts, scale: 10, none: [-1], optional: true}
       energy_kilowatt_hours: {oid: 9, unit: kilowatt_hours, scale: 0.1, none: [-1], optional: true}
   phase:
@@ -15,7 +15,7 @@ groups:
     part: phase
     optional: true
     metrics:
-      part_health: {oid: 4, means: {1: ok, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 4, enum_values: {1: ok, 2: ok, 3: warning, 4: critical}}
       current_amperes: {oid: 5, unit: amperes, scale: 0.1, none: [-1]}
       voltage_volts: {oid: 6, unit: volts, none: [-1]}
       power_watts: {oid: 7, unit: watts, scale: 10, none: [-1]}
@@ -24,14 +24,14 @@ groups:
     part: bank
     optional: true
     metrics:
-      part_health: {oid: 4, means: {1: ok, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 4, enum_values: {1: ok, 2: ok, 3: warning, 4: critical}}
       current_amperes: {oid: 5, unit: amperes, scale: 0.1, none: [-1]}
   outlet:
     table: 1.3.6.1.4.1.318.1.1.26.9.2.3.1
     labels: {name: 3}
     optional: true
     metrics:
-      power_on: {oid: 5, means: {1: 0, 2: 1}}
+      power_on: {oid: 5, enum_values: {1: 0, 2: 1}}
   metered_outlet:
     table: 1.3.6.1.4.1.318.1.1.26.9.4.3.1
     labels: {name: 3}
@@ -45,6 +45,6 @@ groups:
     part: temperature_sensor
     optional: true
     metrics:
-      part_health: {oid: 9, means: {1: absent, 2: critical, 3: warning, 4: ok, 5: warning, 6: critical}}
+      part_health: {oid: 9, enum_values: {1: absent, 2: critical, 3: warning, 4: ok, 5: warning, 6: critical}}
       temperature_celsius: {oid: 8, unit: celsius, scale: 0.1, none: [-1]}
       humidity_percent: {oid: 10, unit: percent, none: [-1]}

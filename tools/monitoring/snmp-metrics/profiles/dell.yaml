@@ -6,24 +6,24 @@ groups:
     at: 1.3.6.1.4.1.674.10892.5.2
     part: system
     metrics:
-      part_health: {oid: 1, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+      part_health: {oid: 1, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
   temperature:
     table: 1.3.6.1.4.1.674.10892.5.4.700.20.1
     labels: {name: 8}
     part: temperature_sensor
-    state: {oid: 4, means: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
+    state: {oid: 4, enum_values: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
     optional: true
     metrics:
-      part_health: {oid: 5, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
       temperature_celsius: {oid: 6, unit: celsius, scale: 0.1, limits: {lower_critical: 13, lower_caution: 12, upper_caution: 11, upper_critical: 10}}
   fan:
     table: 1.3.6.1.4.1.674.10892.5.4.700.12.1
     labels: {name: 8}
     part: fan
-    state: {oid: 4, means: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
+    state: {oid: 4, enum_values: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
     optional: true
     metrics:
-      part_health: {oid: 5, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
       fan_speed_rpm: {oid: 6, unit: rpm, limits: {lower_critical: 13, lower_caution: 12, upper_caution: 11, upper_critical: 10}}
   power_supply:
     table: 1.3.6.1.4.1.674.10892.5.4.600.12.1
@@ -31,24 +31,24 @@ groups:
     part: power_supply
     optional: true
     metrics:
-      part_health: {oid: 5, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
   # What comes into the power supplies; iDRAC 10 tells nothing else of them.
   power_input:
     table: 1.3.6.1.4.1.674.10892.5.4.600.20.1
     labels: {name: 8}
     part: power_input
     only: {oid: 8, is: ["PS*"]}
-    state: {oid: 4, means: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
+    state: {oid: 4, enum_values: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
     optional: true
     metrics:
-      part_health: {oid: 5, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical, 7: warning, 8: critical, 9: critical, 10: critical}}
       voltage_volts: {oid: 6, unit: volts, scale: 0.001}
   # One table has amperes and watts; column 7 says which.
   power:
     table: 1.3.6.1.4.1.674.10892.5.4.600.30.1
     labels: {name: 8}
     only: {oid: 7, is: [24, 26]}
-    state: {oid: 4, means: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
+    state: {oid: 4, enum_values: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
     optional: true
     metrics:
       power_watts: {oid: 6, unit: watts, limits: {lower_critical: 13, lower_caution: 12, upper_caution: 11, upper_critical: 10}}
@@ -56,7 +56,7 @@ groups:
     table: 1.3.6.1.4.1.674.10892.5.4.600.30.1
     labels: {name: 8}
     only: {oid: 7, is: [23, 25]}
-    state: {oid: 4, means: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
+    state: {oid: 4, enum_values: {1: unknown, 2: enabled, 4: not_ready, 6: enabled}}
     optional: true
     metrics:
       current_amperes: {oid: 6, unit: amperes, scale: 0.1, limits: {lower_critical: 13, lower_caution: 12, upper_caution: 11, upper_critical: 10}}
@@ -66,5 +66,5 @@ groups:
     part: drive
     optional: true
     metrics:
-      part_health: {oid: 24, means: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
-      drive_failure_predicted: {oid: 31, means: {0: 0, 1: 1}}
+      part_health: {oid: 24, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+      drive_failure_predicted: {oid: 31, enum_values: {0: 0, 1: 1}}

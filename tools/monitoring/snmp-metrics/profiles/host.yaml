@@ -13,7 +13,7 @@ groups:
       name: 3
       kind:
         oid: 2
-        means:
+        enum_values:
           1.3.6.1.2.1.25.2.1.2: memory
           1.3.6.1.2.1.25.2.1.3: virtual_memory
           1.3.6.1.2.1.25.2.1.4: disk

@@ -6,18 +6,18 @@ groups:
     at: 1.3.6.1.4.1.232.6.1
     part: system
     metrics:
-      part_health: {oid: 3, means: {1: other, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 3, enum_values: {1: other, 2: ok, 3: warning, 4: critical}}
   temperature:
     table: 1.3.6.1.4.1.232.6.2.6.8.1
     labels:
       name: 8
       context:
         oid: 3
-        means: {1: other, 2: unknown, 3: system, 4: system_board, 5: io_board, 6: cpu, 7: memory, 8: storage, 9: removable_media, 10: power_supply, 11: ambient, 12: chassis, 13: bridge_card, 14: management_board, 15: backplane, 16: network_slot, 17: blade_slot, 18: virtual}
+        enum_values: {1: other, 2: unknown, 3: system, 4: system_board, 5: io_board, 6: cpu, 7: memory, 8: storage, 9: removable_media, 10: power_supply, 11: ambient, 12: chassis, 13: bridge_card, 14: management_board, 15: backplane, 16: network_slot, 17: blade_slot, 18: virtual}
     part: temperature_sensor
     optional: true
     metrics:
-      part_health: {oid: 6, means: {1: other, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 6, enum_values: {1: other, 2: ok, 3: warning, 4: critical}}
       # -99 is a limit that does not exist.
       temperature_celsius: {oid: 4, unit: celsius, none: [-1, -99], limits: {upper_critical: 5}}
   fan:
@@ -25,20 +25,20 @@ groups:
     labels:
       context:
         oid: 3
-        means: {1: other, 2: unknown, 3: system, 4: system_board, 5: io_board, 6: cpu, 7: memory, 8: storage, 9: removable_media, 10: power_supply, 11: ambient, 12: chassis, 13: bridge_card, 14: management_board, 15: backplane, 16: network_slot, 17: blade_slot, 18: virtual}
+        enum_values: {1: other, 2: unknown, 3: system, 4: system_board, 5: io_board, 6: cpu, 7: memory, 8: storage, 9: removable_media, 10: power_supply, 11: ambient, 12: chassis, 13: bridge_card, 14: management_board, 15: backplane, 16: network_slot, 17: blade_slot, 18: virtual}
     part: fan
-    state: {oid: 4, means: {1: other, 2: absent, 3: enabled}}
+    state: {oid: 4, enum_values: {1: other, 2: absent, 3: enabled}}
     optional: true
     metrics:
-      part_health: {oid: 9, means: {1: other, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 9, enum_values: {1: other, 2: ok, 3: warning, 4: critical}}
       fan_speed_rpm: {oid: 12, unit: rpm}
   power_supply:
     table: 1.3.6.1.4.1.232.6.2.9.3.1
     part: power_supply
-    state: {oid: 3, means: {1: other, 2: absent, 3: enabled}}
+    state: {oid: 3, enum_values: {1: other, 2: absent, 3: enabled}}
     optional: true
     metrics:
-      part_health: {oid: 4, means: {1: other, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 4, enum_values: {1: other, 2: ok, 3: warning, 4: critical}}
       power_watts: {oid: 7, unit: watts}
   # What the whole machine takes.
   power_meter:
@@ -52,6 +52,6 @@ groups:
     part: drive
     optional: true
     metrics:
-      part_health: {oid: 37, means: {1: other, 2: ok, 3: warning, 4: critical}}
-      drive_failure_predicted: {oid: 57, means: {1: other, 2: 0, 3: 1, 4: 1}}
+      part_health: {oid: 37, enum_values: {1: other, 2: ok, 3: warning, 4: critical}}
+      drive_failure_predicted: {oid: 57, enum_values: {1: other, 2: 0, 3: 1, 4: 1}}
       temperature_celsius: {oid: 70, unit: celsius, none: [-1]}

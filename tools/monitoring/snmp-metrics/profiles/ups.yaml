@@ -7,7 +7,7 @@ groups:
     at: 1.3.6.1.2.1.33.1.2
     part: battery
     metrics:
-      part_health: {oid: 1, means: {1: unknown, 2: ok, 3: warning, 4: critical}}
+      part_health: {oid: 1, enum_values: {1: unknown, 2: ok, 3: warning, 4: critical}}
       on_battery_seconds: {oid: 2, unit: s, none: [-1], optional: true}
       battery_runtime_seconds: {oid: 3, unit: s, scale: 60, none: [-1], optional: true}
       battery_charge_percent: {oid: 4, unit: percent, none: [-1], optional: true}
@@ -27,7 +27,7 @@ groups:
     at: 1.3.6.1.2.1.33.1.4
     part: power_source
     metrics:
-      part_health: {oid: 1, means: {1: other, 2: critical, 3: ok, 4: warning, 5: warning, 6: warning, 7: warning}}
+      part_health: {oid: 1, enum_values: {1: other, 2: critical, 3: ok, 4: warning, 5: warning, 6: warning, 7: warning}}
       frequency_hertz: {oid: 2, unit: hertz, scale: 0.1, none: [-1], optional: true}
   output:
     table: 1.3.6.1.2.1.33.1.4.4.1

@@ -36,11 +36,12 @@
 //!     labels: {name: 2}          # column 2 of that table
 //!     metrics:
 //!       temperature_celsius: {oid: 3, unit: celsius, scale: 0.1, none: [-1], limits: {upper_critical: 5}}
-//!       part_health: {oid: 4, means: {1: ok, 2: warning, 3: critical, 4: absent}}
+//!       part_health: {oid: 4, enum_values: {1: ok, 2: warning, 3: critical, 4: absent}}
 //! ```
 //!
 //! - `at` instead of `table`: for single values
 //! - `oid`: complete if it begins with `1.3.6.`, otherwise below the table
+//! - `enum_values` (or `means`): the state or number that each value of the column stands for
 //! - `times`: a column to multiply with
 //! - `key`: the label that ids are made of, instead of the index
 //! - `state`: a column that says if a row is `enabled`; other rows have no values

@@ -203,7 +203,7 @@ struct Base {
     is_table: bool,
 }
 
-/// `3`, or `{oid: 3, means: {1: ok}}`.
+/// `3`, or `{oid: 3, enum_values: {1: ok}}`.
 fn column(field: &Field, base: &Base) -> Option<Column> {
     if !matches!(field.value(), Value::Map(_)) {
         return Some(Column { oid: oid(field, Some(base))?, means: Vec::new(), is_optional: false });
@@ -215,7 +215,7 @@ fn column(field: &Field, base: &Base) -> Option<Column> {
 }
 
 fn inner(keys: &mut Keys, base: &Base) -> Option<Column> {
-    let means = keys.optional("means", |field| {
+    let means = keys.optional_with_alias("enum_values", "means", |field| {
         let each = field.entries()?.into_iter();
         Some(each.filter_map(|(number, field)| Some((number.to_owned(), meaning(&plain(&field)?)))).collect())
     });
@@ -266,7 +266,7 @@ groups:
   system:
     at: 1.3.6.1.4.1.9.2
     metrics:
-      part_health: {oid: 1, means: {1: ok, 2: absent, 3: 1}}
+      part_health: {oid: 1, enum_values: {1: ok, 2: absent, 3: 1}}
 ";
 
     #[test]

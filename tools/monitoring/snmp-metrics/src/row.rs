@@ -165,7 +165,7 @@ groups:
     only: {oid: 2, is: [\"*Temp*\"], not: [\"VRM*\"]}
     metrics:
       temperature_celsius: {oid: 3, unit: celsius, scale: 0.1, none: [-1], limits: {upper_critical: 5}}
-      part_health: {oid: 4, means: {1: ok, 3: critical, 4: absent}}
+      part_health: {oid: 4, enum_values: {1: ok, 3: critical, 4: absent}}
 ";
 
     fn told(cells: [i64; 3], name: &str) -> (Vec<Metric>, usize) {

@@ -131,7 +131,7 @@ fn named(metric: &Metric) -> String {
 /// back by the margin.
 fn level(value: f64, metric: &Metric, limit: &Limit, before: Level) -> (Level, Option<String>) {
     let (above, below) = if limit.from_machine { own(metric) } else { (limit.above, limit.below) };
-    let held = |level: Level| if before >= level { limit.margin } else { 0.0 };
+    let held = |level: Level| if before >= level { limit.hysteresis } else { 0.0 };
     let over = |edge: Option<f64>, level| edge.filter(|edge| value > edge - held(level));
     let under = |edge: Option<f64>, level| edge.filter(|edge| value < edge + held(level));
     for (level, high, low) in
@@ -188,7 +188,7 @@ mod tests {
     fn an_alarm_ends_once_the_value_is_back_by_the_margin() {
         let values = [30.0, 30.5, 29.0, 27.9, 29.0].map(Some);
         let want = [None, Some(Status::Warn), Some(Status::Warn), Some(Status::Pass), None];
-        assert_eq!(told("{above: {warning: 30}, margin: 2}", &values), want);
+        assert_eq!(told("{above: {warning: 30}, hysteresis: 2}", &values), want);
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(crate) struct Limit {
     pub(crate) below: Edge,
     pub(crate) from_machine: bool,
     pub(crate) ignore: bool,
-    pub(crate) margin: f64,
+    pub(crate) hysteresis: f64,
     pub(crate) after: Duration,
     /// Where it begins, from 1.
     pub(crate) line: u32,
@@ -69,7 +69,7 @@ fn limit(field: &Field) -> Option<Limit> {
         below: keys.or("below", Edge::default(), edge),
         from_machine: keys.or("from", false, |field| field.word(&[("machine", true)])),
         ignore: keys.or("ignore", false, Field::boolean),
-        margin: keys.or("margin", 0.0, Field::decimal),
+        hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::decimal).unwrap_or(0.0),
         after: keys.or("after", Duration::ZERO, duration),
         line: field.line(),
     };
@@ -112,7 +112,7 @@ impl Limits {
         let all = [
             (self.missing.is_some(), "missing"),
             (any(|limit| limit.after > Duration::ZERO), "after"),
-            (any(|limit| limit.margin > 0.0), "margin"),
+            (any(|limit| limit.hysteresis > 0.0), "hysteresis"),
         ];
         all.iter().find(|(is, _)| *is).map(|(_, what)| *what)
     }

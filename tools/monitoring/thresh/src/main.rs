@@ -29,14 +29,14 @@
 //! - `metric`, `target`, `labels`: which metrics; `*` matches any text
 //! - `above`, `below`: `{warning: N, critical: N}`, or one of them
 //! - `from: machine`: the limits and the health that come with each value
-//! - `margin: N`: an alarm ends only when the value is back within the limit by N
+//! - `hysteresis: N` (or `margin`): an alarm ends only when the value is back within the limit by N
 //! - `after: 5m`: an alarm begins only after this time
 //! - `ignore: true`: not checked, and not counted
 //!
 //! `missing: 10m`, beside `limits`, gives a finding `unknown` when no value came for this long. So does
 //! a value that the machine could not read, but not an absent part.
 //!
-//! `margin`, `after` and `missing` need `--state`. With it, the end of an alarm is a finding `pass`.
+//! `hysteresis`, `after` and `missing` need `--state`. With it, the end of an alarm is a finding `pass`.
 //! The state is saved only after the reader has consumed the findings; otherwise the next run repeats them.
 //!
 //! # Exit status

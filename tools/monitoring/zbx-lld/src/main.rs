@@ -12,7 +12,7 @@
 //!
 //! ```sh
 //! $ zbx-lld --template > bareplane.yaml                # import it once, and link hosts to it
-//! $ redfish-metrics … | zbx-lld --pass | zbx-send --server zabbix.lan
+//! $ redfish-metrics … | zbx-lld --passthrough | zbx-send --server zabbix.lan
 //! ```
 //!
 //! # Items and template
@@ -59,10 +59,10 @@ struct Args {
     #[arg(long, value_name = "KEY", default_value = zabbix::DISCOVERY)]
     key: String,
     /// Also print the records that were read, after the discoveries
-    #[arg(long)]
-    pass: bool,
+    #[arg(long, visible_alias = "pass")]
+    passthrough: bool,
     /// Print only the value of the single target, for a Zabbix external check
-    #[arg(long, conflicts_with = "pass")]
+    #[arg(long, conflicts_with = "passthrough")]
     raw: bool,
     /// Accept metrics without `scrape` records as complete
     #[arg(long)]
@@ -136,7 +136,7 @@ fn read(args: &Args) -> cli::Result<(Targets, Vec<Value>)> {
             Some(_) => {}
             None => return Err(Error::invalid(at(), "not a record of Bareplane: it has no field `record`")),
         }
-        if args.pass {
+        if args.passthrough {
             passed.push(record);
         }
     }

@@ -16,7 +16,7 @@
 //! To discover items and send their values every minute from cron, or to encrypt with a pre-shared key:
 //!
 //! ```sh
-//! $ redfish-metrics … | zbx-lld --pass | zbx-send --server zabbix.lan --spool /var/spool/bareplane/zabbix
+//! $ redfish-metrics … | zbx-lld --passthrough | zbx-send --server zabbix.lan --spool /var/spool/bareplane/zabbix
 //! $ zbx-send --server proxy1,proxy2 --psk-identity cp1 --psk file:/etc/bareplane/zabbix.psk values
 //! ```
 //!
@@ -32,7 +32,7 @@
 //! # Unknown items
 //! Zabbix drops their values, and says only how many. zbx-send finds out which items, without sending a
 //! value twice. An unsupported item may only be noticed at its next value. New items work about a
-//! minute after their discovery: `--await-items 2m` repeats dropped values for this long.
+//! minute after their discovery: `--discovery-timeout 2m` repeats dropped values for this long.
 //!
 //! Zabbix also accepts what it cannot convert, such as text for a number. With `--url`, zbx-send asks
 //! the frontend for such items; `--user`, `--password`, `--token` and `--proxy` are for the frontend
@@ -41,8 +41,8 @@
 //! # When no server answers
 //! With `--spool`, values stay on disk until Zabbix has them; the next run sends them first. After a
 //! crash some are sent twice with the same time, and Zabbix keeps one. zbx-send can read the files in
-//! this folder. Values without an item leave it once `--await-items` is over and their `zabbix-item` record
-//! is delivered. A file that cannot be read stays, and makes the status 1.
+//! this folder. Values without an item leave it once `--discovery-timeout` is over and their `zabbix-item`
+//! record is delivered. A file that cannot be read stays, and makes the status 1.
 //!
 //! # Exit status
 //! 0 Zabbix accepted all values; 1 it did not accept or could not use some: see the records; 2 invalid
@@ -87,8 +87,8 @@ struct Args {
     #[arg(long, value_name = "DIR")]
     spool: Option<std::path::PathBuf>,
     /// Repeat values of items that Zabbix does not know yet, for this long
-    #[arg(long, value_name = "TIME", default_value = "0s")]
-    await_items: Duration,
+    #[arg(long, visible_alias = "await-items", value_name = "TIME", default_value = "0s")]
+    discovery_timeout: Duration,
     /// Use TLS with certificates
     #[arg(long)]
     tls: bool,
@@ -144,7 +144,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?);
     let servers = args.server.iter().map(|Server(place)| (place.host.clone(), place.port)).collect();
     let tls = tls(args)?;
-    let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.attempt, &stop)
+    let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.request_timeout, &stop)
         .doing("preparing to send")?;
     let mut post = Post::open(args, sender, &stop)?;
     let answer = match post.all(&args.input) {

@@ -66,7 +66,7 @@ pub(crate) struct Post<'a> {
     /// Skipped `hardware-event` records.
     log_entries: u64,
     has_unreadable_spool_file: bool,
-    /// False until `--await-items` has run out.
+    /// False until `--discovery-timeout` has run out.
     has_awaited_items: bool,
     pub(crate) counts: Counts,
 }
@@ -88,7 +88,7 @@ impl<'a> Post<'a> {
             support: args.url.as_ref().map(|url| Support::new(url, &args.access, stop)),
             log_entries: 0,
             has_unreadable_spool_file: false,
-            has_awaited_items: args.await_items.is_zero(),
+            has_awaited_items: args.discovery_timeout.is_zero(),
             counts: Counts::default(),
         })
     }
@@ -284,7 +284,7 @@ impl<'a> Post<'a> {
         if !items.is_empty() {
             cli::warn_hint(
                 format!("Zabbix has no items for {} values", self.counts.refused),
-                "Zabbix accepts values about a minute after discovery: use --await-items 2m",
+                "Zabbix accepts values about a minute after discovery: use --discovery-timeout 2m",
             );
         }
         // Refused values leave the spool only after the wait for their items, and once the report is delivered.
@@ -295,7 +295,7 @@ impl<'a> Post<'a> {
     }
 
     fn await_items(&mut self) {
-        let end = Instant::now() + *self.args.await_items;
+        let end = Instant::now() + *self.args.discovery_timeout;
         let mut tried = 0;
         while !self.refused.is_empty() && self.unheard.is_none() {
             tried += 1;
@@ -327,7 +327,7 @@ impl Counts {
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 6] {
         [
             ("zbx_send_in_total", "Lines read.", self.read as f64),
-            ("zbx_send_taken_total", "Values accepted by Zabbix.", self.taken as f64),
+            ("zbx_send_accepted_total", "Values accepted by Zabbix.", self.taken as f64),
             ("zbx_send_refused_total", "Values without an item in Zabbix.", self.refused as f64),
             ("zbx_send_waiting", "Values waiting in the spool.", self.waiting as f64),
             ("zbx_send_unsent_total", "Values neither sent nor saved.", self.unsent as f64),

@@ -46,7 +46,7 @@ pub(crate) fn wanted(record: &HostEntry, site: &Zabbix) -> Result<Host, String> 
         };
         host.insert(Section::Macros, &one.name, &entry);
     }
-    for &how in &site.reach {
+    for &how in &site.interfaces {
         let (kind, _, port) = INTERFACES[how as usize];
         if let Some(address) = address(how, record) {
             host.add_interface(kind, true, &json!({"address": address, "port": port}));

@@ -71,12 +71,12 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use plan_apply::{Verb, Wanted};
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, secret};
 use fault::Secret;
 use host_records::HostEntry;
 use http_options::{Access, Url};
+use plan_apply::{Verb, Wanted};
 use zabbix::Pattern;
 
 use crate::document::Interface;
@@ -109,8 +109,8 @@ struct Zabbix {
     #[arg(long = "macro", value_name = "NAME=TEXT|env:NAME|file:PATH", value_parser = user_macro)]
     macros: Vec<Pair>,
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
-    #[arg(long = "reach", value_name = "HOW", value_delimiter = ',')]
-    reach: Vec<Interface>,
+    #[arg(long, visible_alias = "reach", value_name = "HOW", value_delimiter = ',')]
+    interfaces: Vec<Interface>,
     /// Write secret macros again, even if they exist
     #[arg(long)]
     renew_secrets: bool,

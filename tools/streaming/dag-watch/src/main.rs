@@ -92,8 +92,8 @@ struct Args {
     #[arg(long, value_name = "TIME", default_value = "5s")]
     every: cli::Duration,
     /// Time limit for one request
-    #[arg(long, value_name = "TIME", default_value = "30s")]
-    attempt: cli::Duration,
+    #[arg(long, visible_alias = "attempt", value_name = "TIME", default_value = "30s")]
+    request_timeout: cli::Duration,
     /// How often to run failed tasks again
     #[arg(long, value_name = "N", default_value_t = 0)]
     retry_failed: u32,
@@ -128,7 +128,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let end = Instant::now() + *args.timeout;
     let stop = Arc::new(Stop::on_signals().unavailable("waiting for signals")?);
     let (http, base) = (http.stopped_by(&stop), format!("{base}/api/v2"));
-    let api = Api { http, base, dag: args.dag.clone(), attempt: *args.attempt, end };
+    let api = Api { http, base, dag: args.dag.clone(), attempt: *args.request_timeout, end };
     let place = args.state.as_deref().map(Place::open).transpose()?;
     let left = place.as_ref().map(|place| place.read(&args.dag, &api.base)).transpose()?.flatten();
     let asked = args.run.clone().or_else(|| args.key.as_deref().map(|key| id_of(&args.dag, key)));

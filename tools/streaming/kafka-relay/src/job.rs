@@ -81,7 +81,7 @@ impl Job {
             (!topics.0 && args.state.is_some(), "--state is for reading a topic"),
             (topics.1 && args.into.is_asked(), "--into is for standard output"),
             (!topics.0 && args.until.is_some(), "--until is for reading a topic"),
-            (!topics.0 && args.stall.is_some(), "--stall is for reading a topic"),
+            (!topics.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
             (!topics.1 && args.eos, "--eos is for writing a topic"),
             (
                 topics.0 && args.eos && args.group.is_none(),
@@ -136,7 +136,7 @@ impl Job {
             until: args.until,
             every: args.commit_every,
             rate: args.rate,
-            stall: args.stall.map(Duration::from),
+            stall: args.stall_timeout.map(Duration::from),
             largest_bytes: usize::try_from(args.max_bytes.bytes).unwrap_or(usize::MAX),
             reject: args.reject.clone(),
             deadline: args.brokers.deadline(),

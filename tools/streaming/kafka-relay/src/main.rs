@@ -81,8 +81,9 @@
 //!
 //! # Exit status
 //! 0 done; 1 another run has taken over this `--txn-id` (`fenced`); 2 invalid argument, document or message,
-//! `no_such_topic`, `auth` or `too_large`; 3 `network`, `no_leader`, `stalled` (no message within `--stall`,
-//! although there are some), `deadline` (`--timeout`), `interrupted` or `partial`: try again.
+//! `no_such_topic`, `auth` or `too_large`; 3 `network`, `no_leader`, `stalled` (no message within
+//! `--stall-timeout`, although there are some), `deadline` (`--timeout`), `interrupted` or `partial`:
+//! try again.
 
 mod form;
 mod job;
@@ -172,8 +173,8 @@ struct Args {
     #[arg(long, value_name = "N/s")]
     rate: Option<job::Rate>,
     /// Exit with status 3 if no message arrives for this long, although there are some
-    #[arg(long, value_name = "TIME")]
-    stall: Option<Span>,
+    #[arg(long, visible_alias = "stall", value_name = "TIME")]
+    stall_timeout: Option<Span>,
     /// Maximum size of a message
     #[arg(long, value_name = "SIZE", default_value = "1000000B")]
     max_bytes: Size,

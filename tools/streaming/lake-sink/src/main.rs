@@ -151,8 +151,8 @@ struct Args {
     #[arg(long)]
     accept_gap: bool,
     /// Give up if no message arrives for this long, although there are some
-    #[arg(long, value_name = "TIME", default_value = "60s")]
-    stall: Span,
+    #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "60s")]
+    stall_timeout: Span,
     #[command(flatten)]
     brokers: kafka_options::Brokers,
     #[command(flatten)]

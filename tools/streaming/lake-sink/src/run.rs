@@ -37,7 +37,7 @@ impl Counts {
         [
             ("lake_sink_in_total", "rows read", self.read as f64),
             ("lake_sink_written_total", "rows that became part of the lake", self.written as f64),
-            ("lake_sink_held_total", "rows that were part of it already", self.held as f64),
+            ("lake_sink_duplicate_total", "rows that were part of it already", self.held as f64),
             ("lake_sink_rejected_total", "rows that were put aside", self.rejected as f64),
         ]
     }

@@ -142,7 +142,7 @@ fn through(
             came = Instant::now();
         }
         let waits = |(_, part): &(&Place, &Part)| !part.at_end && !part.is_done();
-        let patience = Duration::from(args.stall);
+        let patience = Duration::from(args.stall_timeout);
         if came.elapsed() > patience
             && let Some((place, _)) = parts.iter().find(waits)
         {

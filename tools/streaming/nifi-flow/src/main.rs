@@ -69,7 +69,7 @@
 //! Parameters that the document no longer needs are deleted. Those that hold a secret stay, with a warning.
 //!
 //! `undo` restores the flow and the parameters from before the last apply, but not renewed secrets. It
-//! refuses if they were changed since, or if `--url` or `--within` differ from those of the apply.
+//! refuses if they were changed since, or if `--url` or `--parent-group` differ from those of the apply.
 //!
 //! # Manual changes
 //!
@@ -79,7 +79,8 @@
 //! lead into them, are reverted; `plan` shows this.
 //!
 //! A process group of the pipeline's name that nifi-flow did not create for it is refused. So is overwriting
-//! the parameters of another flow: NiFi has one parameter context for each name, whatever `--within` is.
+//! the parameters of another flow: NiFi has one parameter context for each name, whatever `--parent-group`
+//! is.
 //!
 //! # Checking
 //!

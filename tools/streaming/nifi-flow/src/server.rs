@@ -27,8 +27,8 @@ pub(crate) struct Server {
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Parent process group of the flow [default: the root group]
-    #[arg(long, value_name = "ID", value_parser = id)]
-    pub(crate) within: Option<String>,
+    #[arg(long, visible_alias = "within", value_name = "ID", value_parser = id)]
+    pub(crate) parent_group: Option<String>,
     /// Time limit
     #[arg(long, value_name = "TIME", default_value = "5m")]
     timeout: cli::Duration,
@@ -66,7 +66,7 @@ impl Server {
     /// The API, and the group of this name.
     pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
         let api = self.api()?;
-        let (_, group) = api.find(self.within.as_deref(), name).doing(self.asking())?;
+        let (_, group) = api.find(self.parent_group.as_deref(), name).doing(self.asking())?;
         let missing = || {
             Error::invalid(self.asking(), format!("it has no group {name}"))
                 .hint("nifi-flow apply creates it")

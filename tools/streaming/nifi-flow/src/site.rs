@@ -17,7 +17,7 @@ use crate::{How, flow};
 const TOOL: &str = env!("CARGO_PKG_NAME");
 const OTHER_GROUP: Rule =
     Rule::new(TOOL, "other-owner", Severity::High, "this process group was not created for this pipeline")
-        .fix("rename the group or the pipeline, or choose another parent with --within");
+        .fix("rename the group or the pipeline, or choose another parent with --parent-group");
 const OTHER_CONTEXT: Rule = Rule::new(
     TOOL,
     "other-owner",
@@ -67,7 +67,8 @@ impl<'a> Site<'a> {
         let version: Version = api.version().doing(server.asking())?;
         let wanted = flow::render(&pipeline, how, &version)
             .map_err(|wrong| Error::invalid_all(format!("rendering {}", pipeline.name), wrong))?;
-        let (within, group) = api.find(server.within.as_deref(), &pipeline.name).doing(server.asking())?;
+        let (within, group) =
+            api.find(server.parent_group.as_deref(), &pipeline.name).doing(server.asking())?;
         let defaults = Defaults::default();
         let mut site = Self { server, api, pipeline, within, group: None, context: None, defaults, wanted };
         site.refresh(group)?;
@@ -294,7 +295,7 @@ impl<'a> Site<'a> {
             Steps::new(out).failed("undo", error)?;
             Ok(Answer::No)
         };
-        let same_options = "give undo the same --url and --within as apply";
+        let same_options = "give undo the same --url and --parent-group as apply";
         if place.is_only_for_other_parents() {
             return refuse(
                 "other-target",

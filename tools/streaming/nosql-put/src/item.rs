@@ -83,8 +83,11 @@ impl Reading {
     /// The fields it looks for, in rows or in messages with rows.
     pub(crate) fn named(&self, in_messages: bool) -> Named {
         let mut named = Named::new();
-        let fields =
-            [("--pk", Some(&self.pk)), ("--sk", self.sk.as_ref()), ("--newer-by", self.version.as_ref())];
+        let fields = [
+            ("--pk", Some(&self.pk)),
+            ("--sk", self.sk.as_ref()),
+            ("--version-field", self.version.as_ref()),
+        ];
         for (by, (path, _)) in fields.into_iter().filter_map(|(by, field)| Some((by, field?))) {
             // The path was read once already.
             let _ = if in_messages { named.add_below(by, "value", path) } else { named.add(by, path) };

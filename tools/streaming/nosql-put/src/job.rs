@@ -14,7 +14,7 @@ pub(crate) struct Job {
     pub(crate) table: String,
     pub(crate) pk: String,
     pub(crate) sk: Option<String>,
-    pub(crate) newer_by: Option<String>,
+    pub(crate) version_field: Option<String>,
 }
 
 impl Job {
@@ -28,13 +28,13 @@ impl Job {
                 table: args.table.clone().unwrap_or_default(),
                 pk: args.pk.clone().unwrap_or_default(),
                 sk: args.sk.clone(),
-                newer_by: None,
+                version_field: None,
             },
         };
-        job.newer_by = args.newer_by.clone().or(job.newer_by);
-        if job.newer_by.is_none() && !args.messages {
+        job.version_field = args.version_field.clone().or(job.version_field);
+        if job.version_field.is_none() && !args.messages {
             return Err(Error::invalid("reading arguments", "cannot tell which of two rows is newer")
-                .hint("use --newer-by FIELD, or --messages, which uses offsets"));
+                .hint("use --version-field FIELD, or --messages, which uses offsets"));
         }
         if let Some(text) = job.url.take() {
             job.url = Some(match text.split_once(':') {
@@ -72,6 +72,6 @@ fn of_document(document: &Input, step: &str) -> cli::Result<Job> {
         table: nosql.table,
         pk: nosql.pk,
         sk: nosql.sk,
-        newer_by: nosql.newer_by,
+        version_field: nosql.version_field,
     })
 }

@@ -6,15 +6,15 @@
 //! To write the results of stream-agg(1) or a topic to Redis:
 //!
 //! ```sh
-//! $ stream-agg … | nosql-put --store redis --url redis://127.0.0.1 --table minutes --pk country --sk window_start --newer-by rev
+//! $ stream-agg … | nosql-put --store redis --url redis://127.0.0.1 --table minutes --pk country --sk window_start --version-field rev
 //! $ kafka-relay --from topic:P --until end --brokers b1:9092 | nosql-put --messages --store redis --url unix:/run/redis.sock --table minutes --pk country
 //! ```
 //!
 //! # Versions
-//! `--newer-by FIELD` names the version of a row: a whole number up to 2^64, or an RFC 3339 time. With
+//! `--version-field FIELD` names the version of a row: a whole number up to 2^64, or an RFC 3339 time. With
 //! `--messages`, each line is a Kafka message as kafka-relay(1) prints it. Its value is the row, and its
-//! offset is the version, unless you use `--newer-by`. If partitions were added to the topic, use
-//! `--newer-by`: a key may be in two partitions, whose offsets cannot be compared.
+//! offset is the version, unless you use `--version-field`. If partitions were added to the topic, use
+//! `--version-field`: a key may be in two partitions, whose offsets cannot be compared.
 //!
 //! A message without a value deletes the row of its key. The store keeps the version, so that an older row
 //! does not come back. The key must contain the fields of `--pk` and `--sk`, as `kafka-relay --key` writes
@@ -125,8 +125,8 @@ struct Args {
     #[arg(long, value_name = "FIELD")]
     sk: Option<String>,
     /// Field that tells which of two rows is newer
-    #[arg(long, value_name = "FIELD")]
-    newer_by: Option<String>,
+    #[arg(long, visible_alias = "newer-by", value_name = "FIELD")]
+    version_field: Option<String>,
     /// Take all of these from a sink in this pipeline document
     #[arg(long, value_name = "FILE", requires = "step",
         conflicts_with_all = ["store", "url", "table", "pk", "sk"])]
@@ -168,8 +168,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, _: &mut Out) -> cli::Result {
     let job = Job::of(args)?;
-    let reading =
-        Reading::new(&job.pk, job.sk.as_deref(), job.newer_by.as_deref()).invalid("reading arguments")?;
+    let reading = Reading::new(&job.pk, job.sk.as_deref(), job.version_field.as_deref())
+        .invalid("reading arguments")?;
     let limit = args.timeout.map(|limit| Instant::now() + Duration::from(limit));
     let stop = Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?;
     let stop = Arc::new(stop);

@@ -45,10 +45,10 @@ impl Counts {
         let Tally { put, deleted, same, older, .. } = &self.tally;
         [
             ("nosql_put_in_total", "Rows read.", self.read as f64),
-            ("nosql_put_put_total", "Rows put.", *put as f64),
+            ("nosql_put_written_total", "Rows put.", *put as f64),
             ("nosql_put_deleted_total", "Keys deleted.", *deleted as f64),
-            ("nosql_put_same_total", "Rows that were there already.", *same as f64),
-            ("nosql_put_older_total", "Rows older than what is there.", *older as f64),
+            ("nosql_put_unchanged_total", "Rows that were there already.", *same as f64),
+            ("nosql_put_stale_total", "Rows older than what is there.", *older as f64),
             ("nosql_put_rejected_total", "Rows put aside.", self.rejected as f64),
         ]
     }

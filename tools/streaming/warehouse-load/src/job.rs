@@ -40,7 +40,7 @@ struct Said {
     table: String,
     mode: Mode,
     key: Vec<String>,
-    newer_by: Option<String>,
+    version_field: Option<String>,
     role: Option<String>,
     from: From,
 }
@@ -57,7 +57,7 @@ impl Job {
                 table: asked.table.clone().unwrap_or_default(),
                 mode: asked.mode,
                 key: asked.key.clone(),
-                newer_by: asked.newer_by.clone(),
+                version_field: asked.version_field.clone(),
                 role: asked.role.clone(),
                 from: match &asked.lake {
                     Some(url) => From::Lake { url: url.clone(), topic: asked.topic.clone() },
@@ -72,7 +72,7 @@ impl Job {
             (Mode::Append, false) => return Err(wrong("--key only applies to --mode merge")),
             _ => {}
         }
-        let Said { url, password, table, key, newer_by, role, from, .. } = said;
+        let Said { url, password, table, key, version_field, role, from, .. } = said;
         let (url, of_command_line) = url_of(&url)?;
         let doing = "reading the database's URL";
         let warehouse = if url.starts_with("redshift") {
@@ -80,11 +80,11 @@ impl Job {
                 return Err(wrong("Redshift takes no password here: its URL names a secret or a user")
                     .hint("redshift://CLUSTER/DATABASE?secret=ARN"));
             }
-            let place = Place::of(&url, role, newer_by);
+            let place = Place::of(&url, role, version_field);
             Warehouse::Redshift(place.map_err(|why| Error::invalid(doing, why))?)
         } else {
-            if role.is_some() || newer_by.is_some() {
-                return Err(wrong("--role and --newer-by only apply to Redshift"));
+            if role.is_some() || version_field.is_some() {
+                return Err(wrong("--role and --version-field only apply to Redshift"));
             }
             let url: Url = url.parse().map_err(|why: String| Error::invalid(doing, why))?;
             if of_command_line && url.has_password() {
@@ -125,7 +125,7 @@ fn of_document(document: &Input, step: &str, given: Option<From>) -> cli::Result
             LoadMode::Merge => Mode::Merge,
         },
         key: warehouse.key,
-        newer_by: warehouse.newer_by,
+        version_field: warehouse.version_field,
         role: warehouse.role,
         from: given.unwrap_or(From::Lake { url, topic }),
     })

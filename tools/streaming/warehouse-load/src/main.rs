@@ -63,9 +63,9 @@
 //! this command is killed. The number of rows is checked. If COPY cannot read a row, you see the error from
 //! `SYS_LOAD_ERROR_DETAIL`. `--reject` is refused.
 //!
-//! Redshift does not keep keys unique. If a commit has a key twice, use `--newer-by COLUMN` to choose the
-//! row; without it, this is an error. Rows whose key exists count as updated, even if they are equal. During
-//! a load, there is a file `_load/….manifest` in the lake.
+//! Redshift does not keep keys unique. If a commit has a key twice, use `--version-field COLUMN` to choose
+//! the row; without it, this is an error. Rows whose key exists count as updated, even if they are equal.
+//! During a load, there is a file `_load/….manifest` in the lake.
 //!
 //! # Columns
 //! Fields go to the columns of the same name. An unknown field, or a value that does not fit its column, ends
@@ -138,14 +138,14 @@ struct Asked {
     #[arg(long, value_name = "COLUMN", value_delimiter = ',')]
     key: Vec<String>,
     /// Column that tells which of two rows with the same key is newer (Redshift)
-    #[arg(long, value_name = "COLUMN")]
-    newer_by: Option<String>,
+    #[arg(long, visible_alias = "newer-by", value_name = "COLUMN")]
+    version_field: Option<String>,
     /// IAM role to read S3 with: its ARN, or `default` (Redshift)
     #[arg(long, value_name = "ARN")]
     role: Option<String>,
     /// Take all of these from a sink in this pipeline document
     #[arg(long, value_name = "FILE", requires = "step",
-        conflicts_with_all = ["url", "password", "table", "key", "mode", "newer_by", "role"])]
+        conflicts_with_all = ["url", "password", "table", "key", "mode", "version_field", "role"])]
     pipeline: Option<Input>,
     /// Name of the sink
     #[arg(long, value_name = "NAME", requires = "pipeline")]

@@ -57,7 +57,7 @@ pub(crate) fn load(
         ledger: asked.ledger.clone(),
         has_versions: true,
         key: job.key.clone(),
-        newer_by: place.newer_by.clone(),
+        version_field: place.version_field.clone(),
         role: place.role.clone(),
     };
     let (columns, ledger) = table::look(&mut api, &mut sql, &doing)?;
@@ -259,7 +259,7 @@ impl Loader<'_> {
             Step::Keyed => invalid(format!("the key of {count} rows is null")),
             Step::Single => {
                 Err(Error::invalid(doing, format!("{count} keys occur twice: which row is newer?"))
-                    .hint("use --newer-by COLUMN, since COPY does not keep the order of rows"))
+                    .hint("use --version-field COLUMN, since COPY does not keep the order of rows"))
             }
             Step::Copy => Err(self.copy_failed(doing, failure)),
             Step::New | Step::Other => Err(failure.error(doing)),

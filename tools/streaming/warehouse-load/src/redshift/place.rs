@@ -14,7 +14,7 @@ pub(crate) struct Place {
     /// What it reads S3 with: an ARN, or `default`.
     pub(crate) role: String,
     /// The column that says which of two rows is newer.
-    pub(crate) newer_by: Option<String>,
+    pub(crate) version_field: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ const FORM: &str = "a Redshift database is redshift://[USER@]CLUSTER/DATABASE or
                     both with ?secret=ARN where a secret says who we are";
 
 impl Place {
-    pub(crate) fn of(url: &str, role: Option<String>, newer_by: Option<String>) -> Result<Self, String> {
+    pub(crate) fn of(url: &str, role: Option<String>, version_field: Option<String>) -> Result<Self, String> {
         let (scheme, rest) = url.split_once("://").ok_or(FORM)?;
         let (rest, query) = rest.split_once('?').map_or((rest, None), |(rest, query)| (rest, Some(query)));
         let (authority, database) = rest.split_once('/').ok_or(FORM)?;
@@ -58,7 +58,7 @@ impl Place {
             return Err("a role is arn:aws:iam::ACCOUNT:role/NAME, or `default`".to_owned());
         }
         let secret = secret.map(str::to_owned);
-        Ok(Self { cluster, database: database.to_owned(), secret, role, newer_by })
+        Ok(Self { cluster, database: database.to_owned(), secret, role, version_field })
     }
 
     /// What every statement says of where it is to run.

@@ -66,7 +66,7 @@ pub(crate) struct Sql {
     /// The columns that make two rows the same; none if nobody looks.
     pub(crate) key: Vec<String>,
     /// The column that says which of two rows is newer.
-    pub(crate) newer_by: Option<String>,
+    pub(crate) version_field: Option<String>,
     pub(crate) role: String,
 }
 
@@ -158,7 +158,7 @@ impl Sql {
             let null = self.key.iter().map(|name| format!("{} IS NULL", quoted(name)));
             let rows = format!("{STAGING} WHERE {}", null.collect::<Vec<_>>().join(" OR "));
             all.push((Step::Keyed, check("COUNT(*) = 0", came, &rows)));
-            if self.newer_by.is_none() {
+            if self.version_field.is_none() {
                 let keys = self.keys();
                 let rows = format!(
                     "(SELECT {keys} FROM {STAGING} GROUP BY {keys} HAVING COUNT(*) > 1) AS \"twice\""
@@ -213,7 +213,7 @@ impl Sql {
             }
         };
         let values = columns.iter().map(value).collect::<Vec<_>>().join(", ");
-        let Some(newer) = self.newer_by.as_ref().filter(|_| !self.key.is_empty()) else {
+        let Some(newer) = self.version_field.as_ref().filter(|_| !self.key.is_empty()) else {
             return format!("CREATE TEMP TABLE {ROWS} AS SELECT {values} FROM {STAGING}");
         };
         format!(
@@ -318,14 +318,14 @@ mod tests {
         vec![column("id", None), column("a\"); EVIL; --", Some("X"))]
     }
 
-    fn load(key: &[&str], newer_by: Option<&str>, rows: u64) -> Vec<(Step, String)> {
+    fn load(key: &[&str], version_field: Option<&str>, rows: u64) -> Vec<(Step, String)> {
         let sql = Sql {
             schema: "s".into(),
             table: "t\"; EVIL".into(),
             ledger: "loads".into(),
             has_versions: true,
             key: key.iter().map(|&name| name.to_owned()).collect(),
-            newer_by: newer_by.map(str::to_owned),
+            version_field: version_field.map(str::to_owned),
             role: "default".into(),
         };
         sql.load(&Entry { id: "x' OR '1\\'", source: "l", sha256: "", rows }, "s3://b/m", &columns())

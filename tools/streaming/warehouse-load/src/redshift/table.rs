@@ -28,7 +28,7 @@ pub(crate) fn look(api: &mut Api, sql: &mut Sql, doing: &str) -> cli::Result<(Ve
         return Err(Error::invalid(doing, format!("no_such_table: there is no table {}", sql.name()))
             .hint("a table outside of public is SCHEMA.NAME; names are lower case unless the cluster says otherwise"));
     }
-    for name in sql.key.iter_mut().chain(&mut sql.newer_by) {
+    for name in sql.key.iter_mut().chain(&mut sql.version_field) {
         let found = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
         let Some(found) = found else {
             let there: Vec<_> = columns.iter().map(|column| &*column.name).collect();
