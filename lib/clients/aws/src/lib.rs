@@ -23,6 +23,7 @@ mod form;
 mod machine;
 mod profile;
 mod refusal;
+mod response;
 mod service;
 mod sign;
 
@@ -30,5 +31,6 @@ pub use api::{AUTOSCALING, Api, DYNAMODB, EC2, IAM, IMAGEBUILDER, REDSHIFT_DATA,
 pub use credentials::Credentials;
 pub use find::Finder;
 pub use refusal::{Refusal, Why};
+pub use response::{empty_as_default, parse_field, parse_response};
 pub use service::{Options, Service};
 pub use sign::Signing;
