@@ -2,9 +2,10 @@
 
 use cli::Context;
 use records::{Finding, Rule, Severity, Status};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::disk::too_small;
+use crate::disk::{BlockDeviceMapping, too_small};
 use crate::fleet::Fleet;
 
 const USABLE: Rule =
@@ -20,49 +21,71 @@ const DISK: Rule =
     Rule::new("ami-deploy", "image-disk", Severity::High, "the template's disk is too small for it")
         .fix("make the disk larger in the default version of the template");
 
+#[derive(Debug, Deserialize)]
+struct DescribeImagesResponse {
+    #[serde(rename = "imagesSet", default, deserialize_with = "aws::empty_as_default")]
+    images: Vec<Image>,
+}
+
+/// An AMI, as EC2 returns it.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Image {
+    #[serde(rename = "imageState")]
+    state: String,
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    architecture: Option<String>,
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    deprecation_time: Option<String>,
+    pub(crate) root_device_name: Option<String>,
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    pub(crate) block_device_mapping: Vec<BlockDeviceMapping>,
+}
+
 /// What speaks against an image for these templates.
 pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli::Result<Vec<Finding>> {
     let Some(found) = describe(fleet, image)? else {
         return Ok(vec![USABLE.holds(image, false).is("not in this region, or not for this account")]);
     };
     let mut findings = of_itself(image, &found, &cli::rfc3339(std::time::SystemTime::now()).to_string());
-    let ours = found["architecture"].as_str().unwrap_or_default();
     for name in templates {
-        let default = fleet.default_of(name)?;
+        let default = fleet.default_version(name)?;
         for (device, has, needs) in too_small(&default.data, &found) {
             findings.push(
                 DISK.holds(name, false).is(format!("{device}: {has} GiB")).should_be(format!("{needs} GiB")),
             );
         }
-        let theirs = architectures(fleet, &default.data)?;
-        match &theirs[..] {
-            _ if ours.is_empty() => cli::warn(format!("{image}: architecture unknown")),
-            [] => cli::warn(format!("{name}: architecture of its machines unknown")),
-            some if some.iter().any(|one| one == ours) => {}
-            some => findings.push(ARCHITECTURE.holds(name, false).is(ours).should_be(some.join(" or "))),
+        match (&found.architecture, &architectures(fleet, &default.data)?[..]) {
+            (None, _) => cli::warn(format!("{image}: architecture unknown")),
+            (_, []) => cli::warn(format!("{name}: architecture of its machines unknown")),
+            (Some(architecture), supported) if supported.contains(architecture) => {}
+            (Some(architecture), supported) => {
+                findings
+                    .push(ARCHITECTURE.holds(name, false).is(architecture).should_be(supported.join(" or ")));
+            }
         }
     }
     Ok(findings)
 }
 
-fn of_itself(image: &str, found: &Value, now: &str) -> Vec<Finding> {
+fn of_itself(image: &str, found: &Image, now: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let state = found["imageState"].as_str().unwrap_or("unknown");
+    let state = found.state.as_str();
     if state != "available" {
         findings.push(USABLE.found(image, Status::Fail).is(state).should_be("available"));
     }
     // Both are RFC 3339 in UTC: they compare as texts.
-    if let Some(since) = found["deprecationTime"].as_str().filter(|since| !since.is_empty() && *since <= now)
-    {
+    if let Some(since) = found.deprecation_time.as_deref().filter(|since| *since <= now) {
         findings.push(DEPRECATED.found(image, Status::Fail).is(format!("deprecated since {since}")));
     }
     findings
 }
 
-pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Value>> {
-    let asked = json!({"ImageId": [image], "IncludeDeprecated": true});
-    match fleet.ec2.call("DescribeImages", &asked) {
-        Ok(answer) => Ok(Some(answer["imagesSet"][0].clone()).filter(Value::is_object)),
+pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Image>> {
+    const OPERATION: &str = "DescribeImages";
+    let response = fleet.ec2.call(OPERATION, &json!({"ImageId": [image], "IncludeDeprecated": true}));
+    match response.and_then(|response| aws::parse_response(OPERATION, response)) {
+        Ok(DescribeImagesResponse { images }) => Ok(images.into_iter().next()),
         Err(refusal) if refusal.name.ends_with("NotFound") => Ok(None),
         Err(refusal) => Err(refusal).doing(format!("looking for {image}")),
     }
@@ -83,7 +106,7 @@ fn architectures(fleet: &mut Fleet, data: &Value) -> cli::Result<Vec<String>> {
         return Ok(Vec::new());
     };
     let found = describe(fleet, image)?;
-    Ok(found.and_then(|found| found["architecture"].as_str().map(str::to_owned)).into_iter().collect())
+    Ok(found.and_then(|found| found.architecture).into_iter().collect())
 }
 
 #[cfg(test)]
@@ -92,9 +115,10 @@ mod tests {
 
     #[test]
     fn an_image_is_deprecated_from_its_day_on() {
-        let image = json!({"imageState": "available", "deprecationTime": "2026-06-01T00:00:00.000Z"});
+        let parse = |image: Value| Image::deserialize(image).unwrap();
+        let image = parse(json!({"imageState": "available", "deprecationTime": "2026-06-01T00:00:00.000Z"}));
         let checks = |now| of_itself("ami-1", &image, now).len();
         assert_eq!((checks("2026-05-31T23:59:59.999Z"), checks("2026-06-01T00:00:00.000Z")), (0, 1));
-        assert_eq!(of_itself("ami-1", &json!({"imageState": "pending"}), "2026").len(), 1);
+        assert_eq!(of_itself("ami-1", &parse(json!({"imageState": "pending"})), "2026").len(), 1);
     }
 }

@@ -40,16 +40,18 @@
 
 mod disk;
 mod fleet;
+mod group;
 mod image;
 mod refresh;
+mod template;
 
 use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use plan_apply::objects::{self, Journal};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Look, Out};
+use plan_apply::objects::{self, Journal};
 use records::{Finding, Rule, Severity};
 
 use crate::fleet::{Fleet, wanted};
@@ -163,14 +165,14 @@ impl Job {
             .fix("change the image there, or use --adopt");
         let mut findings = Vec::new();
         for name in &self.template {
-            if fleet.default_of(name)?.image() != self.image {
+            if fleet.default_version(name)?.image() != self.image {
                 findings.extend(fleet.template_owner(name)?.map(|owner| OWNER.holds(name, false).is(owner)));
             }
         }
         for name in &self.group {
             let group = fleet.group(name)?;
             if let Some(owner) = group.owner.as_ref().filter(|_| group.is_pinned())
-                && fleet.version_of(&group)?.image() != self.image
+                && fleet.group_version(&group)?.image() != self.image
             {
                 findings.push(OWNER.holds(name, false).is(owner));
             }
@@ -188,25 +190,30 @@ impl Job {
         )
         .fix("make the group's version the default of the template first");
         let ours =
-            self.template.iter().map(|name| fleet.default_of(name)).collect::<cli::Result<Vec<_>>>()?;
+            self.template.iter().map(|name| fleet.default_version(name)).collect::<cli::Result<Vec<_>>>()?;
         let mut findings = Vec::new();
         for name in &self.group {
             let group = fleet.group(name)?;
-            let Some(default) = ours.iter().find(|it| group.template["LaunchTemplateId"] == *it.template)
-            else {
-                let used = group.template["LaunchTemplateName"].as_str().unwrap_or("another one");
+            let Some(default) = ours.iter().find(|it| group.template.id == it.template_id) else {
+                let used = group.template.name.as_deref().unwrap_or("another one");
                 let why = format!("it uses the launch template {used}");
                 return Err(Error::invalid(format!("looking at the group {name}"), why)
                     .hint(format!("--template {used}")));
             };
-            if self.refresh && group.held > 0 && fleet.machines(name)?.keys().any(|it| *it != self.image) {
+            if self.refresh
+                && group.blocking_instances > 0
+                && fleet.instances_by_image(name)?.keys().any(|it| *it != self.image)
+            {
                 cli::warn_hint(
-                    format!("{name}: machines protected from scale-in, or in standby: {}", group.held),
+                    format!(
+                        "{name}: machines protected from scale-in, or in standby: {}",
+                        group.blocking_instances
+                    ),
                     "release them, or the refresh waits for an hour and fails",
                 );
             }
-            let version = fleet.version_of(&group)?;
-            let lost = version.ahead_of(default);
+            let version = fleet.group_version(&group)?;
+            let lost = version.settings_changed_since(default);
             if !lost.is_empty() && (version.image() != self.image || default.image() != self.image) {
                 let is = format!(
                     "version {} differs from {} in {}",
@@ -235,9 +242,9 @@ fn status(job: &Job, out: &mut Out) -> cli::Result {
     let mut findings: Vec<Finding> = Vec::new();
     for name in &job.group {
         let refresh = fleet.newest_refresh(name)?;
-        let machines = fleet.machines(name)?;
+        let machines = fleet.instances_by_image(name)?;
         let (all, new) = (machines.values().sum::<usize>(), machines.get(&job.image).copied().unwrap_or(0));
-        let is_done = all == new && !refresh.as_ref().is_some_and(refresh::Refresh::runs);
+        let is_done = all == new && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::runs);
         let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
         let finding = MACHINES.holds(name, is_done).is(format!("{new} of {all} run {}{refresh}", job.image));
         findings.push(finding);

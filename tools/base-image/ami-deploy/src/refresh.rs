@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use plan_apply::Refused;
 use cli::{Context, Error};
+use plan_apply::Refused;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::fleet::Fleet;
@@ -11,15 +12,22 @@ use crate::fleet::Fleet;
 /// The pauses between two looks at a refresh: the first ones are short.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
 
-/// An instance refresh.
-#[derive(Clone, Debug)]
-pub(crate) struct Refresh {
-    status: String,
-    percent: String,
-    why: String,
+#[derive(Debug, Deserialize)]
+struct DescribeRefreshesResponse {
+    #[serde(rename = "InstanceRefreshes", default, deserialize_with = "aws::empty_as_default")]
+    refreshes: Vec<InstanceRefresh>,
 }
 
-impl Refresh {
+/// An instance refresh, as Auto Scaling returns it.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct InstanceRefresh {
+    status: String,
+    percentage_complete: Option<String>,
+    status_reason: Option<String>,
+}
+
+impl InstanceRefresh {
     /// Why an ended refresh of this group has not done its work.
     fn failure(&self, group: &str) -> Option<Refused> {
         (self.status != "Successful").then(|| Refused {
@@ -34,35 +42,32 @@ impl Refresh {
     }
 }
 
-impl std::fmt::Display for Refresh {
+impl std::fmt::Display for InstanceRefresh {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { status, percent, why } = self;
-        write!(f, "refresh {status}")?;
-        if !percent.is_empty() {
-            write!(f, " at {percent} %")?;
+        write!(f, "refresh {}", self.status)?;
+        if let Some(percentage) = &self.percentage_complete {
+            write!(f, " at {percentage} %")?;
         }
-        if why.is_empty() { Ok(()) } else { write!(f, ": {why}") }
+        match self.status_reason.as_deref() {
+            None | Some("") => Ok(()),
+            Some(reason) => write!(f, ": {reason}"),
+        }
     }
 }
 
 impl Fleet {
     /// The newest refresh of a group: its status, how far it is in percent, and why.
-    pub(crate) fn newest_refresh(&mut self, name: &str) -> cli::Result<Option<Refresh>> {
-        let asked = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
-        let answer = self.groups.call("DescribeInstanceRefreshes", &asked);
-        let answer = answer.doing(format!("looking at the refresh of {name}"))?;
-        let text =
-            |field: &str| answer["InstanceRefreshes"][0][field].as_str().unwrap_or_default().to_owned();
-        let refresh = Refresh {
-            status: text("Status"),
-            percent: text("PercentageComplete"),
-            why: text("StatusReason"),
-        };
-        Ok(Some(refresh).filter(|refresh| !refresh.status.is_empty()))
+    pub(crate) fn newest_refresh(&mut self, name: &str) -> cli::Result<Option<InstanceRefresh>> {
+        const OPERATION: &str = "DescribeInstanceRefreshes";
+        let doing = format!("looking at the refresh of {name}");
+        let request = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
+        let response = self.autoscaling.call(OPERATION, &request).doing(&doing)?;
+        let response: DescribeRefreshesResponse = aws::parse_response(OPERATION, response).doing(&doing)?;
+        Ok(response.refreshes.into_iter().next())
     }
 
     /// Follows the newest refresh to its end.
-    fn follow(&mut self, name: &str) -> cli::Result<Option<Refresh>> {
+    fn follow(&mut self, name: &str) -> cli::Result<Option<InstanceRefresh>> {
         for looks in 1.. {
             let Some(refresh) = self.newest_refresh(name)? else { return Ok(None) };
             if !refresh.runs() {
@@ -70,7 +75,7 @@ impl Fleet {
             }
             cli::note(format!("{name}: {refresh}"));
             let pause = PAUSES.0.saturating_mul(looks).min(PAUSES.1);
-            if !self.groups.wait(pause) {
+            if !self.autoscaling.wait(pause) {
                 let hint =
                     "it continues by itself: run the same command to follow it, or `undo` to revert it";
                 return Err(Error::unavailable(
@@ -88,18 +93,18 @@ impl Fleet {
         let doing = format!("refreshing {name}");
         let asked = json!({"AutoScalingGroupName": name});
         if self.newest_refresh(name)?.is_some_and(|refresh| refresh.runs()) {
-            if self.undoes {
-                self.groups.call("CancelInstanceRefresh", &asked).doing(&doing)?;
+            if self.is_undo {
+                self.autoscaling.call("CancelInstanceRefresh", &asked).doing(&doing)?;
             }
             let ended = self.follow(name)?;
             // It may have begun before the template changed.
-            if self.running(name)? == object["images"] {
-                return Ok(ended.filter(|_| !self.undoes).and_then(|refresh| refresh.failure(name)));
+            if self.running_images(name)? == object["images"] {
+                return Ok(ended.filter(|_| !self.is_undo).and_then(|refresh| refresh.failure(name)));
             }
         }
         let mut asked = asked;
         asked["Preferences"] = json!({"SkipMatching": true});
-        self.groups.call_once("StartInstanceRefresh", &asked).doing(&doing)?;
+        self.autoscaling.call_once("StartInstanceRefresh", &asked).doing(&doing)?;
         Ok(self.follow(name)?.and_then(|refresh| refresh.failure(name)))
     }
 }

@@ -70,6 +70,9 @@
 
 mod component;
 mod document;
+mod kind;
+mod request;
+mod response;
 mod settings;
 mod store;
 mod wanted;
@@ -80,11 +83,12 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use plan_apply::{Verb, Wanted};
 use clap::Parser;
 use cli::{Answer, Input, Look, Out};
+use plan_apply::{Verb, Wanted};
 
-use crate::store::{Place, Store};
+use crate::request::AccountRegion;
+use crate::store::Store;
 
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -111,15 +115,15 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let Some(verb) = &args.verb else {
         let (wanted, place) = read(&args.file)?;
-        store::requests(&wanted, &place).iter().try_for_each(|request| out.emit(request))?;
+        request::create_requests(&wanted, &place).iter().try_for_each(|request| out.emit(request))?;
         return Ok(Answer::Yes);
     };
     // The document says where its things have to be, and is read first.
-    let document = RefCell::new(None::<(Vec<Wanted>, Place)>);
+    let document = RefCell::new(None::<(Vec<Wanted>, AccountRegion)>);
     let open = |options: &Options, look: &Look| {
         let (wanted, place) = document.take().unzip();
         let mut store = Store::new(options.account.site(aws::IMAGEBUILDER, look)?, place);
-        store.check_place()?;
+        store.check_location()?;
         if !options.ownership.adopt {
             store.find_owner(&wanted.unwrap_or_default())?;
         }
@@ -132,12 +136,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-fn read(input: &Input) -> cli::Result<(Vec<Wanted>, Place)> {
+fn read(input: &Input) -> cli::Result<(Vec<Wanted>, AccountRegion)> {
     let image = input.document(document::parse)?;
     let folder = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),
         Input::Stdin => Path::new(""),
     };
     let wanted = wanted::wanted(&image, folder)?;
-    Ok((wanted, Place { region: image.region, account: image.account }))
+    Ok((wanted, AccountRegion { region: image.region, account: image.account }))
 }

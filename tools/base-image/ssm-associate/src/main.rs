@@ -61,6 +61,7 @@
 //! failed, or the name is ambiguous or taken; 2 invalid document or argument, or access denied; 3 the
 //! service is unavailable, or machines are still busy after `--timeout`: try again.
 
+mod api;
 mod document;
 mod script;
 mod settings;

@@ -6,6 +6,7 @@ use cli::{Answer, Context, Error, Out, Result};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
+use crate::api::{self, AssociationExecution, AssociationExecutionTarget};
 use crate::store::{Store, twice};
 
 const RULE: Rule =
@@ -26,9 +27,9 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
     let mut looks = 0;
     loop {
         let question = json!({"AssociationId": association["AssociationId"]});
-        let runs = store.site.pages("DescribeAssociationExecutions", &question, "AssociationExecutions");
-        let run = newest(&runs.doing(&doing)?, &association);
-        let has_ended = run.as_ref().is_some_and(|run| !is_open(run));
+        let runs = api::describe_executions(&mut store.site, &question).doing(&doing)?;
+        let run = newest(&runs, &association);
+        let has_ended = run.is_some_and(|run| !is_open(run.status.as_deref()));
         if !has_ended {
             if run.is_none() && association["ApplyOnlyAtCronInterval"] == true {
                 return out.findings([RULE.unknown(name, "it waits for its schedule and has not run yet")]);
@@ -38,7 +39,7 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
                 continue;
             }
         }
-        let mut findings = run.map_or(Ok(Vec::new()), |run| machines(store, &run, name))?;
+        let mut findings = run.map_or(Ok(Vec::new()), |run| machines(store, run, name))?;
         if has_ended {
             findings.extend(absent(&association, &findings));
         }
@@ -60,24 +61,22 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
 }
 
 /// The newest run of the association as it is now; of one that only the clock starts, the newest at all.
-fn newest(runs: &[Value], association: &Value) -> Option<Value> {
-    let version = &association["AssociationVersion"];
-    let by_clock = association["ApplyOnlyAtCronInterval"] == true;
-    let ours = |run: &&Value| {
-        by_clock || run["AssociationVersion"].is_null() || run["AssociationVersion"] == *version
-    };
-    let time = |run: &&Value| run["CreatedTime"].as_f64().unwrap_or_default();
-    runs.iter().filter(ours).max_by(|a, b| time(a).total_cmp(&time(b))).cloned()
+fn newest<'a>(runs: &'a [AssociationExecution], association: &Value) -> Option<&'a AssociationExecution> {
+    let is_scheduled_only = association["ApplyOnlyAtCronInterval"] == true;
+    let is_current = |version: &str| association["AssociationVersion"] == version;
+    let runs = runs
+        .iter()
+        .filter(|run| is_scheduled_only || run.association_version.as_deref().is_none_or(is_current));
+    let created_at = |run: &AssociationExecution| run.created_time.unwrap_or_default();
+    runs.max_by(|a, b| created_at(a).total_cmp(&created_at(b)))
 }
 
-fn is_open(run: &Value) -> bool {
-    matches!(run["Status"].as_str(), Some("Pending" | "InProgress" | "Running" | "Delayed") | None)
+fn is_open(status: Option<&str>) -> bool {
+    matches!(status, Some("Pending" | "InProgress" | "Running" | "Delayed") | None)
 }
 
-fn machines(store: &mut Store, run: &Value, name: &str) -> Result<Vec<Finding>> {
-    let question = json!({"AssociationId": run["AssociationId"], "ExecutionId": run["ExecutionId"]});
-    let found =
-        store.site.pages("DescribeAssociationExecutionTargets", &question, "AssociationExecutionTargets");
+fn machines(store: &mut Store, run: &AssociationExecution, name: &str) -> Result<Vec<Finding>> {
+    let found = api::describe_execution_targets(&mut store.site, run);
     let found = found.doing(format!("reading the results of {name}"))?;
     if found.is_empty() {
         return Ok(vec![RULE.unknown(name, "no machine fits its targets")]);
@@ -97,18 +96,13 @@ fn absent(association: &Value, findings: &[Finding]) -> Vec<Finding> {
     absent.map(|id| RULE.unknown(id, "it was not part of the run: Systems Manager may not know it")).collect()
 }
 
-fn machine(target: &Value) -> Finding {
-    let said = |field: &str| target[field].as_str().unwrap_or_default();
-    let id = said("ResourceId");
-    match said("Status") {
-        "Success" => RULE.holds(id, true),
-        _ if is_open(target) => {
-            RULE.unknown(id, "it is still running, or not connected").is(said("DetailedStatus"))
-        }
-        status => {
-            let detail = Some(said("DetailedStatus")).filter(|detail| !detail.is_empty()).unwrap_or(status);
-            RULE.holds(id, false).is(detail)
-        }
+fn machine(target: &AssociationExecutionTarget) -> Finding {
+    let id = &target.resource_id;
+    let detail = target.detailed_status.as_deref().filter(|detail| !detail.is_empty());
+    match target.status.as_deref() {
+        Some("Success") => RULE.holds(id, true),
+        Some(status) if !is_open(Some(status)) => RULE.holds(id, false).is(detail.unwrap_or(status)),
+        _ => RULE.unknown(id, "it is still running, or not connected").is(detail.unwrap_or_default()),
     }
 }
 
@@ -118,11 +112,15 @@ mod tests {
 
     #[test]
     fn a_run_of_what_it_was_before_is_not_the_one() {
-        let runs = [
-            json!({"ExecutionId": "old", "AssociationVersion": "1", "CreatedTime": 2.0}),
-            json!({"ExecutionId": "new", "AssociationVersion": "2", "CreatedTime": 1.0}),
-        ];
-        let newest = |association| newest(&runs, &association).map(|run| run["ExecutionId"].clone());
+        let run = |id: &str, version: &str, created_time: f64| AssociationExecution {
+            association_id: "a-1".to_owned(),
+            execution_id: id.to_owned(),
+            association_version: Some(version.to_owned()),
+            status: None,
+            created_time: Some(created_time),
+        };
+        let runs = [run("old", "1", 2.0), run("new", "2", 1.0)];
+        let newest = |association| newest(&runs, &association).map(|run| run.execution_id.clone());
         assert_eq!(newest(json!({"AssociationVersion": "2"})), Some("new".into()));
         assert_eq!(newest(json!({"AssociationVersion": "3"})), None);
         assert_eq!(

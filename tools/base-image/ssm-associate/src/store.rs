@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime};
 use aws::Why;
 use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
 use aws_options::Site;
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use serde_json::{Value, json};
 
+use crate::api;
 use crate::settings::{kept, merged, same};
 
 /// So often something new is looked for, until it can be seen everywhere.
@@ -116,32 +117,29 @@ impl Store {
     /// The associations of a name: it need not be one alone.
     pub(crate) fn find(&mut self, name: &str) -> Result<Vec<String>> {
         let question = json!({"AssociationFilterList": [{"key": "AssociationName", "value": name}]});
-        let found = self.site.pages("ListAssociations", &question, "Associations");
+        let found = api::list_associations(&mut self.site, &question);
         let found = found.doing(format!("looking for {name}"))?;
         // The filter may take a part for the whole.
-        let ours = found.iter().filter(|it| it["AssociationName"] == name);
-        Ok(ours.filter_map(|it| it["AssociationId"].as_str().map(str::to_owned)).collect())
+        let matching = found.into_iter().filter(|association| association.name.as_deref() == Some(name));
+        Ok(matching.map(|association| association.id).collect())
     }
 
     pub(crate) fn describe(&mut self, id: &str) -> Result<Value> {
-        let answer = self.site.call("DescribeAssociation", &json!({"AssociationId": id}));
-        Ok(answer.doing(format!("reading the association {id}"))?["AssociationDescription"].take())
+        api::describe_association(&mut self.site, id).doing(format!("reading the association {id}"))
     }
 
     /// What a version of an SSM document holds, and its number; none if there is no such version.
     fn version(&mut self, name: &str, field: &str, version: &str) -> Result<Option<(Value, u64)>> {
         let question = json!({"Name": name, field: version, "DocumentFormat": "JSON"});
-        let answer = match self.site.call("GetDocument", &question) {
+        let document = match api::get_document(&mut self.site, &question) {
             Err(refusal) if matches!(&*refusal.name, "InvalidDocument" | "InvalidDocumentVersion") => {
                 return Ok(None);
             }
-            answer => answer.doing(format!("reading the document {name}"))?,
+            response => response.doing(format!("reading the document {name}"))?,
         };
-        self.modified_at = epoch_time(&answer["CreatedDate"]);
-        let number = answer["DocumentVersion"].as_str().and_then(|number| number.parse().ok());
-        let content = answer["Content"].as_str().unwrap_or_default();
-        let content = serde_json::from_str(content).unwrap_or_else(|_| content.into());
-        Ok(Some((content, number.unwrap_or_default())))
+        self.modified_at = epoch_time(&document.created_date);
+        let content = serde_json::from_str(&document.content).unwrap_or_else(|_| document.content.into());
+        Ok(Some((content, document.document_version)))
     }
 
     /// The document with the wanted script, if one of its versions has that: no content makes a second

@@ -72,6 +72,7 @@
 //! document or argument, or access denied; 3 the service is unavailable, or this machine's clock is wrong:
 //! try again.
 
+mod api;
 mod document;
 mod export;
 mod name;
@@ -86,9 +87,9 @@ use std::process::ExitCode;
 
 use aws_change::Adopt;
 use aws_options::Account;
-use plan_apply::{Verb, Wanted};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Look, Out};
+use plan_apply::{Verb, Wanted};
 
 use crate::name::Prefix;
 use crate::store::{Mode, Options, Store};

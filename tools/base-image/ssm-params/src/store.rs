@@ -7,11 +7,12 @@ use std::time::{Duration, SystemTime};
 use aws::{Refusal, Why};
 use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::Site;
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Map, Value, json};
 
+use crate::api::{self, ParameterMetadata};
 use crate::document::Secret;
 use crate::name::Prefix;
 use crate::parameter::{ADVANCED, SECURE};
@@ -32,8 +33,6 @@ const TRIES: u32 = 4;
 const LOOKS: u32 = 8;
 /// What Amazon itself looks for before it takes a value.
 const IMAGE: &str = "aws:ec2:image";
-/// What is kept of a parameter's description.
-const KEPT: [&str; 6] = ["Type", "Description", "AllowedPattern", "KeyId", "Tier", "DataType"];
 
 /// The subcommand that a store serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -100,22 +99,18 @@ impl Store {
     }
 
     /// Describes the parameters below the prefix that also match `filter`.
-    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<Value>, Refusal> {
+    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<ParameterMetadata>, Refusal> {
         let path = json!({"Key": "Path", "Option": "Recursive", "Values": [self.prefix.to_string()]});
         let filters: Vec<_> = std::iter::once(path).chain(filter).collect();
-        self.site.pages(
-            "DescribeParameters",
-            &json!({"ParameterFilters": filters, "MaxResults": 50}),
-            "Parameters",
-        )
+        api::describe_parameters(&mut self.site, &json!({"ParameterFilters": filters, "MaxResults": 50}))
     }
 
     /// Whether a listing, which is eventually consistent, has the writes of this run.
-    fn is_current(&self, described: &[Value]) -> bool {
+    fn is_current(&self, described: &[ParameterMetadata]) -> bool {
         let versions: BTreeMap<_, _> =
-            described.iter().map(|one| (one["Name"].as_str(), one["Version"].as_u64())).collect();
-        self.written.iter().all(|(name, written)| match versions.get(&Some(name.as_str())) {
-            Some(listed) => written.is_some() && listed >= written,
+            described.iter().map(|metadata| (&metadata.name, metadata.version)).collect();
+        self.written.iter().all(|(name, written)| match versions.get(name) {
+            Some(listed) => written.is_some_and(|written| *listed >= written),
             None => written.is_none(),
         })
     }
@@ -130,27 +125,22 @@ impl Store {
             described = self.describe(None).doing(&doing)?;
         }
         let mut there = BTreeMap::new();
-        for one in &described {
-            let mut object = Map::new();
-            for field in KEPT {
-                let value = one[field].as_str().filter(|value| *value != unsaid(field));
-                if let Some(value) = value {
-                    object.insert(field.to_owned(), value.into());
-                }
+        for metadata in described {
+            let settings = metadata.settings().filter(|(field, value)| *value != unsaid(field));
+            let mut object: Map<_, _> =
+                settings.map(|(field, value)| (field.to_owned(), value.into())).collect();
+            if metadata.r#type == SECURE {
+                object.insert("Version".to_owned(), metadata.version.into());
             }
-            if one["Type"] == SECURE {
-                object.insert("Version".to_owned(), one["Version"].clone());
-            }
-            let name = one["Name"].as_str().unwrap_or_default().to_owned();
-            self.modified_at.extend(epoch_time(&one["LastModifiedDate"]).map(|time| (name.clone(), time)));
-            there.insert(name, Value::Object(object));
+            let modified_at = epoch_time(&metadata.last_modified_date);
+            self.modified_at.extend(modified_at.map(|time| (metadata.name.clone(), time)));
+            there.insert(metadata.name, Value::Object(object));
         }
-        let question = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
-        for one in self.site.pages("GetParametersByPath", &question, "Parameters").doing(&doing)? {
-            let name = one["Name"].as_str().unwrap_or_default();
-            // One that came in between will be there next time.
-            if let Some(object) = there.get_mut(name).filter(|_| one["Type"] != SECURE) {
-                object["Value"] = one["Value"].clone();
+        let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
+        for parameter in api::get_parameters_by_path(&mut self.site, &request).doing(&doing)? {
+            // A parameter that was created between the two calls is picked up by the next run.
+            if let Some(object) = there.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE) {
+                object["Value"] = parameter.value.into();
             }
         }
         (self.there, self.is_stale) = (there, false);
@@ -170,12 +160,10 @@ impl Store {
     ) -> Result<()> {
         let names: Vec<_> = secrets.keys().filter(|name| self.version(name).is_some()).cloned().collect();
         for some in names.chunks(NAMES) {
-            let question = json!({"Names": some, "WithDecryption": true});
-            let answer = self.site.call("GetParameters", &question).doing("comparing secrets")?;
-            for one in answer["Parameters"].as_array().into_iter().flatten() {
-                let name = one["Name"].as_str().unwrap_or_default();
-                let wanted = secrets.get(name).filter(|wanted| one["Value"] == *wanted.value);
-                if let (Some(there), Some(wanted)) = (self.there.get_mut(name), wanted) {
+            let request = json!({"Names": some, "WithDecryption": true});
+            for parameter in api::get_parameters(&mut self.site, &request).doing("comparing secrets")? {
+                let wanted = secrets.get(&parameter.name).filter(|wanted| parameter.value == wanted.value);
+                if let (Some(there), Some(wanted)) = (self.there.get_mut(&parameter.name), wanted) {
                     there["Secret"] = (&*wanted.place).into();
                 }
             }
@@ -191,10 +179,9 @@ impl Store {
 
     /// A secret as it was in a version.
     fn former(&mut self, name: &str, version: u64) -> Result<String> {
-        let question = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
-        let answer = self.site.call("GetParameter", &question);
-        let answer = answer.doing(format!("reading version {version} of {name}"))?;
-        Ok(answer["Parameter"]["Value"].as_str().unwrap_or_default().to_owned())
+        let request = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
+        let parameter = api::get_parameter(&mut self.site, &request);
+        Ok(parameter.doing(format!("reading version {version} of {name}"))?.value)
     }
 
     /// Writes a parameter and its tags.
@@ -249,8 +236,8 @@ impl Store {
             match refusal.why {
                 Why::Network if tried < TRIES => {
                     let question = json!({"Name": name, "WithDecryption": is_secret});
-                    match self.site.call("GetParameter", &question) {
-                        Ok(now) if now["Parameter"]["Value"] == *value => return Ok(None),
+                    match api::get_parameter(&mut self.site, &question) {
+                        Ok(now) if now.value == value => return Ok(None),
                         Err(again) if again.again().is_some() => return Err(again).doing(&doing),
                         _ => {}
                     }
@@ -302,8 +289,8 @@ impl Store {
     /// Whether an image's name was taken: the service says yes before it has looked for the image.
     fn seen(&mut self, name: &str, value: &str) -> Result<Option<Refused>> {
         for number in 1..=LOOKS {
-            match self.site.call("GetParameter", &json!({"Name": name})) {
-                Ok(now) if now["Parameter"]["Value"] == value => return Ok(None),
+            match api::get_parameter(&mut self.site, &json!({"Name": name})) {
+                Ok(now) if now.value == value => return Ok(None),
                 Err(refusal) if refusal.name != "ParameterNotFound" => {
                     return Err(refusal).doing(format!("reading {name}"));
                 }
@@ -467,10 +454,11 @@ impl Objects for Store {
         let unnamed = self.unnamed(wanted);
         if !self.options.prune && !unnamed.is_empty() {
             let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
-            let ours = self.describe(Some(filter)).map(Value::from);
+            let ours = self
+                .describe(Some(filter))
+                .map(|owned| owned.into_iter().map(|metadata| metadata.name).collect());
             let ours = aws_change::optional_tags(ours, &self.prefix.to_string())?.unwrap_or_default();
-            let ours: BTreeSet<_> =
-                ours.as_array().into_iter().flatten().filter_map(|one| one["Name"].as_str()).collect();
+            let ours: BTreeSet<_> = ours.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
             let orphans = unnamed.iter().filter(|name| ours.contains(name.as_str()));
             findings.extend(orphans.map(|name| ORPHAN.found(name, Status::Warn)));
         }

@@ -1,0 +1,321 @@
+//! Reads Auto Scaling groups and their instances, and changes the launch template version of a group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use aws_change::{foreign_owner, parse_tags};
+use cli::{Context, Error};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::fleet::Fleet;
+use crate::template::{LaunchTemplateVersion, TemplateRef};
+
+const DESCRIBE_GROUPS: &str = "DescribeAutoScalingGroups";
+
+#[derive(Debug, Deserialize)]
+struct DescribeGroupsResponse {
+    #[serde(rename = "AutoScalingGroups", deserialize_with = "aws::empty_as_default")]
+    groups: Vec<AutoScalingGroup>,
+}
+
+/// A group as Auto Scaling returns it.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AutoScalingGroup {
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    launch_template: Option<LaunchTemplateSpecification>,
+    /// Untyped, because an update has to send all of it back.
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    mixed_instances_policy: Option<Value>,
+    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    instances: Vec<GroupInstance>,
+    #[serde(default)]
+    tags: Value,
+}
+
+/// The launch template and version that a group uses.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct LaunchTemplateSpecification {
+    #[serde(rename = "LaunchTemplateId")]
+    pub(crate) id: String,
+    #[serde(rename = "LaunchTemplateName")]
+    pub(crate) name: Option<String>,
+    #[serde(rename = "Version")]
+    version: Option<String>,
+}
+
+/// The `Instance` of the Auto Scaling API.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct GroupInstance {
+    instance_id: String,
+    lifecycle_state: String,
+    /// `true` or `false`.
+    protected_from_scale_in: String,
+}
+
+impl GroupInstance {
+    /// Whether an instance refresh waits for this instance to be released: for an hour, and then it fails.
+    fn blocks_refresh(&self) -> bool {
+        self.protected_from_scale_in == "true" || self.lifecycle_state == "Standby"
+    }
+}
+
+/// An item of the response to `DescribeInstances`.
+#[derive(Debug, Deserialize)]
+struct Reservation {
+    #[serde(rename = "instancesSet", default, deserialize_with = "aws::empty_as_default")]
+    instances: Vec<Ec2Instance>,
+}
+
+/// The `Instance` of the EC2 API.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Ec2Instance {
+    image_id: String,
+}
+
+/// An Auto Scaling group that uses exactly one launch template.
+#[derive(Clone, Debug)]
+pub(crate) struct Group {
+    /// The mixed instances policy, if the group names its template there.
+    policy: Option<Value>,
+    pub(crate) template: LaunchTemplateSpecification,
+    /// Without instances that are terminating.
+    instance_ids: Vec<String>,
+    /// The number of instances that a refresh cannot replace.
+    pub(crate) blocking_instances: usize,
+    /// The other tool that manages the group.
+    pub(crate) owner: Option<String>,
+}
+
+impl Group {
+    /// Whether the group names a version by number, so that a new image changes the group itself.
+    pub(crate) fn is_pinned(&self) -> bool {
+        is_version_number(self.version())
+    }
+
+    /// Returns the first version that the group or one of its overrides names by number, or else the
+    /// group's alias. It is empty if the group names no version, which means `$Default`.
+    pub(crate) fn version(&self) -> &str {
+        let number = self.versions().find(|version| is_version_number(version));
+        number.or(self.template.version.as_deref()).unwrap_or_default()
+    }
+
+    /// Returns the version of the group, and then those of its overrides.
+    fn versions(&self) -> impl Iterator<Item = &str> {
+        let overrides = self.policy.iter().flat_map(override_templates);
+        let overridden = overrides.filter_map(|template| template["Version"].as_str());
+        self.template.version.as_deref().into_iter().chain(overridden)
+    }
+}
+
+/// Whether `version` is a number, rather than empty, `$Default` or `$Latest`.
+pub(crate) fn is_version_number(version: &str) -> bool {
+    !version.is_empty() && !version.starts_with('$')
+}
+
+/// Returns a mixed instances policy for an update, with each version number replaced by `number`.
+fn with_version(mut policy: Value, number: &str) -> Value {
+    let update = |template: &mut Value| {
+        if template["Version"].as_str().is_some_and(is_version_number) {
+            template["Version"] = number.into();
+        }
+        // Responses have the ID and the name; a request must have only one of them.
+        if let Some(fields) =
+            template.as_object_mut().filter(|fields| fields.contains_key("LaunchTemplateId"))
+        {
+            fields.remove("LaunchTemplateName");
+        }
+    };
+    let launch_template = &mut policy["LaunchTemplate"];
+    update(&mut launch_template["LaunchTemplateSpecification"]);
+    let overrides = launch_template.get_mut("Overrides").and_then(Value::as_array_mut).into_iter().flatten();
+    overrides.filter_map(|entry| entry.get_mut("LaunchTemplateSpecification")).for_each(update);
+    policy
+}
+
+/// Returns the launch template specifications that a policy sets for single instance types.
+fn override_templates(policy: &Value) -> impl Iterator<Item = &Value> {
+    let overrides = policy["LaunchTemplate"]["Overrides"].as_array().into_iter().flatten();
+    overrides.map(|entry| &entry["LaunchTemplateSpecification"]).filter(|template| template.is_object())
+}
+
+/// Parses the response to `DescribeAutoScalingGroups`, and rejects a group without exactly one template.
+fn parse_group(response: Value, doing: &str) -> cli::Result<Group> {
+    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).doing(doing)?;
+    let mut group = response.groups.into_iter().next().ok_or_else(|| Error::invalid(doing, "none found"))?;
+    // Replaced instances stay in the list while their lifecycle hooks run.
+    group.instances.retain(|instance| !instance.lifecycle_state.starts_with("Terminat"));
+    let policy = group.mixed_instances_policy;
+    let template = match &policy {
+        Some(policy) => {
+            let specification = policy["LaunchTemplate"]["LaunchTemplateSpecification"].clone();
+            aws::parse_response(DESCRIBE_GROUPS, specification).doing(doing)?
+        }
+        None => group.launch_template,
+    };
+    let Some(template) = template else {
+        let hint = "move it to a launch template first: a launch configuration cannot be changed";
+        return Err(Error::invalid(doing, "it has no launch template").hint(hint));
+    };
+    let is_other = |specification: &&Value| specification["LaunchTemplateId"] != *template.id;
+    if let Some(other) = policy.iter().flat_map(override_templates).find(is_other) {
+        let name = other["LaunchTemplateName"].as_str().or(other["LaunchTemplateId"].as_str());
+        let reason =
+            format!("it starts some machines from another launch template, {}", name.unwrap_or_default());
+        let hint = "two templates have two images: give each a group of its own";
+        return Err(Error::invalid(doing, reason).hint(hint));
+    }
+    Ok(Group {
+        policy,
+        template,
+        blocking_instances: group.instances.iter().filter(|instance| instance.blocks_refresh()).count(),
+        instance_ids: group.instances.into_iter().map(|instance| instance.instance_id).collect(),
+        owner: foreign_owner(&parse_tags(&group.tags)),
+    })
+}
+
+impl Fleet {
+    pub(crate) fn group(&mut self, name: &str) -> cli::Result<Group> {
+        let doing = format!("looking for the group {name}");
+        let request = json!({"AutoScalingGroupNames": [name]});
+        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).doing(&doing)?, &doing)
+    }
+
+    /// Fetches the template version from which a group launches instances.
+    pub(crate) fn group_version(&mut self, group: &Group) -> cli::Result<LaunchTemplateVersion> {
+        let version = if group.version().is_empty() { "$Default" } else { group.version() };
+        self.template_version(TemplateRef::Id(&group.template.id), version)
+    }
+
+    /// Returns the images other than `image` with which a group launches some instance types.
+    pub(crate) fn override_images(&mut self, group: &Group, image: &str) -> cli::Result<BTreeSet<String>> {
+        let versions: BTreeSet<_> =
+            group.versions().filter(|version| !version.is_empty() && *version != group.version()).collect();
+        let mut images = BTreeSet::new();
+        for version in versions {
+            images.insert(
+                self.template_version(TemplateRef::Id(&group.template.id), version)?.image().to_owned(),
+            );
+        }
+        images.remove(image);
+        Ok(images)
+    }
+
+    /// Counts the instances of a group by AMI ID.
+    pub(crate) fn instances_by_image(&mut self, name: &str) -> cli::Result<BTreeMap<String, usize>> {
+        const OPERATION: &str = "DescribeInstances";
+        let instance_ids = self.group(name)?.instance_ids;
+        let mut counts = BTreeMap::new();
+        if instance_ids.is_empty() {
+            return Ok(counts);
+        }
+        let doing = format!("looking for the machines of {name}");
+        let items = self
+            .ec2
+            .pages(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
+            .doing(&doing)?;
+        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).doing(&doing)?;
+        for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {
+            *counts.entry(instance.image_id).or_default() += 1;
+        }
+        Ok(counts)
+    }
+
+    /// Returns the AMI IDs of a group's instances as a sorted JSON array.
+    pub(crate) fn running_images(&mut self, name: &str) -> cli::Result<Value> {
+        Ok(self.instances_by_image(name)?.into_keys().collect::<Vec<_>>().into())
+    }
+
+    /// Makes a group launch `image`. A pinned group is switched to the template's default version, or to
+    /// `restored_version` during an undo.
+    pub(crate) fn update_group(
+        &mut self,
+        name: &str,
+        image: &str,
+        restored_version: Option<&str>,
+    ) -> cli::Result<()> {
+        let doing = format!("changing the group {name}");
+        let group = self.group(name)?;
+        // `$Latest` does not follow the default: after an undo, the latest version still has the new image.
+        if group.version() == "$Latest" {
+            let latest = self.group_version(&group)?;
+            if latest.image() != image {
+                self.create_version(&latest, image, &doing)?;
+            }
+        }
+        if !group.is_pinned() {
+            return Ok(());
+        }
+        let number = match restored_version {
+            Some(number) => number.to_owned(),
+            None => self.template_version(TemplateRef::Id(&group.template.id), "$Default")?.number,
+        };
+        let mut request = json!({"AutoScalingGroupName": name});
+        match group.policy {
+            Some(policy) => request["MixedInstancesPolicy"] = with_version(policy, &number),
+            None => {
+                request["LaunchTemplate"] = json!({"LaunchTemplateId": group.template.id, "Version": number});
+            }
+        }
+        self.autoscaling.call("UpdateAutoScalingGroup", &request).doing(doing).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(group: &Value) -> cli::Result<Group> {
+        parse_group(json!({"AutoScalingGroups": [group]}), "reading")
+    }
+
+    // druids/terraform-aws-asg-instance-refresh#15
+    #[test]
+    fn overrides_with_a_version_number_get_the_new_version() {
+        let template = |version: &str| json!({"LaunchTemplateId": "lt-1", "Version": version});
+        let policy = |version: &str, overridden: &str| {
+            let overrides = json!([
+                {"InstanceType": "a"},
+                {"InstanceType": "b", "LaunchTemplateSpecification": template(overridden)}]);
+            json!({"LaunchTemplate": {"LaunchTemplateSpecification": template(version), "Overrides": overrides}})
+        };
+        let group = |policy: Value| parse(&json!({"MixedInstancesPolicy": policy, "Instances": ""})).unwrap();
+        assert_eq!(group(policy("$Default", "3")).version(), "3");
+        assert_eq!(group(policy("$Default", "$Latest")).version(), "$Default");
+        assert_eq!(with_version(policy("$Default", "3"), "4"), policy("$Default", "4"));
+        assert_eq!(with_version(policy("2", "$Latest"), "4"), policy("4", "$Latest"));
+    }
+
+    // aws/aws-cli#7281
+    #[test]
+    fn a_policy_is_sent_back_without_the_name_of_its_template() {
+        let template = json!({"LaunchTemplateId": "lt-1", "LaunchTemplateName": "web", "Version": "1"});
+        let sent = with_version(json!({"LaunchTemplate": {"LaunchTemplateSpecification": template}}), "2");
+        let template = &sent["LaunchTemplate"]["LaunchTemplateSpecification"];
+        assert_eq!(*template, json!({"LaunchTemplateId": "lt-1", "Version": "2"}));
+    }
+
+    // hashicorp/terraform-provider-aws#29827
+    #[test]
+    fn protected_and_standby_instances_block_a_refresh() {
+        let blocking = |protected: &str, state: &str| {
+            let instance =
+                json!({"InstanceId": "i-1", "ProtectedFromScaleIn": protected, "LifecycleState": state});
+            let group = json!({"LaunchTemplate": {"LaunchTemplateId": "lt-1"}, "Instances": [instance]});
+            parse(&group).unwrap().blocking_instances
+        };
+        assert_eq!(blocking("true", "InService"), 1);
+        assert_eq!(blocking("false", "Standby"), 1);
+        assert_eq!(blocking("false", "InService"), 0);
+    }
+
+    #[test]
+    fn an_instance_without_an_id_fails_with_status_3() {
+        let instance = json!({"ProtectedFromScaleIn": "false", "LifecycleState": "InService"});
+        let error = parse(&json!({"Instances": [instance]})).unwrap_err();
+        assert!(error.to_string().ends_with("DescribeAutoScalingGroups: missing field `InstanceId`"));
+        assert_eq!(error.status(), 3);
+    }
+}

@@ -1,0 +1,65 @@
+//! Checks that the account, the region and the existing resources belong to the document.
+
+use aws_change::{Tags, foreign_owner, parse_tags};
+use plan_apply::Wanted;
+
+use super::Store;
+use crate::kind::{HASH_TAG, parse_reference};
+use crate::settings::dropped_tags;
+
+impl Store {
+    /// Fails if the login is for another account or region than the document.
+    pub(crate) fn check_location(&self) -> cli::Result<()> {
+        let Some(location) = &self.location else { return Ok(()) };
+        let account = self.site.account_id().unwrap_or_else(|| location.account.clone());
+        let region = &self.site.options().region;
+        if account == location.account && *region == location.region {
+            return Ok(());
+        }
+        Err(location.mismatch(&format!("{account} in {region}")))
+    }
+
+    /// Fails if an ARN is in another account or region than the document.
+    pub(super) fn check_arn(&self, arn: &str) -> cli::Result<()> {
+        match &self.location {
+            Some(location) if !arn.contains(&format!(":{}:{}:", location.region, location.account)) => {
+                Err(location.mismatch(arn))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Looks for another owner of any name. The resources refer to each other, so one conflict blocks all.
+    pub(crate) fn find_owner(&mut self, wanted: &[Wanted]) -> cli::Result<()> {
+        // The recipe is created before the pipeline and its configurations, and deleted after them.
+        let mut has_recipe = false;
+        for resource in wanted {
+            let Some((kind, name, hash)) = parse_reference(&resource.name) else { continue };
+            let arn = match hash {
+                Some(hash)
+                    if kind.prefix == "component" && self.find_by_hash(kind, name, hash)?.is_some() =>
+                {
+                    None
+                }
+                Some(_) => self.versions(kind, name)?.first().map(|newest| newest.arn.clone()),
+                None => self.find_by_name(kind, name)?,
+            };
+            let Some(arn) = arn else { continue };
+            has_recipe |=
+                kind.prefix == "recipe" && self.find_version(kind, name, |hash| !hash.is_empty())?.is_some();
+            let mut tags = self.get(kind, &arn)?.and_then(|live| live.tags).unwrap_or_default();
+            let has_hash_tag = tags.contains_key(HASH_TAG);
+            // The tags of this and earlier documents may name any tool.
+            let wanted_tags =
+                resource.object.as_ref().map(|wanted| parse_tags(&wanted["tags"])).unwrap_or_default();
+            let claimed = dropped_tags(&tags, &Tags::new());
+            tags.retain(|key, value| wanted_tags.get(key) != Some(value) && !claimed.contains(key));
+            let unknown = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
+            if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown) {
+                self.owner = Some(format!("{owner}, which has {}/{name}", kind.prefix));
+                break;
+            }
+        }
+        Ok(())
+    }
+}
