@@ -10,6 +10,7 @@ use process::Stop;
 use serde_json::{Value, json};
 
 use crate::check::list;
+use crate::entity::{ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity, parse_items};
 use crate::{Error, Result, Version};
 
 /// The longest answer: a large flow has some megabytes.
@@ -244,9 +245,8 @@ impl Api {
             return Ok(());
         }
         self.until("processors are still at work", || {
-            let processors = self.processors(group)?;
-            let busy = |one: &Value| one["status"]["aggregateSnapshot"]["activeThreadCount"] != 0;
-            Ok((!processors.iter().any(busy)).then_some(()))
+            let processors = self.processor_statuses(group)?;
+            Ok(processors.iter().all(|processor| processor.active_threads() == Some(0)).then_some(()))
         })
     }
 
@@ -254,8 +254,8 @@ impl Api {
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn run_one(&self, processor: &Value, state: &str) -> Result<()> {
-        let id = text(&processor["id"])?;
+    pub fn run_one(&self, processor: &ProcessorEntity, state: &str) -> Result<()> {
+        let id = &processor.id;
         let now = self.get(&format!("/processors/{id}"))?;
         let body = json!({"revision": now["revision"], "state": state});
         self.send("PUT", &format!("/processors/{id}/run-status"), Some(&body))?;
@@ -271,11 +271,12 @@ impl Api {
         let body = json!({"id": group, "state": state});
         self.send("PUT", &format!("/flow/process-groups/{group}/controller-services"), Some(&body))?;
         self.until("services are still changing", || {
-            let on_its_way = |one: &Value| {
-                let now = one["component"]["state"].as_str().unwrap_or_default();
-                now != state && (now.ends_with("ING") || one["component"]["validationStatus"] != "INVALID")
+            let is_settled = |service: &ControllerServiceEntity| {
+                service.component.as_ref().is_some_and(|component| {
+                    component.state == state || (!component.state.ends_with("ING") && component.is_invalid())
+                })
             };
-            Ok((!self.services(group)?.iter().any(on_its_way)).then_some(()))
+            Ok(self.service_statuses(group)?.iter().all(is_settled).then_some(()))
         })
     }
 
@@ -298,11 +299,27 @@ impl Api {
         Ok(list(&all["controllerServices"]).cloned().collect())
     }
 
+    /// Returns the status of the processors of a group and its descendants.
+    ///
+    /// # Errors
+    /// As [`Api::get`], and if the response lacks a required field.
+    pub fn processor_statuses(&self, group: &str) -> Result<Vec<ProcessorEntity>> {
+        parse_items(&format!("/process-groups/{group}/processors"), self.processors(group)?)
+    }
+
+    /// Returns the status of the controller services of a group and its descendants.
+    ///
+    /// # Errors
+    /// As [`Api::get`], and if the response lacks a required field.
+    pub fn service_statuses(&self, group: &str) -> Result<Vec<ControllerServiceEntity>> {
+        parse_items(&format!("/flow/process-groups/{group}/controller-services"), self.services(group)?)
+    }
+
     /// The queues of a group and all within it: their status as NiFi tells it.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn queues(&self, group: &str) -> Result<Vec<Value>> {
+    pub fn queues(&self, group: &str) -> Result<Vec<ConnectionStatusSnapshot>> {
         fn collect(status: &Value, queues: &mut Vec<Value>) {
             let of = |name: &str| list(&status[name]).cloned().collect::<Vec<_>>();
             queues.extend(
@@ -314,10 +331,11 @@ impl Api {
                 collect(&inner["processGroupStatusSnapshot"], queues);
             }
         }
-        let status = self.get(&format!("/flow/process-groups/{group}/status?recursive=true"))?;
+        let path = format!("/flow/process-groups/{group}/status?recursive=true");
+        let status = self.get(&path)?;
         let mut queues = Vec::new();
         collect(&status["processGroupStatus"]["aggregateSnapshot"], &mut queues);
-        Ok(queues)
+        parse_items(&path, queues)
     }
 
     /// What components of a group and all within it complained about in the last minutes, the

@@ -19,6 +19,9 @@ pub enum Error {
     /// It answers, but with something else than expected.
     #[error("{0}")]
     Strange(String),
+    /// The response for this path lacks a required field, or has one of another type.
+    #[error("unexpected response to GET {0}: {1}")]
+    MalformedResponse(String, String),
     /// It said no, and would again.
     #[error("{0}")]
     Refused(String),
@@ -34,7 +37,7 @@ impl Fault for Error {
     fn kind(&self) -> Kind {
         match self {
             Self::Http(error) => error.kind(),
-            Self::Deadline(_) => Kind::Unavailable,
+            Self::Deadline(_) | Self::MalformedResponse(..) => Kind::Unavailable,
             Self::File(_, error) => Fault::kind(error),
             _ => Kind::Invalid,
         }

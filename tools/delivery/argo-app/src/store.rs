@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Context, Error, Result};
 use http_client::url_part;
 use kubernetes::Client;
+use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::document::{CASCADE_FINALIZER, KIND, VERSION, name};
@@ -22,6 +23,12 @@ const CLOCK_SKEW: Duration = Duration::from_mins(5);
 /// Argo CD adds these finalizers to an application that has such hooks.
 const HOOK_FINALIZERS: [&str; 2] =
     ["pre-delete-finalizer.argocd.argoproj.io", "post-delete-finalizer.argocd.argoproj.io"];
+
+/// The field of a live object's metadata that a deletion needs as its precondition.
+#[derive(Deserialize)]
+struct ObjectMeta {
+    uid: String,
+}
 
 pub(crate) struct Store {
     client: Client,
@@ -80,7 +87,9 @@ impl Store {
             // A concurrent change must not be overwritten.
             change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
             match self.client.patch::<Value>(&path(name), &change, self.soon()) {
-                Err(kubernetes::Error::Refused { status: 409, .. }) if conflicts < MAX_CONFLICTS => conflicts += 1,
+                Err(kubernetes::Error::Refused { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
+                    conflicts += 1;
+                }
                 patched => return patched.map(|_| Some(live)).doing(format!("writing {name}")),
             }
         }
@@ -144,8 +153,9 @@ impl Objects for Store {
         if without_cascade(&live).is_some() {
             cli::warn(format!("{name}: removing the application without its resources, which keep running"));
         }
-        let uid = live["metadata"]["uid"].as_str().unwrap_or_default();
-        match self.client.delete(&path(name), uid, None, self.soon()) {
+        let ObjectMeta { uid } = ObjectMeta::deserialize(&live["metadata"])
+            .unavailable(format!("reading the response to GET {}", path(name)))?;
+        match self.client.delete(&path(name), &uid, None, self.soon()) {
             Err(error) if error.is_not_found() => Ok(()),
             done => done.doing(format!("removing {name}")),
         }

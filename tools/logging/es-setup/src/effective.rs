@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use cli::Result;
 use http_options::url_part;
 use records::{Finding, Rule, Severity, Status};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, DataStream, has_status};
@@ -62,6 +63,31 @@ struct Inspection<'a> {
     findings: Vec<Finding>,
 }
 
+/// The response to `GET /_index_template`.
+#[derive(Default, Deserialize)]
+struct GetIndexTemplateResponse {
+    index_templates: Vec<IndexTemplateItem>,
+}
+
+#[derive(Deserialize)]
+struct IndexTemplateItem {
+    name: String,
+    index_template: Value,
+}
+
+/// The response to `GET /_plugins/_ism/policies`.
+#[derive(Default, Deserialize)]
+struct GetPoliciesResponse {
+    policies: Vec<PolicyItem>,
+}
+
+#[derive(Deserialize)]
+struct PolicyItem {
+    #[serde(rename = "_id")]
+    id: String,
+    policy: Value,
+}
+
 /// An index template, or the `ism_template` of a policy.
 struct Claim {
     id: String,
@@ -70,9 +96,9 @@ struct Claim {
 }
 
 impl Claim {
-    fn new(id: &Value, template: &Value) -> Self {
+    fn new(id: &str, template: &Value) -> Self {
         Self {
-            id: id.as_str().unwrap_or_default().to_owned(),
+            id: id.to_owned(),
             patterns: list(&template["index_patterns"])
                 .filter_map(Value::as_str)
                 .map(str::to_owned)
@@ -110,11 +136,12 @@ impl Inspection<'_> {
     }
 
     fn templates(&mut self) -> Result<()> {
-        let response: Value = self.cluster.inspect(&format!("/{TEMPLATE}*"))?.unwrap_or_default();
+        let response: GetIndexTemplateResponse =
+            self.cluster.inspect(&format!("/{TEMPLATE}*"))?.unwrap_or_default();
         let mut claims = Vec::new();
-        for entry in list(&response["index_templates"]) {
-            let template = &entry["index_template"];
-            let claim = Claim::new(&entry["name"], template);
+        for entry in &response.index_templates {
+            let template = &entry.index_template;
+            let claim = Claim::new(&entry.name, template);
             if self.is_in_document(&claim.id) {
                 continue;
             }
@@ -190,12 +217,12 @@ impl Inspection<'_> {
     }
 
     fn ism(&mut self) -> Result<()> {
-        let response: Value = self.cluster.inspect("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
+        let response: GetPoliciesResponse =
+            self.cluster.inspect("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
         // A policy of es-setup has the patterns and the priority of its template, which is checked already.
-        let foreign = list(&response["policies"])
-            .filter(|it| !it["_id"].as_str().is_some_and(|id| id.starts_with(PREFIX)));
-        let claims = foreign.flat_map(|it| {
-            list(&it["policy"]["ism_template"]).map(|template| Claim::new(&it["_id"], template))
+        let foreign = response.policies.iter().filter(|item| !item.id.starts_with(PREFIX));
+        let claims = foreign.flat_map(|item| {
+            list(&item.policy["ism_template"]).map(|template| Claim::new(&item.id, template))
         });
         self.priorities(ISM, &claims.collect::<Vec<_>>());
         Ok(())

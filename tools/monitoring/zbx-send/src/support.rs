@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Result};
+use cli::{Context, Error, Result};
 use http_options::{Access, Url};
 use monitoring_records::ZabbixItem;
 use process::Stop;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use zabbix::Value;
 
@@ -17,6 +19,36 @@ const ROUNDS: u32 = 6;
 const ROUND: Duration = Duration::from_secs(1);
 /// How long all answers together may take.
 const PATIENCE: Duration = Duration::from_mins(2);
+
+/// The requested fields of an `item.get` result. Zabbix sends numbers as strings.
+#[derive(Debug, Deserialize)]
+struct Item {
+    #[serde(rename = "key_")]
+    key: String,
+    /// `1` if the item is not supported.
+    state: String,
+    error: String,
+    /// The time of the last value, in seconds since the Unix epoch.
+    lastclock: String,
+    hosts: Vec<ItemHost>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ItemHost {
+    host: String,
+}
+
+/// The requested field of a `host.get` result.
+#[derive(Debug, Deserialize)]
+struct Host {
+    hostid: String,
+}
+
+/// Deserializes the result of an API method.
+fn parse_result<T: DeserializeOwned>(method: &str, result: Json, doing: &str) -> Result<Vec<T>> {
+    serde_json::from_value(result)
+        .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
+}
 
 /// The items that were given values, and those that could not use them.
 #[derive(Debug)]
@@ -60,8 +92,8 @@ impl Support {
         let api = zabbix_options::api(&self.url, &self.access, Instant::now() + PATIENCE, &self.stop)?;
         let names: Vec<_> = self.given.keys().collect();
         let hosts = api.ask("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
-        let hosts = hosts.doing(&doing)?;
-        let ids: Vec<_> = hosts.as_array().into_iter().flatten().map(|host| &host["hostid"]).collect();
+        let hosts: Vec<Host> = parse_result("host.get", hosts.doing(&doing)?, &doing)?;
+        let ids: Vec<_> = hosts.iter().map(|host| &host.hostid).collect();
         let question = json!({
             "output": ["key_", "state", "error", "lastclock"], "selectHosts": ["host"], "hostids": ids,
             "filter": {"type": [TRAPPER]},
@@ -70,7 +102,7 @@ impl Support {
         loop {
             round += 1;
             let items = api.ask("item.get", &question).doing(&doing)?;
-            let (unusable, arrived) = self.judge(&items);
+            let (unusable, arrived) = self.judge(parse_result("item.get", items, &doing)?);
             if arrived || round == ROUNDS || self.stop.sleep(ROUND) {
                 return Ok(unusable);
             }
@@ -78,24 +110,23 @@ impl Support {
     }
 
     /// The items that are not supported, and whether all others have their values.
-    fn judge(&self, items: &Json) -> (Vec<ZabbixItem>, bool) {
+    fn judge(&self, items: Vec<Item>) -> (Vec<ZabbixItem>, bool) {
         let (mut unusable, mut arrived) = (Vec::new(), true);
-        for item in items.as_array().into_iter().flatten() {
-            let text = |name: &str| item[name].as_str().unwrap_or_default().to_owned();
-            let host = item["hosts"][0]["host"].as_str().unwrap_or_default();
-            let Some(clock) = self.given.get(host).and_then(|items| items.get(&text("key_"))) else {
+        for item in items {
+            let Some(ItemHost { host }) = item.hosts.into_iter().next() else { continue };
+            let Some(clock) = self.given.get(&host).and_then(|items| items.get(&item.key)) else {
                 continue;
             };
-            if text("state") == "1" {
+            if item.state == "1" {
                 unusable.push(ZabbixItem {
-                    host: host.to_owned(),
-                    key: text("key_"),
+                    host,
+                    key: item.key,
                     error: "not_supported".to_owned(),
-                    why: text("error"),
+                    why: item.error,
                     values: None,
                 });
             } else {
-                arrived &= text("lastclock").parse().is_ok_and(|last: i64| last >= *clock);
+                arrived &= item.lastclock.parse().is_ok_and(|last: i64| last >= *clock);
             }
         }
         (unusable, arrived)
@@ -130,8 +161,16 @@ mod tests {
         let item = |key: &str, state: &str, last: &str| json!({"key_": key, "state": state, "error": "no number", "lastclock": last, "hosts": [{"host": "h"}]});
         let items =
             json!([item("a", "1", "0"), item("b", "0", "6"), item("c", "1", "0"), item("d", "1", "0")]);
-        let (unusable, arrived) = support.judge(&items);
+        let parse = |items: Json| parse_result("item.get", items, "asking").unwrap();
+        let (unusable, arrived) = support.judge(parse(items));
         assert_eq!((unusable.len(), unusable[0].key.as_str(), arrived), (1, "a", false));
-        assert!(support.judge(&json!([item("b", "0", "7")])).1);
+        assert!(support.judge(parse(json!([item("b", "0", "7")]))).1);
+    }
+
+    #[test]
+    fn an_item_without_a_state_fails_with_status_3() {
+        let error = parse_result::<Item>("item.get", json!([{"key_": "a"}]), "asking").unwrap_err();
+        assert!(error.to_string().ends_with("item.get: missing field `state`"));
+        assert_eq!(error.status(), 3);
     }
 }

@@ -33,10 +33,10 @@ const SETTINGS: [(&str, &str); 15] = [
 pub(crate) struct HostReply {
     pub(crate) hostid: String,
     #[serde(default)]
-    groups: Vec<Fields>,
+    groups: Vec<HostGroup>,
     /// The name of `groups` since 6.2.
     #[serde(default)]
-    hostgroups: Vec<Fields>,
+    hostgroups: Vec<HostGroup>,
     #[serde(rename = "parentTemplates")]
     templates: Vec<Template>,
     tags: Vec<Tag>,
@@ -44,6 +44,11 @@ pub(crate) struct HostReply {
     interfaces: Vec<Interface>,
     #[serde(flatten)]
     properties: Fields,
+}
+
+#[derive(Debug, Deserialize)]
+struct HostGroup {
+    name: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -102,7 +107,7 @@ impl HostReply {
         let (mut host, mut entry_ids) = (Host::default(), BTreeMap::new());
         host.settings = self.settings(name);
         for group in self.groups.iter().chain(&self.hostgroups) {
-            host.insert(Section::Groups, crate::host::text(group, "name"), &Value::Null);
+            host.insert(Section::Groups, &group.name, &Value::Null);
         }
         for template in &self.templates {
             host.insert(Section::Templates, &template.host, &Value::Null);

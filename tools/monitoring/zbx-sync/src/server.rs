@@ -31,10 +31,31 @@ struct Checks {
     http_tests: Vec<Fields>,
 }
 
+/// The requested field of a `host.get` result.
+#[derive(Debug, Deserialize)]
+struct HostName {
+    host: String,
+}
+
+/// The requested fields of a `template.get` result.
+#[derive(Debug, Deserialize)]
+struct Template {
+    host: String,
+    templateid: String,
+}
+
+/// The requested fields of a `hostgroup.get` result.
+#[derive(Debug, Deserialize)]
+struct HostGroup {
+    name: String,
+    groupid: String,
+}
+
 impl Server {
     fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
         let doing = format!("asking {}", self.url);
-        serde_json::from_value(self.api.ask(method, parameters).doing(&doing)?).invalid(doing)
+        serde_json::from_value(self.api.ask(method, parameters).doing(&doing)?)
+            .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
     }
 
     /// Sends a change; returns Zabbix's reason if it rejects it.
@@ -47,18 +68,27 @@ impl Server {
         }
     }
 
-    fn ids(&self, method: &str, name: &str, id: &str, names: &[&str]) -> Result<BTreeMap<String, Value>> {
+    /// Fetches the fields `name` and `id` of the objects that have one of these names.
+    fn find_by_name<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        name: &str,
+        id: &str,
+        names: &[&str],
+    ) -> Result<Vec<T>> {
         if names.is_empty() {
-            return Ok(BTreeMap::new());
+            return Ok(Vec::new());
         }
-        let found: Vec<Fields> =
-            self.list(method, &json!({"output": [name, id], "filter": {name: names}}))?;
-        Ok(found.iter().map(|one| (text(one, name).to_owned(), json!({id: text(one, id)}))).collect())
+        self.list(method, &json!({"output": [name, id], "filter": {name: names}}))
     }
 
     /// Returns references to templates, all of which must exist.
     pub(crate) fn templates(&self, names: &[&str]) -> Result<Vec<Value>> {
-        let known = self.ids("template.get", "host", "templateid", names)?;
+        let templates: Vec<Template> = self.find_by_name("template.get", "host", "templateid", names)?;
+        let known: BTreeMap<_, _> = templates
+            .into_iter()
+            .map(|template| (template.host, json!({"templateid": template.templateid})))
+            .collect();
         if let Some(name) = names.iter().find(|name| !known.contains_key(**name)) {
             return Err(Error::invalid(
                 "looking for the templates",
@@ -71,7 +101,9 @@ impl Server {
 
     /// Returns references to host groups, and creates those that are missing.
     pub(crate) fn groups(&self, names: &[&str]) -> Result<Vec<Value>> {
-        let mut known = self.ids("hostgroup.get", "name", "groupid", names)?;
+        let groups: Vec<HostGroup> = self.find_by_name("hostgroup.get", "name", "groupid", names)?;
+        let mut known: BTreeMap<_, _> =
+            groups.into_iter().map(|group| (group.name, json!({"groupid": group.groupid}))).collect();
         for &name in names {
             if !known.contains_key(name) {
                 let created = self.api.change("hostgroup.create", &json!({"name": name}));
@@ -98,9 +130,9 @@ impl Server {
         // Operator 1 is "equals", evaltype 2 is "or".
         let tags: Vec<_> =
             clusters.iter().map(|name| json!({"tag": OWNER_TAG, "value": name, "operator": "1"})).collect();
-        let found: Vec<Fields> =
+        let found: Vec<HostName> =
             self.list("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
-        Ok(found.iter().map(|host| text(host, "host").to_owned()).collect())
+        Ok(found.into_iter().map(|host| host.host).collect())
     }
 
     /// Names the items, discovery rules, triggers and web scenarios of these hosts (`host.get`) or templates

@@ -13,6 +13,7 @@ use cli::{Context, Error};
 use fault::Kind;
 use http_client::{Client, Request};
 use process::Stop;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use values::time;
 
@@ -98,12 +99,12 @@ impl<'a> Service<'a> {
             let set = &page["ResultSet"];
             let mut rows = list(&set["Rows"]);
             if next.is_none() {
-                let found = list(&set["ResultSetMetadata"]["ColumnInfo"]);
-                kinds = found.iter().map(|column| word(&column["Type"])).collect();
+                let found = parse_columns(list(&set["ResultSetMetadata"]["ColumnInfo"]))?;
+                kinds = found.iter().map(|column| column.data_type.to_lowercase()).collect();
                 // The first row repeats the names.
                 let is_names = |row: &Value| {
-                    let said = list(&row["Data"]).iter().map(|datum| &datum["VarCharValue"]);
-                    !found.is_empty() && said.eq(found.iter().map(|column| &column["Name"]))
+                    let said = list(&row["Data"]).iter().map(|datum| datum["VarCharValue"].as_str());
+                    !found.is_empty() && said.eq(found.iter().map(|column| Some(column.name.as_str())))
                 };
                 rows = &rows[usize::from(rows.first().is_some_and(is_names))..];
                 to.columns(distinct(found.iter().map(column).collect()))?;
@@ -255,10 +256,6 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-fn word(value: &Value) -> String {
-    value.as_str().unwrap_or_default().to_lowercase()
-}
-
 /// What no other run has: a token of 64 letters.
 fn token(text: &str) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -294,10 +291,27 @@ fn refused(status: u16, answer: &Value) -> Error {
 
 const NUMBERS: [&str; 8] = ["tinyint", "smallint", "integer", "bigint", "real", "float", "double", "decimal"];
 
-fn column(info: &Value) -> Column {
-    let kind = word(&info["Type"]);
+/// A column in the response to `GetQueryResults`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ColumnInfo {
+    name: String,
+    label: Option<String>,
+    #[serde(rename = "Type")]
+    data_type: String,
+}
+
+fn parse_columns(columns: &[Value]) -> cli::Result<Vec<ColumnInfo>> {
+    let columns: Result<Vec<_>, _> = columns.iter().map(ColumnInfo::deserialize).collect();
+    columns.map_err(|error| {
+        Error::unavailable(ASKING, format!("unexpected response to GetQueryResults: {error}"))
+    })
+}
+
+fn column(info: &ColumnInfo) -> Column {
+    let kind = info.data_type.to_lowercase();
     Column {
-        name: info["Label"].as_str().or_else(|| info["Name"].as_str()).unwrap_or_default().to_owned(),
+        name: info.label.as_ref().unwrap_or(&info.name).clone(),
         is_number: NUMBERS.contains(&&*kind),
         is_time: kind.starts_with("timestamp") || kind == "date",
     }

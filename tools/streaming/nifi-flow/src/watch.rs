@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out, Steps};
-use nifi::{Api, Flaw, Run};
+use nifi::{Api, Component, ConnectionStatusSnapshot, Flaw, ProcessorEntity, Run};
 use process::Stop;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
@@ -15,28 +15,30 @@ use crate::server::Server;
 const STOPPING: Duration = Duration::from_secs(8);
 
 /// A queue that is fuller holds up who fills it soon, per cent.
-const FULL: u64 = 80;
+const FULL: i64 = 80;
 
+/// Returns a field of a bulletin. NiFi omits them all if the user may not read the bulletin's source.
 fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
 /// Whether files wait there for somebody to look.
-fn is_stuck(queue: &Value) -> bool {
-    text(queue, "destinationName") == "Funnel"
+fn is_stuck(queue: &ConnectionStatusSnapshot) -> bool {
+    queue.destination_name == "Funnel"
 }
 
-fn queued(queue: &Value) -> u64 {
-    queue["flowFilesQueued"].as_u64().unwrap_or_default()
+fn is_busy(processor: &ProcessorEntity) -> bool {
+    processor.active_threads() > Some(0)
 }
 
-/// Whether the flow begins with it.
-fn begins(processor: &Value) -> bool {
-    text(processor, "inputRequirement") == "INPUT_FORBIDDEN"
+/// Returns the readable processors of a group.
+fn processor_components(api: &Api, group: &str) -> nifi::Result<impl Iterator<Item = Component>> {
+    Ok(api.processor_statuses(group)?.into_iter().filter_map(|processor| processor.component))
 }
 
-fn is_busy(processor: &Value) -> bool {
-    processor["status"]["aggregateSnapshot"]["activeThreadCount"].as_u64().unwrap_or_default() > 0
+/// Returns the readable controller services of a group.
+fn service_components(api: &Api, group: &str) -> nifi::Result<impl Iterator<Item = Component>> {
+    Ok(api.service_statuses(group)?.into_iter().filter_map(|service| service.component))
 }
 
 /// Waits until nothing is on its way.
@@ -44,28 +46,20 @@ fn drained(api: &Api, group: &str) -> nifi::Result<()> {
     let mut quiet = 0;
     api.wait("rows are still on their way", || {
         let queues = api.queues(group)?;
-        let waiting = queues.iter().any(|queue| !is_stuck(queue) && queued(queue) > 0);
-        let busy = waiting || api.processors(group)?.iter().any(is_busy);
+        let waiting = queues.iter().any(|queue| !is_stuck(queue) && queue.flow_files_queued > 0);
+        let busy = waiting || api.processor_statuses(group)?.iter().any(is_busy);
         // A processor may be between its queue and the next one.
         quiet = if busy { 0 } else { quiet + 1 };
         Ok(quiet > 1)
     })
 }
 
-fn is_invalid(component: &Value) -> bool {
-    component["component"]["validationStatus"] == "INVALID"
-}
-
 /// What is invalid, with NiFi's reasons.
 fn invalid(api: &Api, group: &str) -> nifi::Result<Vec<(String, String)>> {
-    let mut all = api.processors(group)?;
-    all.extend(api.services(group)?);
-    let wrong = all.iter().filter(|one| is_invalid(one));
-    let reasons = |one: &Value| {
-        let reasons = one["component"]["validationErrors"].as_array().into_iter().flatten();
-        reasons.filter_map(Value::as_str).collect::<Vec<_>>().join("; ")
-    };
-    Ok(wrong.map(|one| (text(&one["component"], "name").to_owned(), reasons(one))).collect())
+    let components = processor_components(api, group)?.chain(service_components(api, group)?);
+    let with_errors =
+        |component: Component| (component.name, component.validation_errors.unwrap_or_default().join("; "));
+    Ok(components.filter(Component::is_invalid).map(with_errors).collect())
 }
 
 /// Enables services and starts processors; no if one cannot be.
@@ -84,12 +78,12 @@ pub(crate) fn start(server: &Server, name: &str, out: &mut Out) -> cli::Result {
 fn ready(api: &Api, group: &str, doing: &str) -> cli::Result<bool> {
     api.services_run(group, Run::Start).doing(doing)?;
     let mut wrong = Vec::new();
-    let broken = api.services(group).doing(doing)?.iter().any(is_invalid);
+    let broken = service_components(api, group).doing(doing)?.any(|service| service.is_invalid());
     // Processors are judged anew a moment after their services are there.
     let settled = api.wait("components are invalid", || {
         wrong = invalid(api, group)?;
-        let judging =
-            api.processors(group)?.iter().any(|one| one["component"]["validationStatus"] == "VALIDATING");
+        let judging = processor_components(api, group)?
+            .any(|processor| processor.validation_status.as_deref() == Some("VALIDATING"));
         let waits_for_service =
             wrong.iter().any(|(_, why)| why.contains("is not enabled") || why.contains("is disabled"));
         // Nobody need wait for a service that is invalid itself.
@@ -110,9 +104,9 @@ pub(crate) fn stop(server: &Server, name: &str, now: bool, out: &mut Out) -> cli
     let doing = format!("stopping {name}");
     let mut steps = Steps::new(out);
     if !now {
-        let runs = |one: &&Value| text(&one["component"], "state") == "RUNNING";
-        let processors = api.processors(&group).doing(&doing)?;
-        for one in processors.iter().filter(runs).filter(|one| begins(one)) {
+        let runs = |one: &&ProcessorEntity| one.has_state("RUNNING");
+        let processors = api.processor_statuses(&group).doing(&doing)?;
+        for one in processors.iter().filter(runs).filter(|one| one.is_source()) {
             api.run_one(one, "STOPPED").doing(&doing)?;
         }
         if processors.iter().any(|one| runs(&one)) {
@@ -130,8 +124,8 @@ pub(crate) fn stop(server: &Server, name: &str, now: bool, out: &mut Out) -> cli
 pub(crate) fn run(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     let (api, group) = server.group(name)?;
     let doing = format!("running {name}");
-    let processors = api.processors(&group).doing(&doing)?;
-    if processors.iter().any(|one| text(&one["component"], "state") == "RUNNING") {
+    let processors = api.processor_statuses(&group).doing(&doing)?;
+    if processors.iter().any(|one| one.has_state("RUNNING")) {
         return Err(Error::invalid(doing, "it is already running").hint("run nifi-flow stop first"));
     }
     if !ready(&api, &group, &doing)? {
@@ -149,7 +143,12 @@ pub(crate) fn run(server: &Server, name: &str, out: &mut Out) -> cli::Result {
 }
 
 /// Lets the flow run once; whatever comes of it, a signal included, nothing runs on.
-fn once_and_stop(api: &Api, group: &str, processors: &[Value], stop: &Arc<Stop>) -> nifi::Result<()> {
+fn once_and_stop(
+    api: &Api,
+    group: &str,
+    processors: &[ProcessorEntity],
+    stop: &Arc<Stop>,
+) -> nifi::Result<()> {
     let ran = once(&api.keeping_back(STOPPING).stopped_by(stop), group, processors);
     let soon = api.within(STOPPING);
     let api = if stop.requested() { &soon } else { api };
@@ -158,16 +157,16 @@ fn once_and_stop(api: &Api, group: &str, processors: &[Value], stop: &Arc<Stop>)
 }
 
 /// Lets what begins the flow run once, and the rest until nothing is on its way.
-fn once(api: &Api, group: &str, processors: &[Value]) -> nifi::Result<()> {
+fn once(api: &Api, group: &str, processors: &[ProcessorEntity]) -> nifi::Result<()> {
     // One that was stopped may still have something in hand.
-    api.wait("processors are still at work", || Ok(!api.processors(group)?.iter().any(is_busy)))?;
-    let (first, rest): (Vec<_>, Vec<_>) = processors.iter().partition(|one| begins(one));
+    api.wait("processors are still at work", || Ok(!api.processor_statuses(group)?.iter().any(is_busy)))?;
+    let (first, rest): (Vec<_>, Vec<_>) = processors.iter().partition(|one| one.is_source());
     rest.into_iter().try_for_each(|one| api.run_one(one, "RUNNING"))?;
     first.into_iter().try_for_each(|one| api.run_one(one, "RUN_ONCE"))?;
     api.wait("tables are still being read", || {
-        let now = api.processors(group)?;
-        let done = |one: &Value| text(&one["component"], "state") == "STOPPED" && !is_busy(one);
-        Ok(now.iter().filter(|one| begins(one)).all(done))
+        let now = api.processor_statuses(group)?;
+        let done = |one: &ProcessorEntity| one.has_state("STOPPED") && !is_busy(one);
+        Ok(now.iter().filter(|one| one.is_source()).all(done))
     })?;
     drained(api, group)
 }
@@ -176,12 +175,8 @@ fn once(api: &Api, group: &str, processors: &[Value]) -> nifi::Result<()> {
 pub(crate) fn status(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     let (api, group) = server.group(name)?;
     let mut findings = findings(&api, &group, name, None).doing(server.asking())?;
-    let processors = api.processors(&group).doing(server.asking())?;
-    let stopped: Vec<_> = processors
-        .iter()
-        .filter(|one| text(&one["component"], "state") != "RUNNING")
-        .map(|one| text(&one["component"], "name"))
-        .collect();
+    let processors = api.processor_statuses(&group).doing(server.asking())?;
+    let stopped: Vec<_> = processors.iter().filter(|processor| !processor.has_state("RUNNING")).collect();
     if !stopped.is_empty() {
         let mut it =
             finding(name, "stopped", Status::Fail, Severity::High, "stopped components pass on no rows");
@@ -239,8 +234,8 @@ fn findings(api: &Api, group: &str, name: &str, after: Option<i64>) -> nifi::Res
         all.push(finding(&at(&component), "invalid", Status::Fail, Severity::High, &why));
     }
     for queue in api.queues(group)? {
-        let target = at(&format!("{} > {}", text(&queue, "sourceName"), text(&queue, "destinationName")));
-        let count = queued(&queue);
+        let target = at(&format!("{} > {}", queue.source_name, queue.destination_name));
+        let count = queue.flow_files_queued;
         if is_stuck(&queue) && count > 0 {
             let why = "these files failed ten times";
             let mut it = finding(&target, "stuck", Status::Fail, Severity::High, why);
@@ -248,7 +243,7 @@ fn findings(api: &Api, group: &str, name: &str, after: Option<i64>) -> nifi::Res
                 .want("0")
                 .fix("look at the queue in NiFi, and at the bulletins");
             all.push(it);
-        } else if queue["percentUseCount"].as_u64().max(queue["percentUseBytes"].as_u64()) >= Some(FULL) {
+        } else if queue.percent_use_count.max(queue.percent_use_bytes) >= Some(FULL) {
             let why = "a full queue blocks the processors before it";
             let mut it = finding(&target, "full", Status::Warn, Severity::Medium, why);
             it.current(format!("{count} files"));
@@ -297,7 +292,7 @@ mod tests {
                 busy = 0;
             }
             let status = json!({"aggregateSnapshot": {"activeThreadCount": busy}});
-            let answer = json!({"processors": [{"status": status}]}).to_string();
+            let answer = json!({"processors": [{"id": "p", "status": status}]}).to_string();
             let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", answer.len());
             // Who asked may have gone.
             let _ = write!(call.get_mut(), "{head}\r\n\r\n{answer}");

@@ -1,0 +1,119 @@
+//! The status of components and connections, as the REST API returns it.
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{Error, Result};
+
+/// The status fields of a `ProcessorEntity`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessorEntity {
+    /// The processor's UUID.
+    pub id: String,
+    /// `None` if the user may not read the processor.
+    pub component: Option<Component>,
+    input_requirement: Option<String>,
+    status: Option<ProcessorStatus>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ProcessorStatus {
+    aggregate_snapshot: Option<ProcessorStatusSnapshot>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ProcessorStatusSnapshot {
+    active_thread_count: i64,
+}
+
+impl ProcessorEntity {
+    /// Whether the processor accepts no incoming connections.
+    pub fn is_source(&self) -> bool {
+        self.input_requirement.as_deref() == Some("INPUT_FORBIDDEN")
+    }
+
+    /// Whether the processor is readable and in this state, such as `RUNNING`.
+    pub fn has_state(&self, state: &str) -> bool {
+        self.component.as_ref().is_some_and(|component| component.state == state)
+    }
+
+    /// Returns the number of active threads; `None` if the response has no status.
+    pub fn active_threads(&self) -> Option<i64> {
+        Some(self.status.as_ref()?.aggregate_snapshot.as_ref()?.active_thread_count)
+    }
+}
+
+/// The status fields of a `ControllerServiceEntity`.
+#[derive(Clone, Debug, Deserialize)]
+pub struct ControllerServiceEntity {
+    /// `None` if the user may not read the service.
+    pub component: Option<Component>,
+}
+
+/// The status fields that `ProcessorDTO` and `ControllerServiceDTO` share.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Component {
+    /// The name shown in the UI.
+    pub name: String,
+    /// The run state, such as `RUNNING` or `ENABLING`.
+    pub state: String,
+    /// `VALID`, `INVALID` or `VALIDATING`.
+    pub validation_status: Option<String>,
+    /// The reasons why the component is invalid.
+    pub validation_errors: Option<Vec<String>>,
+}
+
+impl Component {
+    /// Whether validation has failed.
+    pub fn is_invalid(&self) -> bool {
+        self.validation_status.as_deref() == Some("INVALID")
+    }
+}
+
+/// The queue of a connection: a `ConnectionStatusSnapshotDTO`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConnectionStatusSnapshot {
+    /// The name of the component that fills the queue.
+    pub source_name: String,
+    /// The name of the component that empties the queue.
+    pub destination_name: String,
+    /// The number of flow files in the queue.
+    pub flow_files_queued: i64,
+    /// The percentage of the back pressure object threshold in use, if there is a threshold.
+    pub percent_use_count: Option<i64>,
+    /// The percentage of the back pressure size threshold in use, if there is a threshold.
+    pub percent_use_bytes: Option<i64>,
+}
+
+/// Deserializes the items of the response to `GET path`.
+pub(crate) fn parse_items<T: DeserializeOwned>(path: &str, items: Vec<Value>) -> Result<Vec<T>> {
+    serde_json::from_value(items.into())
+        .map_err(|error| Error::MalformedResponse(path.to_owned(), error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fault::{Fault, Kind};
+    use serde_json::json;
+
+    #[test]
+    fn a_queue_without_a_count_is_an_error_rather_than_empty() {
+        let queue = json!({"sourceName": "a", "destinationName": "b"});
+        let error = parse_items::<ConnectionStatusSnapshot>("/status", vec![queue]).unwrap_err();
+        assert_eq!(error.to_string(), "unexpected response to GET /status: missing field `flowFilesQueued`");
+        assert_eq!(error.kind(), Kind::Unavailable);
+    }
+
+    #[test]
+    fn a_processor_that_the_user_may_not_read_is_accepted() {
+        let processors = parse_items::<ProcessorEntity>("/processors", vec![json!({"id": "p"})]).unwrap();
+        assert!(!processors[0].has_state("RUNNING"));
+    }
+}
