@@ -1,4 +1,4 @@
-# What people type. `just` alone lists it.
+# Development tasks. `just` without arguments lists them.
 
 export CARGO_TARGET_DIR := env("CARGO_TARGET_DIR", env("XDG_CACHE_HOME", env("HOME") / ".cache") / "bareplane/target")
 prefix := env("PREFIX", "/usr/local")
@@ -16,11 +16,11 @@ demo *options:
 test *areas:
     scripts/test {{areas}}
 
-# Try one command: its unit tests, recorded runs and examples
+# Test one command: its unit tests, recorded runs and examples
 try tool:
     scripts/test --tool {{tool}}
 
-# What a commit needs: format, lints, floors, drift
+# Run the pre-commit checks: format, lints, repository rules, generated files
 check:
     cargo fmt --all --check
     cargo clippy --workspace --all-targets -- -D warnings
@@ -38,7 +38,7 @@ man:
     cargo xtask man
     cargo xtask docs
 
-# A new command that passes: just new cluster disk-check --kind check (or watch, change)
+# Generate a new command: just new cluster disk-check --kind check (or watch, change)
 new area tool *kind:
     cargo xtask new {{area}} {{tool}} {{kind}}
     cargo xtask schemas
@@ -46,83 +46,84 @@ new area tool *kind:
     cargo xtask man {{tool}}
     cargo xtask docs
 
-# Every benchmark
+# Run every benchmark
 bench: bench-ha bench-ha-foreign bench-cluster bench-stream bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
 
-# The bars of load balancing, ours and the guide's side by side (root)
+# Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:
     tests/bench/ha {{args}}
 
-# What lb-render lint predicts of pairs that others set up, beside what happens to them (root)
+# Compare the predictions of lb-render lint with measured failovers of third-party configurations (root)
 bench-ha-foreign *args:
     tests/bench/ha-foreign {{args}}
 
-# How os-audit does beside Lynis and OpenSCAP (root)
+# Benchmark os-audit against Lynis and OpenSCAP (root)
 bench-base *args:
     tests/bench/base-audit {{args}}
 
-# The bars of the cluster, beside ssh, Ansible and etcdctl (root)
+# Benchmark the cluster commands against ssh, Ansible and etcdctl (root)
 bench-cluster *args:
     tests/bench/cluster {{args}}
 
-# The bars of streaming, beside DuckDB, Spark, kcat, psql, jq and Miller
+# Benchmark streaming against DuckDB, Spark, kcat, psql, jq and Miller
 bench-stream *args:
     tests/bench/stream {{args}}
 
-# The bars of record-clean, beside jq and Miller
+# Benchmark record-clean against jq and Miller
 bench-stream-clean *args:
     tests/bench/stream-clean {{args}}
 
-# The bars of db-extract, beside the databases' own clients (root)
+# Benchmark db-extract against the databases' own clients (root)
 bench-stream-extract *args:
     tests/bench/stream-extract {{args}}
 
-# db-extract --into beside a plain pipe
+# Benchmark db-extract --into against a plain pipe
 bench-stream-into *args:
     tests/bench/stream-into {{args}}
 
-# lake-sink beside DuckDB
+# Benchmark lake-sink against DuckDB
 bench-stream-lake *args:
     tests/bench/stream-lake {{args}}
 
-# lake-query beside DuckDB
+# Benchmark lake-query against DuckDB
 bench-stream-query *args:
     tests/bench/stream-query {{args}}
 
-# warehouse-load and nosql-put beside psql and redis-cli
+# Benchmark warehouse-load and nosql-put against psql and redis-cli
 bench-partners *args:
     tests/bench/partners {{args}}
 
-# The bars of the chain of logs, beside rsyslog
+# Benchmark the log pipeline against rsyslog
 bench-logs *args:
     tests/bench/logs {{args}}
 
-# The bars of images, beside unpacking alone, Trivy and skopeo
+# Benchmark the image commands against plain unpacking, Trivy and skopeo
 bench-images:
     tests/bench/images-read
     tests/bench/images-scan
     tests/bench/images-vulndb
     tests/bench/images-push
 
-# What img-scan, Trivy and Grype find in thirty images, and what is true (root)
+# Compare the findings of img-scan, Trivy and Grype in thirty images with the ground truth (root)
 bench-images-beside *args:
     tests/bench/images-beside {{args}}
 
-# The bars of monitoring, beside ipmitool, net-snmp and zabbix_sender
+# Benchmark monitoring against ipmitool, net-snmp and zabbix_sender
 bench-monitor:
     tests/bench/monitor-redfish
     tests/bench/monitor-ipmi
     tests/bench/monitor-snmp
     tests/bench/monitor-zabbix
 
-# The bars of delivery: rivals of one branch, 20,000 tags, real values.yaml, webhooks
+# Benchmark delivery: concurrent pushes to one branch, 20,000 tags, real values.yaml, webhooks
 bench-delivery:
     tests/bench/delivery-push
     tests/bench/delivery-tags
     tests/bench/delivery-values
     tests/bench/delivery-hooks
 
-# Every round of the stories that kill at random, a hundred instead of ten, and ten minutes at full CPU load without a failover (root)
+# Run the random-kill tests with a hundred rounds instead of ten, then ten minutes at full CPU load without a failover
+# (root)
 soak *areas:
     SOAK=1 tests/e2e/run {{areas}}
     tests/bench/ha --only soak
@@ -137,7 +138,7 @@ slow-oracles:
 [private]
 judges: slow-oracles
 
-# Feed the parsers what nobody wrote, a while each (needs cargo-fuzz and a nightly)
+# Fuzz each parser for this many seconds (needs cargo-fuzz and a nightly toolchain)
 fuzz seconds="60":
     #!/usr/bin/env bash
     set -euo pipefail
@@ -146,11 +147,11 @@ fuzz seconds="60":
         cargo +nightly fuzz run "$target" -- -max_total_time={{seconds}}
     done
 
-# Install all below PREFIX: commands, flows, man pages, completions, units, examples
+# Install under PREFIX: commands, flows, man pages, completions, units, examples
 install:
     scripts/install "{{prefix}}"
 
-# A tar file with what `just install` brings, to unpack below /usr/local
+# Build a tar file of what `just install` installs, to unpack under /usr/local
 dist:
     #!/usr/bin/env bash
     set -euo pipefail
@@ -163,10 +164,11 @@ dist:
     tar -C "$stage" --owner=0 --group=0 -czf "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz" "bareplane-{{version}}"
     echo "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz"
 
-# Debian packages: bareplane-ha for balancers, bareplane for all else
+# Build the Debian packages: bareplane-ha for balancers, bareplane for everything else
 deb:
     scripts/deb
 
-# An image with all commands, listed, scanned, signed: just image --db vulns.db --policy policy.yaml --key cosign.key REFERENCE
-image *words:
-    scripts/image {{words}}
+# Build, scan and sign an image with all commands: just image --db vulns.db --policy policy.yaml --key cosign.key
+# REFERENCE
+image *args:
+    scripts/image {{args}}

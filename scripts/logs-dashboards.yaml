@@ -1,4 +1,4 @@
-# A first dashboard for logs that log-parse and efk-ship bring (scripts/logs-up):
+# A starter dashboard for the logs that log-parse and efk-ship deliver (scripts/logs-up):
 #
 #   kibana-objects apply --url https://kibana.lan:5601 scripts/logs-dashboards.yaml
 version: 1
@@ -8,7 +8,7 @@ views:
 searches:
   errors:
     title: Errors
-    # Levels are as programs write them.
+    # Levels are not normalised, so match the common spellings.
     query: log.level:(error OR ERROR OR Error OR err OR fatal OR FATAL OR critical OR CRITICAL)
     columns: [log.level, kubernetes.namespace, kubernetes.pod.name, host.name, message]
 dashboards:

@@ -1,138 +1,139 @@
-# From bare machines to Ready nodes with Ansible: the same commands as
-# scripts/cluster-up, for those who live there. `--check` is honest: it asks
-# every command for its plan.
+# Turns bare machines into Ready nodes with Ansible, using the same commands as scripts/cluster-up. `--check` runs every
+# command's plan.
 #
 #   ln -s "$(command -v inventory)" lab && BAREPLANE_PLATFORM=platform.yaml \
 #     ansible-playbook -i lab cluster-up.yaml -e platform=platform.yaml [--check]
 #
-# Variables: platform (the document, on this machine); bareplane (where the
-# commands are on the hosts, default /usr/local/bin); kubeadm_words (more words
-# for kubeadm, a list); kubeadm_extra (one more document for it, on this machine);
-# calico (a manifest, on this machine).
+# Variables:
+#   platform       the platform document, on this machine
+#   bareplane      the directory of the commands on the hosts [default: /usr/local/bin]
+#   kubeadm_words  a list of extra arguments for kubeadm
+#   kubeadm_extra  an extra configuration document for kubeadm, on this machine
+#   calico         Calico's manifest, on this machine
 #
 # Nodes that have joined are compared with the documents first. Another version,
 # role, address, network or cluster ends the run before any host is changed. Other
 # differences, and findings that a command cannot fix, fail the last play.
-- name: The running cluster
+- name: Compare with the running cluster
   hosts: all
   gather_facts: false
   check_mode: false
   tags: [always]
   tasks:
-    - name: A place that a boot clears
+    - name: Create the runtime directory
       ansible.builtin.file: {path: /run/bareplane, state: directory, mode: "0755"}
       changed_when: false
-    - name: The platform document
+    - name: Copy the platform document
       ansible.builtin.copy: {src: "{{ platform }}", dest: /run/bareplane/platform.yaml, mode: "0644"}
       changed_when: false
-    - name: One more document for kubeadm
+    - name: Copy the extra kubeadm document
       ansible.builtin.copy: {src: "{{ kubeadm_extra }}", dest: /run/bareplane/kubeadm.yaml, mode: "0644"}
       changed_when: false
       when: kubeadm_extra is defined and 'k8s_cluster' in group_names
-    - name: The options for it
+    - name: Set the options for the extra document
       ansible.builtin.set_fact:
-        extra_words: "{{ ['--extra', '/run/bareplane/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
+        extra_args: "{{ ['--extra', '/run/bareplane/kubeadm.yaml'] if kubeadm_extra is defined else [] }}"
     - name: Compare
       ansible.builtin.import_tasks: compare.yaml
 
-- name: Every host
+- name: Configure all hosts
   hosts: all
   gather_facts: false
   tags: [hosts]
   tasks:
-    - name: Names
+    - name: Write the host names
       ansible.builtin.include_tasks: {file: command.yaml}
       vars: {command: hosts-render}
 
-- name: Nodes
+- name: Prepare the nodes
   hosts: k8s_cluster
   gather_facts: false
   tags: [nodes]
   tasks:
-    - name: The machine
+    - name: Prepare the operating system
       ansible.builtin.include_tasks: {file: command.yaml}
       vars: {command: node-prep}
-    - name: The container runtime
+    - name: Configure the container runtime
       ansible.builtin.include_tasks: {file: command.yaml}
-      vars: {command: runtime-config, words: "{{ [] if ansible_check_mode else ['--restart'] }}"}
+      vars: {command: runtime-config, command_args: "{{ [] if ansible_check_mode else ['--restart'] }}"}
 
-- name: The cluster's authority
+- name: Create the cluster's CA
   hosts: bareplane_seed
   gather_facts: false
   tags: [balancers, init]
   tasks:
-    - name: The CA, before there is a cluster
+    - name: Create the CA ahead of kubeadm init
       ansible.builtin.include_tasks: {file: on-host.yaml}
       vars: {part: ca}
-    - name: The CA, for the balancers
+    - name: Read the CA for the balancers
       ansible.builtin.slurp: {src: /etc/kubernetes/pki/ca.crt}
       register: ca
       when: not ansible_check_mode
 
-- name: Balancers, one after the other
+- name: Set up the balancers, one at a time
   hosts: balancers
   gather_facts: false
   serial: 1
   tags: [balancers]
   tasks:
-    - name: A place for the CA
+    - name: Create the directory for the CA
       ansible.builtin.file: {path: /etc/kubernetes/pki, state: directory, mode: "0755"}
-    - name: The CA
+    - name: Copy the CA
       ansible.builtin.copy:
         content: "{{ hostvars[seed_host].ca.content | b64decode }}"
         dest: /etc/kubernetes/pki/ca.crt
         mode: "0644"
       when: not ansible_check_mode
-    - name: The machine
+    - name: Prepare the operating system
       ansible.builtin.include_tasks: {file: command.yaml}
-      vars: {command: node-prep, words: [--only, "firewall,hostname,time"]}
-    - name: The balancer
+      vars: {command: node-prep, command_args: [--only, "firewall,hostname,time"]}
+    - name: Configure haproxy and keepalived
       ansible.builtin.include_tasks: {file: on-host.yaml}
       vars: {part: balancer}
 
-- name: The first control plane
+- name: Initialise the first control plane
   hosts: bareplane_seed
   gather_facts: false
   tags: [init]
   tasks:
-    - name: The first control plane
+    - name: Initialise the first control plane
       ansible.builtin.include_tasks: {file: command.yaml}
       vars:
         command: kubeadm-init
-        words: "{{ extra_words }}"
-        after: "{{ kubeadm_words | default([]) }}"
+        command_args: "{{ extra_args }}"
+        passthrough_args: "{{ kubeadm_words | default([]) }}"
       when: not has_joined
 
-- name: The others, one after the other
+- name: Join the other nodes, one at a time
   hosts: k8s_cluster:&bareplane_others
   gather_facts: false
   serial: 1
   tags: [join]
   tasks:
-    - name: What joining would do
+    - name: Plan the join
       ansible.builtin.include_tasks: {file: command.yaml}
       vars: {command: kubeadm-join}
       when: not has_joined and ansible_check_mode
     - name: Join
       when: not has_joined and not ansible_check_mode
       block:
-        - name: Credentials that hold, or new ones
+        - name: Renew the join credentials unless they are still valid
           delegate_to: "{{ seed_host }}"
           ansible.builtin.shell:
             cmd: >-
-              {{ bin }}/kubeadm-join status --credentials {{ kept }} --min-ttl 15m ||
-              {{ bin }}/kubeadm-join renew --host {{ seed_host }} --out {{ kept }} /run/bareplane/platform.yaml
-          vars: &kept
+              {{ bin }}/kubeadm-join status --credentials {{ credentials_path }} --min-ttl 15m ||
+              {{ bin }}/kubeadm-join renew --host {{ seed_host }} --out {{ credentials_path }} /run/bareplane/platform.yaml
+          vars: &credentials_vars
             bin: "{{ bareplane | default('/usr/local/bin') }}"
-            kept: /var/lib/bareplane/kubeadm/credentials.json
+            credentials_path: /var/lib/bareplane/kubeadm/credentials.json
           changed_when: false
-        - name: The credentials
+        - name: Read the credentials
           delegate_to: "{{ seed_host }}"
-          ansible.builtin.slurp: {src: "{{ kept }}"}
-          vars: *kept
+          ansible.builtin.slurp: {src: "{{ credentials_path }}"}
+          vars: *credentials_vars
           register: credentials
           no_log: true
-        - name: The credentials, for this host alone
+        - name: Copy the credentials to this host
           ansible.builtin.copy: {content: "{{ credentials.content | b64decode }}", dest: /run/bareplane/credentials.json, mode: "0600"}
           no_log: true
           changed_when: false
@@ -140,43 +141,43 @@
           ansible.builtin.include_tasks: {file: command.yaml}
           vars:
             command: kubeadm-join
-            words: "{{ ['--credentials', '/run/bareplane/credentials.json'] + extra_words }}"
-            after: "{{ kubeadm_words | default([]) }}"
+            command_args: "{{ ['--credentials', '/run/bareplane/credentials.json'] + extra_args }}"
+            passthrough_args: "{{ kubeadm_words | default([]) }}"
       always:
-        - name: The credentials are gone again
+        - name: Remove the credentials
           ansible.builtin.file: {path: /run/bareplane/credentials.json, state: absent}
           changed_when: false
 
-- name: The network
+- name: Install the pod network
   hosts: bareplane_seed
   gather_facts: false
   tags: [network]
   tasks:
-    - name: Calico's manifest with the platform's network
+    - name: Set the pod network in Calico's manifest
       delegate_to: localhost
       ansible.builtin.command: {argv: [calico-cidr, set, --platform, "{{ platform }}", "{{ calico }}"]}
       register: manifest
       check_mode: false
       changed_when: false
       when: calico is defined
-    - name: The manifest
+    - name: Copy the manifest
       ansible.builtin.copy: {content: "{{ manifest.stdout }}\n", dest: /run/bareplane/calico.yaml, mode: "0644"}
       check_mode: false
       changed_when: false
       when: calico is defined
-    - name: Calico
+    - name: Apply the manifest
       ansible.builtin.include_tasks: {file: on-host.yaml}
-      vars: {part: manifest, about: /run/bareplane/calico.yaml}
+      vars: {part: manifest, argument: /run/bareplane/calico.yaml}
       when: calico is defined
 
-- name: What is left to do by hand
+- name: Report what needs manual action
   hosts: all
   gather_facts: false
   tags: [always]
   tasks:
-    - name: Findings
+    - name: Print the findings
       ansible.builtin.debug: {var: findings}
       when: findings | length > 0
-    - name: Nothing is left
+    - name: Fail if there are findings
       ansible.builtin.fail: {msg: "{{ findings | length }} findings need you; they are printed above"}
       when: findings | length > 0 and not ansible_check_mode

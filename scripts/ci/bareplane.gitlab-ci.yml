@@ -1,18 +1,18 @@
-# Jobs for GitLab that know what the commands' statuses mean (bareplane(7)).
+# GitLab CI job templates that interpret the commands' exit statuses (bareplane(7)).
 #
 #   include: {project: platform/bareplane, file: scripts/ci/bareplane.gitlab-ci.yml}
 #   gate:
-#     extends: .bareplane                   # a no fails the job
+#     extends: .bareplane                   # status 1 fails the job
 #     script: [junit-gate target/surefire-reports/*.xml]
 #   scan:
-#     extends: [.bareplane, .advice]        # a no is a warning, and the pipeline goes on
+#     extends: [.bareplane, .advice]        # status 1 is a warning, and the pipeline continues
 #     script: [scan-gate report.json]
 #   deploy:
 #     extends: [.bareplane, .default-branch]  # not for merge requests, tags or other branches
 #     script: [sh deploy.sh]
 
 .bareplane:
-  # 3 means that running it again may work.
+  # Status 3 is a transient failure.
   retry:
     max: 2
     exit_codes: [3]

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# How the scripts speak: to standard error, one line each, with the script's name.
+# Messages, waits and background jobs for all scripts. A message is one line on standard error, prefixed with the
+# script's name.
 
 say() { printf '%s: %s\n' "${0##*/}" "$*" >&2; }
 die() {
@@ -9,20 +10,19 @@ die() {
   exit "$status"
 }
 
-# What a script says of itself, at its top.
+# Prints the calling script's header comment as its help text.
 usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0"; }
 
-# require_value WHAT OPTION [VALUE]: an option, or a verb, without what it takes is bad usage.
+# require_value DESCRIPTION OPTION [VALUE]: exits with a usage error if the option or subcommand has no value.
 require_value() { [ -n "${3:-}" ] || die 2 "$2 takes $1"; }
 
-# wait_for SECONDS COMMAND…: until it answers yes; no if it does not in time. What takes
-# long to come needs the processors itself, and is asked for less often. TIMEOUT_FACTOR=N makes
-# every time N times as long.
+# wait_for SECONDS COMMAND…: polls until the command succeeds; fails on timeout. Polling slows down after 40 tries, to
+# leave the CPU to a slow-starting process. TIMEOUT_FACTOR=N multiplies every timeout by N.
 wait_for() {
-  local until=$((SECONDS + $1 * ${TIMEOUT_FACTOR:-1} + 1)) tries=0
+  local deadline=$((SECONDS + $1 * ${TIMEOUT_FACTOR:-1} + 1)) tries=0
   shift
   until "$@" >/dev/null 2>&1; do
-    [ "$SECONDS" -lt "$until" ] || return 1
+    [ "$SECONDS" -lt "$deadline" ] || return 1
     tries=$((tries + 1))
     if [ $tries -lt 40 ]; then sleep 0.05; else sleep 0.2; fi
   done

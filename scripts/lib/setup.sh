@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What the scripts need on a Debian machine, brought if it is missing.
+# Installs missing build and test dependencies on Debian, and builds the commands.
 
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 # shellcheck source=scripts/lib/common.sh
@@ -7,7 +7,7 @@ ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$CACHE/target}
 export PATH=$PATH:/usr/sbin:/sbin
-# Whoever calls us may have the commands already.
+# Set if the caller supplies commands that are already built.
 PREBUILT_BIN=${BAREPLANE_BIN:-}
 
 is_root() { [ "$EUID" = 0 ]; }
@@ -21,23 +21,22 @@ if ! is_root && [[ :$PATH: != *":$UNPACKED/usr/bin:"* ]]; then
   export LD_LIBRARY_PATH=${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}$UNPACKED/usr/lib/$HOSTTYPE-linux-gnu:$UNPACKED/lib/$HOSTTYPE-linux-gnu
 fi
 
-# need COMMAND=PACKAGE…: installs the packages of the commands that are missing.
-# Answers no if it cannot.
+# need COMMAND=PACKAGE…: installs the packages of the commands that are missing. Fails if it cannot.
 need() {
   local pair missing=()
   for pair in "$@"; do
-    # (To `command -v` the shell's own `time` would do.)
+    # `command -v` would also accept the shell keyword `time`.
     type -P "${pair%%=*}" >/dev/null || missing+=("${pair#*=}")
   done
   [ ${#missing[@]} -gt 0 ] || return 0
   apt_install "${missing[@]}"
 }
 
-# quietly COMMAND…: of what it prints the end is shown, if it fails.
+# quietly COMMAND…: hides the command's output, and prints its last lines if it fails.
 quietly() {
-  local said status=0
-  said=$("$@" 2>&1) || status=$?
-  [ $status = 0 ] || tail -n 15 <<<"$said" >&2
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  [ $status = 0 ] || tail -n 15 <<<"$output" >&2
   return $status
 }
 
@@ -79,37 +78,37 @@ unpack_packages() {
 }
 
 install_packages() {
-  # A fresh machine may be upgrading itself, and two of us may install at once: wait for the locks.
+  # Wait for the locks: a fresh machine may be upgrading itself, and two scripts may install at once.
   exec 9>/run/lock/bareplane-apt && flock 9 || return 1
   local apt=(apt-get -q -o DPkg::Lock::Timeout=300) install=(install -y --no-install-recommends)
-  # Without lists, or by old ones, nothing is fetched.
+  # The download fails if the package lists are missing or stale.
   "${apt[@]}" "${install[@]}" --download-only "$@" ||
     { "${apt[@]}" update && "${apt[@]}" "${install[@]}" --download-only "$@"; } || return 1
-  # Whoever interrupts us would leave packages half installed: no signal gets there.
+  # Shield apt from signals: an interruption would leave packages half installed.
   (trap '' INT TERM && DEBIAN_FRONTEND=noninteractive without_services setsid --wait "${apt[@]}" "${install[@]}" "$@") 9>&-
 }
 
-# without_services COMMAND…: the daemons it installs are for labs. None becomes a service of
-# this machine, now or at its next boot; those that run already may be restarted.
+# without_services COMMAND…: runs an installation whose daemons are meant only for labs. None is started or enabled on
+# this machine; services that already run may be restarted.
 without_services() {
-  local policy=/usr/sbin/policy-rc.d ours='' before new status=0
-  before=$(services)
+  local policy=/usr/sbin/policy-rc.d created_policy='' before new status=0
+  before=$(enabled_services)
   if [ ! -e $policy ]; then
-    ours=yes
-    # Without this process it forbids nothing.
+    created_policy=yes
+    # The policy has no effect once this process has exited.
     printf '#!/bin/sh\n[ ! -d /proc/%s ] || systemctl --quiet is-active "$1" 2>/dev/null || exit 101\n' "$BASHPID" >$policy
     chmod 755 $policy
   fi
   "$@" || status=$?
-  [ -z "$ours" ] || rm -f $policy
-  new=$(comm -13 <(echo "$before") <(services))
-  # shellcheck disable=SC2086 # a word each
+  [ -z "$created_policy" ] || rm -f $policy
+  new=$(comm -13 <(echo "$before") <(enabled_services))
+  # shellcheck disable=SC2086 # one word per unit
   [ -z "$new" ] || ! command -v systemctl >/dev/null || systemctl --quiet disable $new
   return $status
 }
 
-# What starts with the machine.
-services() { find /etc/systemd/system -path '*.wants/*' \( -name '*.service' -o -name '*.socket' \) -printf '%f\n' 2>/dev/null | sort -u; }
+# Prints the services and sockets that start at boot.
+enabled_services() { find /etc/systemd/system -path '*.wants/*' \( -name '*.service' -o -name '*.socket' \) -printf '%f\n' 2>/dev/null | sort -u; }
 
 need_cargo() {
   command -v cargo >/dev/null || [ ! -x "$HOME/.cargo/bin/cargo" ] || PATH=$HOME/.cargo/bin:$PATH
@@ -122,7 +121,7 @@ need_cargo() {
   [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}" || die 3 "a C compiler or OpenSSL's headers are missing"
 }
 
-# compile WORD…: `cargo build` of these. Says now and then how far it is; if it fails, why.
+# compile ARG…: runs `cargo build` with periodic progress messages, and prints the errors if it fails.
 compile() {
   local log=$CARGO_TARGET_DIR/build.log
   mkdir -p "$CARGO_TARGET_DIR"
@@ -133,13 +132,13 @@ compile() {
   return 1
 }
 
-# The progress of cargo, a line every half minute, on standard error or the descriptor PROGRESS_FD.
+# Reads cargo's output and prints a progress line every half minute, on standard error or descriptor PROGRESS_FD.
 report_build_progress() {
-  local line said=$SECONDS
+  local line printed_at=$SECONDS
   while IFS= read -r -d $'\r' line; do
-    if [ $((SECONDS - said)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+): ]]; then
+    if [ $((SECONDS - printed_at)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+): ]]; then
       say "compiled ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} crates" 2>&"${PROGRESS_FD:-2}"
-      said=$SECONDS
+      printed_at=$SECONDS
     fi
   done
 }
@@ -155,9 +154,8 @@ build_commands() {
   [ ${#binaries[@]} = $# ] || compile --profile "$profile" --package lake-query
 }
 
-# The commands as they are shipped. ha-vipcheck, which keepalived starts every
-# second, has a profile of its own that makes it smaller. lake-query, whose engine
-# takes minutes, is there with EVERYTHING set.
+# Builds the commands for release. ha-vipcheck, which keepalived starts every second, uses a profile that makes it
+# smaller. lake-query, whose engine takes minutes to compile, is built only if EVERYTHING is set.
 build_release() {
   compile --release && { [ -z "${EVERYTHING:-}" ] || build_commands release lake-query; } &&
     compile --profile small --package ha-vipcheck &&
@@ -178,5 +176,6 @@ commands_on_path() {
 # need_commands COMMAND…: unoptimised builds, which are ready soonest; for the demo.
 need_commands() { commands_on_path dev "$@"; }
 
-# need_release_commands COMMAND…: optimised builds, for benchmarks (but not ha-vipcheck's smaller form, which takes a minute).
+# need_release_commands COMMAND…: optimised builds, for benchmarks. Skips ha-vipcheck's `small` profile, which takes a
+# minute.
 need_release_commands() { commands_on_path release "$@"; }

@@ -1,29 +1,29 @@
-// A step for Jenkins that knows what the commands' statuses mean (bareplane(7)).
+// A Jenkins step that interprets the commands' exit statuses (bareplane(7)).
 //
-//   bareplane 'junit-gate target/surefire-reports/*.xml'       a no fails the stage
-//   bareplane run: 'scan-gate report.json', unstable: true     a no marks it unstable, and the pipeline goes on
+//   bareplane 'junit-gate target/surefire-reports/*.xml'       status 1 fails the stage
+//   bareplane run: 'scan-gate report.json', unstable: true     status 1 marks it unstable, and the pipeline continues
 //
-// Where it is there: Manage Jenkins, System, Global Trusted Pipeline Libraries, this repository with the
-// library path scripts/ci; or copy it to vars/ of a library of yours. It gives back whether the answer was yes.
+// To install it, add this repository with the library path scripts/ci under Manage Jenkins, System, Global Trusted
+// Pipeline Libraries, or copy this file to vars/ of your own library. Returns whether the command exited with 0.
 
 boolean call(String run) { call(run: run) }
 
-boolean call(Map what) {
+boolean call(Map options) {
     // A shell without a command succeeds, and Groovy prints an unset variable as `null`.
-    if ("${what.run}".trim() in ['', 'null']) { error('bareplane: the command is empty: is a variable unset?') }
-    int tries = what.tries ?: 4
+    if ("${options.run}".trim() in ['', 'null']) { error('bareplane: the command is empty: is a variable unset?') }
+    int tries = options.tries ?: 4
     int status = 3
-    for (int tried = 0; status == 3 && tried < tries; tried++) {
-        // 3 means that running it again may work.
-        if (tried > 0) { sleep(time: 15 * tried, unit: 'SECONDS') }
-        status = sh(script: what.run, returnStatus: true)
+    for (int attempt = 0; status == 3 && attempt < tries; attempt++) {
+        // Status 3 is a transient failure.
+        if (attempt > 0) { sleep(time: 15 * attempt, unit: 'SECONDS') }
+        status = sh(script: options.run, returnStatus: true)
     }
     if (status == 0) { return true }
-    String why = [1: 'the answer is no', 2: 'something is wrong in how it is used', 3: 'somebody does not answer'][status]
-    String said = "${what.run}: ${why ?: 'it failed'} (status ${status})"
-    if (status == 1 && what.unstable) {
-        unstable(said)
+    String reason = [1: 'the answer is no', 2: 'something is wrong in how it is used', 3: 'somebody does not answer'][status]
+    String message = "${options.run}: ${reason ?: 'it failed'} (status ${status})"
+    if (status == 1 && options.unstable) {
+        unstable(message)
         return false
     }
-    error(said)
+    error(message)
 }
