@@ -8,7 +8,7 @@ prints_nothing() {
   [ -z "$output" ] || { echo "$output" && return 1; }
 }
 
-# Each script is read with all that it sources, which takes a second: the processors share them.
+# ShellCheck reads each script with all that it sources, which takes a second, so the scripts are checked in parallel.
 lint_shell() {
   grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests .ci |
     xargs -d '\n' -n 8 -P "$(nproc)" shellcheck -x
@@ -21,22 +21,22 @@ lint_python() {
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/conformance/*.py
 }
 
-# installed NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
-installed() {
+# install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
+install_or_skip() {
   local output
   output=$("${@:2}" 2>&1 </dev/null) || { skipped "$1" "could not install: ${output##*: }" && return 1; }
-  # It is there now: this sets its variable, which the subshell could not.
+  # Run it again to set its variable, which the subshell could not do.
   "${@:2}"
 }
 need_python_linters() { need_wheel RUFF ruff==0.17.8 ruff && need_wheel MYPY mypy==2.5.0 mypy; }
 
-# These need nothing compiled.
+# Runs the linters that need no compiled code.
 lint_scripts() {
-  installed "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
-  installed "shell scripts" need shellcheck=shellcheck && step "shell scripts" lint_shell
-  installed "Python scripts" need_python_linters && step "Python scripts" lint_python
+  install_or_skip "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
+  install_or_skip "shell scripts" need shellcheck=shellcheck && step "shell scripts" lint_shell
+  install_or_skip "Python scripts" need_python_linters && step "Python scripts" lint_python
   # The advisories are left out: their database is on a server that CI cannot reach.
-  installed dependencies need_forge DENY cargo-deny=0.19.0 &&
+  install_or_skip dependencies need_forge DENY cargo-deny=0.19.0 &&
     step dependencies "$DENY/bin/cargo-deny" check --hide-inclusion-graph bans licenses sources
   return 0
 }
@@ -48,6 +48,6 @@ check_repository() {
   # The build has compiled the fuzz targets, through tests/fuzz-check.
   step "lock file of the fuzz targets" cargo update --workspace --locked --manifest-path tests/fuzz/Cargo.toml
   # The check imports every plug-in, and some of them use PyYAML.
-  installed "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
+  install_or_skip "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
   step "test runner" python3 -B -m unittest discover -s tests/runner
 }

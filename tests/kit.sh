@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What stories, benches and the demo's chapters begin with. All else they name:
+# The common base of end-to-end tests, benchmarks and demo chapters. They load other parts by name:
 #
 #   uses kafka databases
 
@@ -17,13 +17,13 @@ uses() {
   done
 }
 
-# A port of loopback that nobody has.
+# Prints an unused TCP port on loopback.
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
-# is_listening PORT: somebody does, on loopback.
+# is_listening PORT: whether the loopback port accepts connections.
 is_listening() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
-# add_page_section TITLE TEXT [line|bar]: rows from standard input become a part of the demo's page, which PARTS
-# is the beginning of.
+# add_page_section TITLE TEXT [line|bar]: appends a section with the rows on standard input to the file PARTS, from
+# which the demo renders its page.
 add_page_section() {
   [ -n "${PARTS:-}" ] || PARTS=/dev/null
   { jq -nc --arg title "$1" --arg text "$2" --arg draw "${3:-}" '{record: "page-part", $title, $text, draw: (if $draw == "" then null else $draw end)}' && cat; } >>"$PARTS"
@@ -34,7 +34,7 @@ need_basics() { need jq=jq curl=curl openssl=openssl python3=python3 ip=iproute2
 
 need_yaml() { python3 -c 'import yaml' 2>/dev/null || apt_install python3 python3-yaml; }
 
-# What the lab is made of.
+# Installs the programs of the load balancer lab.
 need_lab() {
   need haproxy=haproxy keepalived=keepalived ip=iproute2 nsenter=util-linux openssl=openssl jq=jq curl=curl socat=socat sysctl=procps
 }

@@ -28,7 +28,7 @@ skipped() {
   fi
 }
 
-# left_out WHAT COMMAND: this run does not include it; the command does.
+# left_out DESCRIPTION COMMAND: records tests that this run omits, and the command that runs them.
 left_out() { record left-out 0 0 "$1" "$2"; }
 
 # step NAME COMMAND…: counts as one test.
@@ -71,10 +71,10 @@ failure_details() {
 
 # rust_tests NAME CARGO_OPTION… [-- FILTER…]: a test that fails is run once more, alone.
 rust_tests() {
-  local name=$1 started=$SECONDS status=0 log word line passed selection=() failures=() skips=() is_clean=yes
+  local name=$1 started=$SECONDS status=0 log arg line passed selection=() failures=() skips=() is_clean=yes
   log=$(log_of "$name")
   shift
-  for word; do if [ "$word" = -- ]; then break; else selection+=("$word"); fi; done
+  for arg; do if [ "$arg" = -- ]; then break; else selection+=("$arg"); fi; done
   cargo_test "$@" 2>&1 | tee "$log" | test_progress || status=$?
   # A test that lacks a component returns early, and its harness counts it as passed. It may give several reasons.
   mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | sort -u)

@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# Images for two platforms, made here: in the folder layout, of the one layer LAYER.
+# Builds multi-platform test images in the OCI layout `layout`, from the single layer LAYER.
 
-# blob FILE: puts it there; prints its digest.
+# blob FILE: stores the file in the layout and prints its digest.
 blob() {
   local hash
   hash=$(sha256sum "$1" | cut -c1-64)
@@ -9,10 +9,10 @@ blob() {
   echo "sha256:$hash"
 }
 
-# blob_descriptor TYPE DIGEST: what an index or a manifest says of a blob.
+# blob_descriptor TYPE DIGEST: prints the blob's OCI descriptor.
 blob_descriptor() { jq -nc --arg digest "$2" --arg type "application/vnd.oci.image.$1+json" --argjson size "$(stat -c %s "layout/blobs/sha256/${2#*:}")" '{mediaType: $type, digest: $digest, size: $size}'; }
 
-# image LABEL NOTE: a layout with an image for two platforms. A note changes its manifests, and no config.
+# image LABEL NOTE: writes an image for two platforms. NOTE changes its manifests but not its configs.
 image() {
   local architecture config manifest index
   for architecture in amd64 arm64; do

@@ -1,7 +1,8 @@
 # shellcheck shell=bash
-# A small real server for the stories of commands that ask one over HTTP (tests/oracles/server.py).
+# A small HTTP server for the tests of commands that query one (tests/oracles/server.py).
 
-# start_http_server [FAULT…]: one that wants a login; $URL is where it is, $LOGIN the options that say who we are.
+# start_http_server [FAULT…]: starts it with basic authentication. Sets URL, and LOGIN to the options with the
+# credentials.
 start_http_server() {
   local port
   stop_http_server
@@ -14,7 +15,7 @@ start_http_server() {
   within 20 is_listening "$port"
 }
 
-# http_server_request METHOD PATH JSON: what somebody else does there.
+# http_server_request METHOD PATH JSON: sends a request directly, as another client would.
 http_server_request() { curl -sSf -o "$WORK/answer" -u "story:$PASSWORD" -X "$1" --data "$3" "$URL$2"; }
 
 stop_http_server() { [ -z "${SERVER:-}" ] || { kill "$SERVER" && wait_child 120 "$SERVER"; } 2>/dev/null || true; }

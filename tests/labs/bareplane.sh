@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# The balancers as Bareplane sets them up: one document, rendered and applied.
+# Configures the balancers with Bareplane: one platform document, rendered and applied.
 
 CA=/etc/kubernetes/pki/ca.crt
 STATS=/run/haproxy/admin.sock
 MASTER=/run/haproxy-master.sock
 TRACK=/run/bareplane/vip.track
 
-# platform ADVERT CHECK V6: the document of this lab.
+# platform ADVERT CHECK V6: prints the lab's platform document.
 platform() {
   local advert=$1 check=$2 v6=$3 node
   echo "version: 1"
@@ -26,26 +26,26 @@ platform() {
   done
 }
 
-# What a package's unit, tmpfiles.d and kubeadm would have put there.
+# Creates the files that a package's unit, tmpfiles.d and kubeadm would provide.
 prepare() {
   on "$1" mkdir -p "$(dirname $CA)" "$(dirname $STATS)" "$(dirname $TRACK)"
   on "$1" cp "$STATE/pki/ca.crt" $CA
 }
 
-# apply NODE [OPTION…]: the document's files onto a balancer, as an operator would.
+# apply NODE [OPTION…]: renders and installs the balancer's files, as an operator would.
 apply() {
   local node=$1
   shift
   lb-render "$STATE/platform.yaml" --node "$node" --json | on "$node" lb-apply apply --prune "$@"
 }
 
-# The same on a balancer that serves, with reload and verification.
+# Like `apply`, for a running balancer: also reloads and verifies.
 reapply() {
   apply "$1" --haproxy-master $MASTER --keepalived-pid /run/keepalived.pid \
     --verify-url "https://$VIP4:6443/readyz" --cacert $CA --min-up 2 "${@:2}"
 }
 
-# unit NODE NAME FILE: starts what a unit or drop-in says, as systemd would.
+# unit NODE NAME FILE: runs the ExecStart line of a unit or drop-in, as systemd would.
 unit() {
   local start nice
   start=$(on "$1" sed -n 's/^ExecStart=\(..*\)/\1/p' "$3" | tail -1)

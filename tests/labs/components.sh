@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# What runs on the nodes: three stand-ins for API servers, and haproxy and
-# keepalived on the two balancers.
+# The daemons of the load balancer lab: three stand-ins for API servers, and haproxy and keepalived on the two
+# balancers.
 
-# An authority and a certificate a control plane, as kubeadm would make them.
+# Creates a CA and a certificate for each control plane, as kubeadm would.
 pki_up() {
   local dir=$STATE/pki node sans
   mkdir -p "$dir"
@@ -23,8 +23,8 @@ pki_up() {
 
 pki_key() { openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$STATE/pki/$1.key" 2>/dev/null; }
 
-# haproxy as an API server: TLS, health paths, 403 for the rest as without
-# anonymous access. A path on the list /run/api.sick answers 500.
+# Prints the haproxy configuration of a stand-in API server: TLS, the health endpoints, and 403 for other paths, as
+# without anonymous access. Paths listed in /run/api.sick return 500.
 api_config() {
   cat <<EOF
 global
@@ -49,20 +49,19 @@ api_up() {
 }
 
 haproxy_up() {
-  # As its service does, if it is ours.
+  # Use the Nice= value of Bareplane's drop-in, if it is installed.
   daemon "$1" haproxy nice -n "$(on "$1" sed -n 's/^Nice=//p' /etc/systemd/system/haproxy.service.d/50-bareplane.conf 2>/dev/null || echo 0)" \
     haproxy -W -f /etc/haproxy/haproxy.cfg -p /run/haproxy.pid -S /run/haproxy-master.sock
 }
 
-# keepalived dumps its state under fixed names in /tmp: as with systemd's
-# PrivateTmp, each has its own.
+# keepalived dumps its state under fixed names in /tmp, so each gets its own, as with systemd's PrivateTmp.
 keepalived_up() {
   on "$1" rm -f /run/keepalived.pid /run/vrrp.pid
   daemon "$1" keepalived unshare --mount sh -c \
     'mount -t tmpfs -o size=16m tmp /tmp && exec keepalived -n -l -D -P -f /etc/keepalived/keepalived.conf'
 }
 
-# processes NODE NAME: the process ids there, as the machine numbers them.
+# processes NODE NAME: prints the pids of the node's processes of that name, in the host's pid namespace.
 processes() {
   local pid comm
   for pid in $(ip netns pids "$LAB-$1"); do
@@ -70,11 +69,11 @@ processes() {
   done
 }
 
-# signal NODE NAME SIGNAL: to all processes of that name there.
+# signal NODE NAME SIGNAL: signals all of the node's processes of that name.
 signal() {
   local pids
   pids=$(processes "$1" "$2")
-  # shellcheck disable=SC2086 # one word a process
+  # shellcheck disable=SC2086 # one word per pid
   [ -z "$pids" ] || kill "-$3" $pids 2>/dev/null || true
 }
 

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Cargo examples that benchmarks measure.
 
-# need_example NAME: sets EXAMPLES to a folder with that example, built for release. Takes it from
-# $BAREPLANE_BIN/examples if the caller has it there.
+# need_example NAME: sets EXAMPLES to a directory with that example, built for release. Uses $BAREPLANE_BIN/examples if
+# the example is there.
 need_example() {
   EXAMPLES=$PREBUILT_BIN/examples
   if [ -z "$PREBUILT_BIN" ] || [ ! -x "$EXAMPLES/$1" ]; then

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# What can break on a node, and the way back. Healing is idempotent: it puts
-# right whatever is wrong, without knowing what was broken.
+# Injects faults into the lab's nodes, and heals them. Healing is idempotent, and need not know which fault was
+# injected.
 
 FAULTS=(haproxy-killed haproxy-hung host-killed carrier partition keepalived-stopped keepalived-killed keepalived-orphaned reload api-killed api-500 api-silent)
 
@@ -11,7 +11,7 @@ vip_holders() {
   done
 }
 
-# The lab as ha-drill wants it described.
+# Prints the description of the lab that ha-drill reads.
 drill_file() {
   jq -n --arg lab "$ROOT/tests/labs/ha-lab" --arg prefix "$LAB-" \
     --arg lb1 "$(via lb1)" --arg lb2 "$(via lb2)" '
@@ -35,7 +35,7 @@ break_node() {
   case $fault in
     haproxy-killed) signal "$node" haproxy KILL ;;
     haproxy-hung) signal "$node" haproxy STOP ;;
-    # No power: nobody says a word more, and the link is gone.
+    # A power cut: the link goes down, and no process gets to send another packet.
     host-killed)
       ip -n "$LAB-sw" link set "p-$node" down
       for path in keepalived haproxy ha-vipcheck ha-notify; do signal "$node" "$path" KILL; done
@@ -46,7 +46,7 @@ break_node() {
       signal "$node" keepalived TERM
       wait_for 5 not_running "$node" keepalived
       ;;
-    # The child first: when its parent dies it is told to stop as it should.
+    # Kill the child first: if the parent died first, the child would shut down gracefully.
     keepalived-killed) processes "$node" keepalived | tac | xargs kill -KILL ;;
     keepalived-orphaned) kill -KILL "$(processes "$node" keepalived | head -1)" ;;
     reload) echo reload | on "$node" socat - /run/haproxy-master.sock ;;
@@ -74,12 +74,12 @@ heal_node() {
 }
 
 probe_vip_within() { on cl curl -fsS -o /dev/null --max-time "$1" --cacert "$STATE/pki/ca.crt" "https://$VIP4:6443/readyz"; }
-# For who asks again and again.
+# A short timeout, for polling.
 probe_vip() { probe_vip_within 0.5; }
-# For who asks once: a busy machine may take long, but must not refuse.
+# A long timeout, for a single check: a busy machine may be slow, but must not refuse the connection.
 vip_responds() { probe_vip_within 30; }
 
-# Every server as both balancers see it; a server without a check has nothing to say.
+# Whether both balancers see all three servers as up. A server without a health check counts as up.
 servers_up() {
   local node
   for node in lb1 lb2; do
@@ -92,7 +92,8 @@ daemons_run() {
   for node in lb1 lb2; do running "$node" haproxy && running "$node" keepalived || return 1; done
 }
 
-# Where the pair preempts it will move again until the better one has the address.
+# Whether the lab is stable and serving. A preempting pair is stable only once lb1, with the higher priority, holds the
+# VIP.
 settled() {
   [ "$(cat "$STATE/profile")" = ours ] || [ "$(vip_holders "$VIP4" | xargs)" = lb1 ] || ! preempts || return 1
   daemons_run && [ "$(vip_holders "$VIP4" | wc -l)" = 1 ] && probe_vip && servers_up && probe_vip && probe_vip

@@ -1,8 +1,7 @@
 # shellcheck shell=bash
-# The balancers as kubeadm's guide sets them up: our own writing of the values
-# published in kubernetes/kubeadm docs/ha-considerations.md (VRRPv2 multicast,
-# advert 1 s, MASTER 101 and BACKUP 100, password 42, a script every 3 s with
-# weight -2, fall 10, rise 2; haproxy with httpchk, then ssl-hello-chk).
+# Configures the balancers as kubeadm's guide does. These are our own files with the values published in
+# kubernetes/kubeadm docs/ha-considerations.md (VRRPv2 multicast, advert 1 s, MASTER 101 and BACKUP 100, password 42, a
+# script every 3 s with weight -2, fall 10, rise 2; haproxy with httpchk, then ssl-hello-chk).
 
 guide_keepalived() {
   local state=MASTER priority=101
@@ -37,8 +36,7 @@ vrrp_instance VI_1 {
 EOF
 }
 
-# The published check: two requests where the address is held, unverified, any
-# HTTP status is good.
+# The guide's check script: two requests on the VIP holder, without certificate verification. Any HTTP status passes.
 guide_check() {
   cat <<EOF
 #!/bin/sh

@@ -1,24 +1,22 @@
 # shellcheck shell=bash
-# Hosts: bare Debian machines with their own systemd and sshd, from systemd-nspawn,
-# one for each host of a platform document. Each has a network namespace; the
-# switch is a bridge in a namespace of its own, so nothing appears on the
-# machine's network. The root tree is built once into a cache; a host writes
-# into an overlay of its own, which a reboot keeps. Those of a cluster come with
-# Kubernetes (kubernetes.sh is needed), as its packages and a registry would have brought it.
+# The hosts lab: a bare Debian systemd-nspawn container with its own systemd and sshd for each host of a platform
+# document. Each has a network namespace; the switch is a bridge in its own namespace, so nothing appears on the
+# machine's network. The root tree is built once into a cache; each host writes into its own overlay, which survives a
+# reboot. Cluster hosts come with the Kubernetes programs and images preinstalled (requires kubernetes.sh).
 
 LAB=${LAB:-bphosts}
 [[ $LAB =~ ^[a-z][a-z0-9]{0,9}$ ]] || die 2 "LAB=$LAB: a name of lower-case letters and digits, at most ten"
 STATE=${TMPDIR:-/tmp}/bareplane-$LAB
 PLATFORM=$STATE/platform.yaml
 ROOTS=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/hosts-lab
-# What an installer and the package repositories would have brought; no host has a way out.
+# Preinstalled, because no host can reach a package repository.
 HOST_PACKAGES=systemd,systemd-sysv,dbus,kmod,procps,iproute2,iputils-ping,netbase,ca-certificates,openssh-server,python3,curl,jq,nftables,iptables,conntrack,socat,ethtool,containerd,runc,haproxy,keepalived,etcd-server,etcd-client
 
 need_hosts() {
   need systemd-nspawn=systemd-container debootstrap=debootstrap ip=iproute2 nsenter=util-linux ssh=openssh-client ssh-keygen=openssh-client jq=jq curl=curl
 }
 
-# The tree below all hosts.
+# Prints the path of the root tree that all hosts share.
 root_tree() { echo "$ROOTS/root-$(echo "$HOST_PACKAGES 1" | sha256sum | cut -c1-12)"; }
 
 build_root() {
@@ -31,18 +29,18 @@ build_root() {
   debootstrap --variant=minbase --include="$HOST_PACKAGES" bookworm "$building" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$building.log" 2>&1 ||
     die 3 "debootstrap failed: $(tail -n 1 "$building.log")"
   rm -rf "$building"/var/cache/apt/archives/*.deb "$building"/var/lib/apt/lists/* "$building"/etc/ssh/ssh_host_* "$building/etc/machine-id"
-  # A host enables what its roles need. Nobody reaches these timers' servers.
+  # Each host enables the units of its roles. The apt timers could not reach their servers.
   for unit in haproxy keepalived etcd containerd apt-daily.timer apt-daily-upgrade.timer systemd-networkd; do
     systemctl --quiet --root="$building" disable "$unit" 2>/dev/null || true
   done
-  # These would set the kernel of the machine below, which is not a host's to set.
+  # This file would change a setting of the shared kernel.
   rm -f "$building/usr/lib/sysctl.d/50-pid-max.conf"
   rm -f "$building.log"
   chmod 0755 "$building"
   mv "$building" "$tree"
 }
 
-# host_field NAME FILTER: of a host's record.
+# host_field NAME FILTER: applies the jq filter to the host's record.
 host_field() { jq -r --arg name "$1" "select(.name == \$name) | $2" "$STATE/hosts.ndjson"; }
 host_names() { jq -r .name "$STATE/hosts.ndjson"; }
 host_index() { host_names | grep -nx "$1" | cut -d: -f1; }
@@ -56,7 +54,7 @@ hosts_up() {
   ip -n "$LAB-sw" link set lo up
   ip -n "$LAB-sw" addr add "$(client_address)" dev br0
   ssh-keygen -q -t ed25519 -N '' -C "$LAB" -f "$STATE/id"
-  # An overlay cannot lie on an overlay, as in many containers.
+  # overlayfs cannot be the upper layer of another overlay, and many containers run on it.
   mkdir -p "$STATE/disks" "$KUBERNETES" "$BAREPLANE_BIN"
   [ "$(stat -f -c %T "$STATE")" != overlayfs ] || mount -t tmpfs -o mode=0700 "$LAB" "$STATE/disks"
   for name in $(host_names); do host_disk "$name"; done
@@ -70,7 +68,7 @@ client_address() {
   python3 -c 'import ipaddress, sys; n = ipaddress.ip_network(sys.argv[1]); print(f"{n[-2]}/{n.prefixlen}")' "$(inventory get 'network.node_cidrs[0]' "$PLATFORM")"
 }
 
-# A bare machine as an installer leaves it: somebody's host name, swap in fstab.
+# Creates the disk of a freshly installed machine, with a default host name and swap in fstab.
 host_disk() {
   local name=$1 disk=$STATE/disks/$1 root
   mkdir -p "$STATE/$name" "$disk"/{up,work,root,containerd}
@@ -78,7 +76,7 @@ host_disk() {
   mount -t overlay -o "lowerdir=$(root_tree),upperdir=$disk/up,workdir=$disk/work" "$LAB-$name" "$disk/root"
   root=$disk/root
   echo debian >"$root/etc/hostname"
-  # Without one it would be a first boot, which enables every service there is.
+  # Without a machine ID systemd assumes a first boot, and enables every service.
   tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"
   printf '127.0.0.1\tlocalhost\n127.0.1.1\tdebian\n::1\tlocalhost ip6-localhost ip6-loopback\n' >"$root/etc/hosts"
   printf '# <file system>\t<mount point>\t<type>\t<options>\t<dump>\t<pass>\n/swap.img\tnone\tswap\tsw\t0\t0\n' >"$root/etc/fstab"
@@ -96,8 +94,8 @@ host_disk() {
   fi
 }
 
-# host_kubernetes NAME: what its packages install, and a network for its pods:
-# a bridge, to which the other hosts have a route.
+# host_kubernetes NAME: installs what the Kubernetes packages would, and a pod network: a bridge to which the other
+# hosts have a route.
 host_kubernetes() {
   local disk=$STATE/disks/$1 root=$STATE/disks/$1/root name pods
   for name in kubeadm kubectl kubelet; do ln -sf "/opt/kubernetes/bin/$name" "$root/usr/bin/$name"; done
@@ -106,13 +104,13 @@ host_kubernetes() {
   cp "$ROOT/tests/labs/kubelet.service" "$root/usr/lib/systemd/system/kubelet.service"
   install -m 0755 "$ROOT/tests/labs/isolate-kernel" "$root/usr/lib/isolate-kernel"
   systemctl --quiet --root="$root" enable kubelet 2>/dev/null
-  # All hosts have the machine's disk: one that is nearly full is no reason to run nothing, or to
-  # throw away images that nobody can pull again.
+  # All hosts share the machine's disk. If it is nearly full, the kubelet must neither evict pods nor delete images,
+  # which cannot be pulled again.
   echo "KUBELET_EXTRA_ARGS='--eviction-hard=memory.available<100Mi --image-gc-high-threshold=100'" >"$root/etc/default/kubelet"
-  # An API server that is asked to end waits for whoever watches, a boot for a minute and a half.
+  # A terminating API server waits for open watches, which would delay a reboot by 90 seconds.
   mkdir -p "$root/etc/systemd/system.conf.d"
   printf '[Manager]\nDefaultTimeoutStopSec=15s\n' >"$root/etc/systemd/system.conf.d/lab.conf"
-  # A container's root may not say that a process is worth more than others.
+  # Root in a container may not lower a process's OOM score.
   sed -i '/^ *\[plugins."io.containerd.grpc.v1.cri"\]/a restrict_oom_score_adj = true' "$root/etc/containerd/config.toml"
   pods=$(python3 -c 'import ipaddress, sys; print(list(ipaddress.ip_network(sys.argv[1]).subnets(new_prefix=24))[int(sys.argv[2])])' \
     "$(inventory get network.pod_cidr "$PLATFORM")" "$(host_index "$1")")
@@ -120,7 +118,7 @@ host_kubernetes() {
   jq -n --arg subnet "$pods" '{cniVersion: "1.0.0", name: "lab", plugins: [
     {type: "bridge", bridge: "cni0", isGateway: true, ipMasq: true, ipam: {type: "host-local", ranges: [[{$subnet}]], routes: [{dst: "0.0.0.0/0"}]}},
     {type: "portmap", capabilities: {portMappings: true}}]}' >"$root/etc/cni/net.d/10-lab.conflist"
-  # An image's files are read alone, so all hosts have the same. But not the store's books.
+  # Image files are read-only, so hosts share them through hard links. Each needs its own copy of the store's databases.
   cp -al "$IMAGES/containerd/." "$disk/containerd" 2>/dev/null || cp -a "$IMAGES/containerd/." "$disk/containerd"
   (cd "$IMAGES/containerd" && find . -name '*.db' -exec cp --remove-destination --parents {} "$disk/containerd" \;)
 }
@@ -144,7 +142,7 @@ Host *
 EOF
 }
 
-# host_on NAME: power. Its supervisor starts it again when it reboots.
+# host_on NAME: powers the host on. Its supervisor restarts it when it reboots.
 host_on() {
   is_host "$1"
   ! host_runs "$1" || return 0
@@ -152,14 +150,14 @@ host_on() {
   wait_for 5 test -e "$STATE/$1/supervisor"
 }
 
-# What host_on leaves running. A machine that reboots loses its addresses, so
-# each boot has a network namespace of its own.
+# The supervisor that host_on starts. A rebooting machine loses its addresses, so each boot gets a new network
+# namespace.
 host_run() {
-  local name=$1 status=133 place=$STATE/$1 root
-  echo $$ >"$place/supervisor"
-  trap 'rm -f "$place/supervisor"' EXIT
+  local name=$1 status=133 dir=$STATE/$1 root
+  echo $$ >"$dir/supervisor"
+  trap 'rm -f "$dir/supervisor"' EXIT
   host_cgroups "$name"
-  # The status with which systemd-nspawn says that the machine wants to boot again.
+  # systemd-nspawn exits with 133 when the container reboots.
   while [ "$status" = 133 ]; do
     host_network "$name"
     status=0
@@ -168,25 +166,26 @@ host_run() {
       --kill-signal=SIGRTMIN+3 --resolv-conf=off --timezone=off --bind="$STATE/disks/$name/containerd:/var/lib/containerd" \
       --bind-ro="$KUBERNETES:/opt/kubernetes" --bind-ro="$BAREPLANE_BIN:/opt/bareplane" --boot || status=$?
     ip netns del "$LAB-$name" 2>/dev/null || true
-    # A machine that boots has none; a kubelet that finds some of containers long gone asks for a minute.
+    # A booting machine has no cgroups. A kubelet that finds those of old containers retries for a minute.
     for root in $(cgroup_roots); do find "$root/$LAB/$name" -mindepth 1 -depth -type d -exec rmdir {} + 2>/dev/null || true; done
   done
 }
 
-# Control groups of its own: with --keep-unit, systemd-nspawn makes a host's
-# below the caller's, and two hosts with one tree end each other's services.
+# Gives the host its own cgroups. With --keep-unit, systemd-nspawn creates them below the caller's, and two hosts in one
+# subtree would stop each other's services.
 host_cgroups() {
   local root group name hosts
   hosts=$(host_names | wc -l)
   for root in $(cgroup_roots); do
     for group in "$root/$LAB" "$root/$LAB/$1"; do
       mkdir -p "$group"
-      # A new group of these has no processor and no memory, and takes nobody.
+      # A new cgroup v1 cpuset has no CPUs or memory nodes, and accepts no process.
       for name in cpuset.cpus cpuset.mems; do
         [ "$(stat -f -c %T "$root")" = cgroup2fs ] || [ ! -e "$group/$name" ] || cat "$group/../$name" >"$group/$name"
       done
     done
-    # Each host has a claim to the processors: as one group, six would get what one busy loop beside them gets.
+    # Scale the CPU weight by the number of hosts: otherwise six hosts together get as much as one busy process beside
+    # them.
     [ ! -e "$root/$LAB/cpu.shares" ] || echo $((1024 * hosts)) >"$root/$LAB/cpu.shares"
     [ ! -e "$root/$LAB/cpu.weight" ] || echo $((100 * hosts)) >"$root/$LAB/cpu.weight"
     echo $$ >"$root/$LAB/$1/cgroup.procs"
@@ -202,7 +201,7 @@ cgroups_down() {
   done
 }
 
-# The addresses stay the same, so that nobody's ARP entry is wrong after a boot.
+# The MAC addresses are fixed, so that ARP caches stay valid after a reboot.
 host_network() {
   local name=$1 ns=$LAB-$1 index ip ip6 prefix interface
   index=$(host_index "$name")
@@ -222,13 +221,13 @@ host_network() {
   [ ! -e "$STATE/pods" ] || awk -v name="$name" '$1 != name {print "route add", $2, "via", $3}' "$STATE/pods" | ip -n "$ns" -batch -
 }
 
-# Process 1 of a host, as the machine numbers it: the child of systemd-nspawn, which is
-# the supervisor's. (Containers have a process 1 too, and some the host's network.)
+# Prints the pid of the host's init, in the machine's pid namespace: the child of systemd-nspawn, which is the
+# supervisor's child. A search would be ambiguous: containers have a process 1 too, and some share the host's network.
 host_pid() {
   local pid
   pid=$(cat "$STATE/$1/supervisor" 2>/dev/null) || return 1
   for _ in nspawn init; do
-    # The file has no end of line.
+    # The file has no final newline, so `read` fails.
     read -r pid _ 2>/dev/null <"/proc/$pid/task/$pid/children" || [ -n "$pid" ] || return 1
   done
   grep -q '^NSpid:.*[[:space:]]1$' "/proc/$pid/status" 2>/dev/null && echo "$pid"
@@ -239,7 +238,7 @@ host_stopped() { ! host_runs "$1"; }
 host_booted() { [[ $(on "$1" systemctl is-system-running 2>/dev/null) =~ ^(running|degraded)$ ]] && host_accepts_ssh "$1"; }
 host_accepts_ssh() { client ssh -F "$STATE/ssh_config" -o BatchMode=yes -o ConnectTimeout=2 "$1" true; }
 
-# on HOST COMMAND…: runs it there, without a network.
+# on HOST COMMAND…: runs the command on the host through nsenter, so it works without the network.
 on() {
   local pid
   pid=$(host_pid "$1") || return 1
@@ -256,7 +255,7 @@ host_off() {
   wait_for 30 host_stopped "$1" || host_kill "$1"
 }
 
-# A power cut.
+# Simulates a power cut.
 host_kill() {
   local pid
   [ ! -e "$STATE/$1/supervisor" ] || kill -KILL "$(cat "$STATE/$1/supervisor")" 2>/dev/null || true
@@ -279,7 +278,7 @@ hosts_down() {
   if [ -r "$STATE/hosts.ndjson" ]; then
     for name in $(host_names); do host_kill "$name"; done
   fi
-  # Whoever still uses the network of the switch: clients.
+  # Kill the clients that still use the switch's namespace.
   for ns in $(ip netns list | awk -v lab="$LAB-" 'index($1, lab) == 1 { print $1 }'); do
     ip netns pids "$ns" | xargs -r kill -KILL 2>/dev/null || true
     ip netns del "$ns"

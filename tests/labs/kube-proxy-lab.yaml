@@ -1,4 +1,4 @@
-# The kernel's table of connections is the machine's, and no container's to size.
+# The conntrack table belongs to the shared kernel, and a container may not resize it.
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration
 conntrack: {maxPerCore: 0, min: 0}

@@ -1,10 +1,10 @@
 # shellcheck shell=bash
-# Drills in the lab, for the benchmark and the demo.
+# Runs failover drills in the lab, for the benchmark and the demo.
 
 lab() { "$ROOT/tests/labs/ha-lab" "$@"; }
 now_ms() { date +%s%3N; }
 
-# How long to look: the guide needs half a minute where ours needs none.
+# case_seconds PROFILE SCENARIO: prints the drill's duration. The guide's setup needs half a minute for some failovers.
 case_seconds() {
   case $1-$2 in
     guide-haproxy-killed) echo 42 ;;
@@ -15,7 +15,7 @@ case_seconds() {
   esac
 }
 
-# drill PROFILE SCENARIO RUNS: the records of ha-drill.
+# drill PROFILE SCENARIO RUNS: runs ha-drill and prints its records.
 drill() {
   local profile=$1 scenario=$2 runs=$3 status=0 predictions=()
   say "$profile: $scenario, $runs times"
@@ -31,16 +31,16 @@ drill() {
 }
 
 last() { jq -s "map(select(.record == \"drill\"))[-1] | $1" "$2"; }
-# A figure that could not be measured is no good one.
+# A missing measurement counts as 1e9, so that it misses every target.
 median() { last '.outage_ms.median // 1e9' "$1"; }
 spread() { last '.outage_ms | "\(.min) to \(.max)"' "$1" | tr -d '"'; }
 failed() { last '.failed.max // 1e9' "$1"; }
 
-# The least and the most that lb-render predicts for a case, ms.
+# Prints the minimum and maximum outage that lb-render predicts for a case, in milliseconds.
 prediction() {
   lb-render "$STATE/platform.yaml" --node lb1 --json |
     jq -r --arg case "$1" 'select(.record == "prediction" and .case == $case) | "\(.min_ms) \(.max_ms // 1e9)"'
 }
 
-# How often either keepalived has become master.
+# Prints how often either keepalived has become master.
 transitions() { cat "$STATE"/lb[12]/keepalived.log | grep -c 'Entering MASTER STATE' || true; }

@@ -1,9 +1,8 @@
 # shellcheck shell=bash
-# Nodes: each is a network, mount, process and host name namespace, so that a
-# daemon in it finds its own /etc, /run and /var/lib, and our commands in
-# /usr/local/bin, and sees no other node's processes. Process 1 of a node is a
-# shell that reaps; ending it ends the node. The switch is a bridge in a
-# namespace of its own, so nothing appears in the machine's.
+# The nodes of the load balancer lab. Each has its own network, mount, pid and UTS namespace, so a daemon in it has a
+# private /etc, /run and /var/lib, finds Bareplane's commands in /usr/local/bin, and sees no other node's processes.
+# Process 1 of a node is a shell that reaps children; killing it ends the node. The switch is a bridge in its own
+# namespace, so nothing appears on the machine's network.
 
 LAB=${LAB:-bplab}
 [[ $LAB =~ ^[a-z][a-z0-9]{0,9}$ ]] || die 2 "LAB=$LAB: a name of lower-case letters and digits, at most ten"
@@ -21,7 +20,7 @@ node_pid() {
   cat "$file"
 }
 
-# on NODE COMMAND…: runs it there, as if logged in.
+# on NODE COMMAND…: runs the command in the node's namespaces.
 on() {
   local pid
   pid=$(node_pid "$1") || return
@@ -29,15 +28,14 @@ on() {
   nsenter -t "$pid" -m -n -p -u -- "$@"
 }
 
-# Starts a command that stays, with its output in the node's log.
+# daemon NODE NAME COMMAND…: starts a background process on the node, with its output in NAME.log.
 daemon() {
   local node=$1 name=$2
   shift 2
   on "$node" setsid -f "$@" >>"$STATE/$node/$name.log" 2>&1 </dev/null
 }
 
-# Process 1 of a node. Overlays on a file system in memory give it its own
-# /etc and /var/lib; the machine's stay untouched.
+# Process 1 of a node. Overlays on tmpfs give it its own /etc and /var/lib; the machine's stay untouched.
 node_init() {
   local lower
   mount -t tmpfs -o mode=0755,size=256m node /run
@@ -74,7 +72,7 @@ node_up() {
   wait_for 5 test -e "/proc/$child/root/run/.node/ready" || die 3 "node $node did not start: $(tail -1 "$dir/node.log")"
 }
 
-# The built commands, out of the way of the next build.
+# Links or copies the built commands, so that the next build does not replace them.
 tools_up() {
   mkdir "$STATE/bin"
   find "$BAREPLANE_BIN" -maxdepth 1 -type f -executable -exec cp -lt "$STATE/bin" {} + 2>/dev/null ||
@@ -91,18 +89,18 @@ nodes_up() {
 
 lab_namespaces() { ip netns list | awk -v lab="$LAB-" 'index($1, lab) == 1 { print $1 }'; }
 
-# Ends what runs in this lab's namespaces, by process id, and takes them away.
+# Kills the processes in this lab's namespaces, by pid, and deletes the namespaces.
 nodes_down() {
   local ns pids
   for ns in $(lab_namespaces); do
     pids=$(ip netns pids "$ns")
-    # shellcheck disable=SC2086 # one word a process
+    # shellcheck disable=SC2086 # one word per pid
     [ -z "$pids" ] || kill -KILL $pids 2>/dev/null || true
     ip netns del "$ns"
   done
 }
 
-# The folder of the lab's state; nobody else may have made it.
+# Creates the lab's state directory, which must not exist yet.
 state_up() {
   [ ! -e "$STATE" ] || die 1 "lab $LAB already exists ($STATE): remove it with \`ha-lab down\`"
   mkdir -m 0700 "$STATE"

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# Who else speaks the forward protocol of Fluentd:
+# Third-party implementations of Fluentd's forward protocol:
 #
-#   need_fluent_loggers     npm's logger with its server, PyPI's, and Go's, which is Docker's
-#   fluent_js WORD…         the first one: tests/oracles/fluent.js
+#   need_fluent_loggers     installs npm's logger with its server, PyPI's logger, and the Go logger that Docker uses
+#   fluent_js ARG…          runs npm's, through tests/oracles/fluent.js
 
 FLUENT_JS=$ORACLES_CACHE/fluent-org-logger@1.0.10
 

@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# Small images, made without downloads:
+# Builds small images without downloads:
 #
-#   need_images                    installs Debian's skopeo, umoci, buildah, and a busybox that needs no libraries
-#   image_layer LAYOUT PACKING FOLDER
-#                                  adds a layer: gzip, zstd or none; prints it for image_make
+#   need_images                    installs Debian's skopeo, umoci, buildah and a static busybox
+#   image_layer LAYOUT COMPRESSION DIR
+#                                  adds a layer (gzip, zstd or none), and prints its descriptor for image_make
 #   image_make LAYOUT NAME [LAYER…]
-#                                  makes an image of layers, for IMAGE_PLATFORM (linux/amd64),
+#                                  creates an image from layers, for IMAGE_PLATFORM (linux/amd64),
 #                                  with IMAGE_LABELS ({})
-#   image_index LAYOUT NAME PART…  an image for several platforms, of those of these names
-#   busybox_root FOLDER            a root directory in which programs run
-#   debian_recipe FOLDER VERSION   a recipe whose image has Debian 12's OpenSSL in that version, for buildah
-#   openssl_history FILE [ROOT]    the vulnerabilities that Debian has mended in OpenSSL, by its changelog, for vulndb-build
-#   skopeo_local WORD…             skopeo, which trusts whoever signed
+#   image_index LAYOUT NAME PART…  creates a multi-platform index of the named images
+#   busybox_root DIR               creates a root file system with a shell
+#   debian_recipe DIR VERSION      writes a build context whose image lists that version of Debian 12's OpenSSL
+#   openssl_history FILE [ROOT]    writes the CVEs in Debian's OpenSSL changelog as input for vulndb-build
+#   skopeo_local ARG…              runs skopeo without signature checks
 
 need_images() { need skopeo=skopeo umoci=umoci buildah=buildah busybox=busybox-static zstd=zstd jq=jq; }
 
@@ -100,12 +100,12 @@ debian_recipe() {
   printf 'FROM scratch\nCOPY root /\n' >"$1/Dockerfile"
 }
 
-# An entry for each CVE that the changelog names, with the version that names it first.
+# Writes an OSV entry for each CVE in the changelog, fixed in the earliest version that mentions it.
 openssl_history() {
   zcat "${2:-}/usr/share/doc/libssl3/changelog.Debian.gz" | awk '
     /^openssl \(/ { version = substr($2, 2, length($2) - 2) }
-    { while (match($0, /CVE-[0-9]+-[0-9]+/)) { mended[substr($0, RSTART, RLENGTH)] = version; $0 = substr($0, RSTART + RLENGTH) } }
-    END { for (cve in mended) print cve, mended[cve] }' | sort |
+    { while (match($0, /CVE-[0-9]+-[0-9]+/)) { fixed_in[substr($0, RSTART, RLENGTH)] = version; $0 = substr($0, RSTART + RLENGTH) } }
+    END { for (cve in fixed_in) print cve, fixed_in[cve] }' | sort |
     jq -cR --arg now "$(date -u +%FT%TZ)" 'split(" ") | {id: .[0], modified: $now, affected: [{package: {ecosystem: "Debian:12", name: "openssl"},
       ranges: [{type: "ECOSYSTEM", events: [{introduced: "0"}, {fixed: .[1]}]}]}]}' >"$1"
 }

@@ -1,13 +1,13 @@
 # shellcheck shell=bash
-# A small Java application (tests/fixtures/java-app), built by real Maven plugins: their
-# reports are what gates judge.
+# A small Java application (tests/fixtures/java-app), built by real Maven plugins whose reports are the input of the
+# gate commands.
 #
-#   need_maven           Maven, and all that the application's build wants, once, into the cache
-#   java_app DIR         the application, in a new DIR
-#   maven DIR GOAL…      builds it there, without a network
+#   need_maven           installs Maven, and the build's dependencies into the cache
+#   java_app DIR         copies the application to a new DIR
+#   maven DIR GOAL…      builds it offline
 
 MAVEN_REPOSITORY=$ORACLES_CACHE/maven
-# It is over before a better compiler would pay.
+# Builds end before the optimising JIT compiler pays off.
 export MAVEN_OPTS=${MAVEN_OPTS:--XX:TieredStopAtLevel=1 -XX:+UseSerialGC}
 JAVA_APP=$ROOT/tests/fixtures/java-app
 
@@ -21,7 +21,7 @@ need_maven() {
 
 maven_fingerprint() { sha256sum <"$JAVA_APP/pom.xml"; }
 
-# Some plugins choose what they need while they run: only a whole build fetches it all.
+# Some plugins resolve dependencies at run time, so only a complete build fetches everything.
 maven_fetch() {
   local dir
   say "fetching Maven's plugins from Maven Central into $MAVEN_REPOSITORY (some 100 megabytes)"

@@ -1,13 +1,13 @@
 # shellcheck shell=bash
-# Root directories with packages of every kind, installed by their own tools, which
-# are then the judges of what is found. Built once, into a cache.
+# Root directories with packages of every ecosystem. Each is installed by its own package manager, which then serves as
+# the oracle for what the commands find. Built once, into the cache.
 #
-#   $PACKAGES/python    pip's: one has a program of Rust with its crates in it
-#   $PACKAGES/node      npm's: one has a program of Go 1.16
-#   $PACKAGES/java      archives from Maven Central, and one with others in it
-#   $PACKAGES/go        a program, one of its modules replaced by a folder
-#   $PACKAGES/rpm       rpm's, its database in SQLite; rpm-bdb the same in Berkeley DB
-#   $(packages_debian)  the tree of the hosts' lab
+#   $PACKAGES/python    from pip; one contains a Rust program with an embedded crate list
+#   $PACKAGES/node      from npm; one contains a Go 1.16 program
+#   $PACKAGES/java      jars from Maven Central, and one with nested jars
+#   $PACKAGES/go        a program with one module replaced by a directory
+#   $PACKAGES/rpm       an rpm database in SQLite; rpm-bdb has the same in Berkeley DB
+#   $(packages_debian)  the root tree of the hosts lab
 
 PACKAGES=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/packages-1
 
@@ -16,7 +16,7 @@ need_packages() {
   need rpmbuild=rpm db5.3_load=db5.3-util npm=npm mvn=maven jq=jq && need_go && need_venv || return 1
   say "installing packages of every kind into $PACKAGES"
   rm -rf "$PACKAGES" && mkdir -p "$PACKAGES"
-  # Each in a process of its own: `set -e` does not hold in what is asked for its answer.
+  # Each runs in its own process, because `set -e` has no effect inside a condition.
   if (set -e; declare part; for part in python node java go rpm; do
     "$BASH" -ec ". '$ROOT/tests/kit.sh'; uses oracles packages; need_go; packages_$part"
   done) >&2; then
@@ -27,7 +27,7 @@ need_packages() {
   fi
 }
 
-# The tree below the hosts of the cluster's lab.
+# Prints the root tree of the hosts lab, after building it if necessary.
 packages_debian() (
   uses hosts
   is_root && need_hosts && build_root >&2 && root_tree
@@ -79,7 +79,7 @@ packages_go() {
   GOFLAGS=-mod=mod GOPROXY=off GOTOOLCHAIN=local CGO_ENABLED=0 "$GO" build -o "$PACKAGES/go/app" .
 }
 
-# Packages made for it: a source with two of them, an epoch, a key.
+# Builds a test database with two packages from one source, an epoch and an imported key.
 packages_rpm() {
   local top=$PACKAGES/rpmbuild root=$PACKAGES/rpm
   mkdir -p "$top" "$root/etc" "$PACKAGES/rpm-bdb/var/lib/rpm" "$PACKAGES/rpm-bdb/etc"
@@ -117,21 +117,21 @@ print("DATA=END")
 END
 }
 
-# Who judges documents: the JSON Schema of CycloneDX, the rules of SPDX.
+# SBOM validators: CycloneDX's JSON Schema and SPDX's rules.
 need_sbom_validators() {
   need_wheel CYCLONEDX_PYTHON 'cyclonedx-python-lib[json-validation]==11.12.0' cyclonedx &&
     need_wheel SPDX_PYTHON spdx-tools==0.8.3 spdx_tools && need objcopy=binutils
 }
 
-# validate_sbom cyclonedx|spdx FILE: prints what is wrong; no if anything is.
+# validate_sbom cyclonedx|spdx FILE: prints the validation errors, and fails if there are any.
 validate_sbom() {
   local python=$CYCLONEDX_PYTHON
   [ "$1" = cyclonedx ] || python=$SPDX_PYTHON
   "$python" "$ROOT/tests/oracles/sbom.py" "$@"
 }
 
-# docker_archive DIR LAYER…: DIR/app.docker.tar as `docker save` writes it, of tar
-# files in DIR, each made by a step of its name.
+# docker_archive DIR LAYER…: writes DIR/app.docker.tar in the format of `docker save`, from tar files in DIR. Each
+# layer's history entry is its file name.
 docker_archive() (
   cd "$1" || return 1
   shift

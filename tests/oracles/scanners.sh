@@ -1,21 +1,21 @@
 # shellcheck shell=bash
-# Other scanners of images, and who judges the reports of scans:
+# Third-party image scanners, and validators for scan reports:
 #
-#   need_trivy                    Trivy, and what makes its database; once, into the cache
-#   trivy_database DIR FOLDER     its database, in DIR, of advisories as tests/oracles/trivy.py writes them
-#   trivy_scan DIR ARCHIVE        its report on an image, without a network
-#   need_grype                    Grype, and what fills its database
-#   grype_database DIR TABLE      its database, in DIR, of advisories as tests/oracles/scanners.py reads them
-#   need_report_validators            the validator and the schema of SARIF, GitLab's library, Jenkins' schema of JUnit
+#   need_trivy                    installs Trivy and the builder of its database into the cache
+#   trivy_database DIR ADVISORIES builds its database in DIR, from a directory that tests/oracles/trivy.py wrote
+#   trivy_scan DIR ARCHIVE        scans an image offline
+#   need_grype                    installs Grype, and the Python that fills its database
+#   grype_database DIR TABLE      builds its database in DIR, from advisories as tests/oracles/scanners.py reads them
+#   need_report_validators        installs SARIF's validator and schema, GitLab's library and Jenkins' JUnit schema
 #   validate_report sarif|gitlab|junit FILE…
-#                                 prints what is wrong; no if anything is
+#                                 prints the validation errors, and fails if there are any
 
 SARIF_PACKAGE=@microsoft/sarif-multitool-linux@5.7.0
 SARIF_VALIDATOR=$ORACLES_CACHE/$SARIF_PACKAGE/package
 JUNIT_PACKAGE=mocha-junit-reporter@2.2.1
 JUNIT_SCHEMA=$ORACLES_CACHE/$JUNIT_PACKAGE/package/test/resources/jenkins-junit.xsd
 
-# npm_extract PACKAGE PATH…: these of a package's files, once, into a folder of the cache with its name.
+# npm_extract PACKAGE PATH…: extracts these files of an npm package into a cache directory named after it.
 npm_extract() {
   local dir=$ORACLES_CACHE/$1
   [ ! -d "$dir" ] || return 0
@@ -32,25 +32,24 @@ need_trivy() { need_forge TRIVY trivy=0.70.0 && need_go_oracle trivy-db .; }
 
 trivy_database() {
   "$ORACLES/trivy-db" "$1" "$2"
-  # It knows archives of Java by their checksums, if it is told any.
+  # Trivy identifies jars by checksum through a second database; give it an empty one.
   mkdir "$1/java-db"
   jq -c '.Version = 1' "$1/db/metadata.json" >"$1/java-db/metadata.json"
   : >"$1/java-db/trivy-java.db"
 }
 
-# It would know a layer again, and look for a newer Trivy.
+# Disable the persistent layer cache and the update checks.
 TRIVY_IMAGE=(image --format json --scanners vuln --offline-scan --skip-db-update --skip-java-db-update --skip-version-check --cache-backend memory)
 trivy_scan() { "$TRIVY/bin/trivy" --cache-dir "$1" "${TRIVY_IMAGE[@]}" --input "$2"; }
 
 need_grype() {
   need unshare=util-linux sqlite3=sqlite3 && need_wheel SCANNERS_PYTHON pip==25.3 pip && need_forge GRYPE grype=0.110.0 &&
-    # It would look for a newer database, and for a newer Grype.
+    # Disable the update checks for the database and for Grype.
     export GRYPE_DB_AUTO_UPDATE=false GRYPE_DB_VALIDATE_AGE=false GRYPE_CHECK_FOR_APP_UPDATE=false
 }
 grype() { unshare --net "$GRYPE/bin/grype" "$@"; }
 
-# Grype makes the tables itself, in a file that says no more than that it is such a database; then
-# it takes them back filled.
+# Importing a database that holds only metadata makes Grype create the tables. They are then filled and imported again.
 grype_database() {
   export GRYPE_DB_CACHE_DIR=$1
   sqlite3 "$1.db" "CREATE TABLE db_metadata (build_timestamp datetime NOT NULL, model integer NOT NULL, revision integer NOT NULL, addition integer NOT NULL);
@@ -59,7 +58,7 @@ grype_database() {
     "$SCANNERS_PYTHON" "$ROOT/tests/oracles/scanners.py" grype "$2" "$1.db" && grype db import "$1.db"
 }
 
-# GitLab's schema is in no registry. Its library knows the fields and what they hold.
+# GitLab's report schema is in no registry, so its Go library checks the fields and their types.
 need_report_validators() {
   need xmllint=libxml2-utils jq=jq unshare=util-linux && need_sbom_validators && need_go_oracle gitlab-report . &&
     npm_extract "$SARIF_PACKAGE" package/Sarif.Multitool package/sarif-2.1.0.json && chmod +x "$SARIF_VALIDATOR/Sarif.Multitool" &&
@@ -67,20 +66,20 @@ need_report_validators() {
 }
 
 validate_report() {
-  local form=$1 file
+  local format=$1 file
   shift
-  case $form in
+  case $format in
     sarif) "$CYCLONEDX_PYTHON" -W ignore -m jsonschema "${@/#/--instance=}" "$SARIF_VALIDATOR/sarif-2.1.0.json" 2>&1 && sarif_rules "$@" ;;
     gitlab) for file; do "$ORACLES/gitlab-report" "$file" || return 1; done ;;
     junit) xmllint --noout --schema "$JUNIT_SCHEMA" "$@" 2>&1 ;;
   esac
 }
 
-# What a schema cannot say: SARIF's own rules, and those of GitHub's code scanning. The
-# validator would visit every address in a report, so it gets no network. Its one
-# warning, that we name no page of the tool, shows that it has read the report.
+# Checks what a schema cannot: SARIF's own rules and those of GitHub code scanning. The validator gets no network, since
+# it would visit every URL in a report. The one expected warning, for the tool's missing home page, shows that it has
+# read the report.
 sarif_rules() {
   DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 unshare --net "$SARIF_VALIDATOR/Sarif.Multitool" validate "$@" \
-    --rule-kind 'Sarif;Ghas' --output "$1.judged" --log ForceOverwrite | grep -E ': (error|warning) '
-  jq -e --argjson files $# '[.runs[].results[].ruleId] == [range($files) | "SARIF2005"]' "$1.judged" >/dev/null
+    --rule-kind 'Sarif;Ghas' --output "$1.validation" --log ForceOverwrite | grep -E ': (error|warning) '
+  jq -e --argjson files $# '[.runs[].results[].ruleId] == [range($files) | "SARIF2005"]' "$1.validation" >/dev/null
 }

@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# A real Airflow on loopback, with SQLite: API server, scheduler, processor of DAG files.
+# A real Airflow on loopback, with SQLite: API server, scheduler and DAG processor.
 #
-#   need_airflow          installs it, once, into the cache; AIRFLOW is its folder of programs
-#   airflow_home DIR      what its programs need to know; AIRFLOW_URL is where its API will be
-#   airflow_up DIR        starts it; DAG files go into DIR/dags, a token is in DIR/token
-#   airflow_kill DIR WHAT kill -9 of api-server, scheduler or dag-processor, and of what it started
-#   airflow_start DIR WHAT…
-#   airflow_down DIR      ends all of them; the folder stays
+#   need_airflow                  installs it into the cache; AIRFLOW is its bin directory
+#   airflow_home DIR              exports its configuration; AIRFLOW_URL is the URL of its API
+#   airflow_up DIR                starts it; DAG files go into DIR/dags, and DIR/token holds an API token
+#   airflow_kill DIR COMPONENT…   kill -9 of api-server, scheduler or dag-processor, with their children
+#   airflow_start DIR COMPONENT…  starts these components
+#   airflow_down DIR              stops all components; the directory stays
 
 AIRFLOW_WHEEL=apache-airflow==3.3.2
 
@@ -15,7 +15,7 @@ need_airflow() {
   AIRFLOW=$venv/bin
   [ ! -e "$venv/airflow.db" ] || return 0
   say "installing $AIRFLOW_WHEEL from PyPI into $venv (some hundred megabytes)"
-  # Each home begins with a copy of this database: making it takes as long as all else.
+  # Each test copies this database, since migrating one takes as long as the rest of the startup.
   { install_wheels "$venv" "$AIRFLOW_WHEEL" &&
     AIRFLOW_HOME=$venv/home "$AIRFLOW/airflow" db migrate >/dev/null && mv "$venv/home/airflow.db" "$venv"; } >&2 || {
     say "Airflow could not be installed"
@@ -37,7 +37,7 @@ airflow_home() {
   export AIRFLOW__SCHEDULER__SCHEDULER_HEARTBEAT_SEC=1 AIRFLOW__LOGGING__LOGGING_LEVEL=WARNING
   export AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_USERS=ops:admin AIRFLOW__CORE__SIMPLE_AUTH_MANAGER_PASSWORDS_FILE=$1/passwords
   echo '{"ops": "password-of-the-tests"}' >"$1/passwords"
-  # Each of its programs would make one of its own, if they began together.
+  # Components that start together would each generate a different secret.
   AIRFLOW__API_AUTH__JWT_SECRET=$(head -c 48 /dev/urandom | base64 -w 0)
   export AIRFLOW__API_AUTH__JWT_SECRET
 }
@@ -54,11 +54,11 @@ airflow_serve() {
 }
 
 airflow_start() {
-  local dir=$1 what
+  local dir=$1 component
   shift
-  for what in "$@"; do
-    setsid "$AIRFLOW/airflow" "$what" >>"$dir/$what.log" 2>&1 </dev/null &
-    echo $! >"$dir/$what.pid"
+  for component in "$@"; do
+    setsid "$AIRFLOW/airflow" "$component" >>"$dir/$component.log" 2>&1 </dev/null &
+    echo $! >"$dir/$component.pid"
   done
 }
 
@@ -67,25 +67,25 @@ airflow_token() {
     -d '{"username":"ops","password":"password-of-the-tests"}' | jq -er .access_token >"$1/token.new" && mv "$1/token.new" "$1/token"
 }
 
-# airflow_api PATH [CURL ARGUMENT…]: what the REST API answers.
+# airflow_api PATH [CURL ARGUMENT…]: prints the response of the REST API.
 airflow_api() {
   curl -sf --max-time 20 -H "authorization: Bearer $(cat "$AIRFLOW_HOME/token")" -H 'content-type: application/json' "$AIRFLOW_URL/api/v2/$1" "${@:2}"
 }
 
-# airflow_has DAG…: it has read their files.
+# airflow_has DAG…: whether Airflow has loaded these DAGs.
 airflow_has() {
   local dag
   for dag; do airflow_api "dags/$dag" >/dev/null || return 1; done
 }
 
 airflow_kill() {
-  local dir=$1 what pid
+  local dir=$1 component pid
   shift
-  for what in "$@"; do
-    pid=$(cat "$dir/$what.pid")
-    # Each leads a process group of its own; the shell would announce its child's death.
+  for component in "$@"; do
+    pid=$(cat "$dir/$component.pid")
+    # Each component leads its own process group. The redirection hides the shell's "Killed" message.
     { kill -KILL -- "-$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
-    rm -f "$dir/$what.pid"
+    rm -f "$dir/$component.pid"
   done
 }
 

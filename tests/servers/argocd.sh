@@ -1,18 +1,17 @@
 # shellcheck shell=bash
-# Argo CD (oracles.sh is needed):
+# A real Argo CD (requires oracles.sh):
 #
-#   need_argocd_crds    the definitions of its objects are in $ARGOCD_CRDS; takes seconds
-#   need_argocd         all of it as one program, built once: ten minutes, 2.4 GB of memory
-#   argocd_up DIR PORT  its server at PORT, without logins, beside its other parts, for the cluster of $KUBECONFIG
+#   need_argocd_crds    fetches its CRDs into $ARGOCD_CRDS; takes seconds
+#   need_argocd         builds its single binary, once: ten minutes, 2.4 GB of memory
+#   argocd_up DIR PORT  starts its components for the cluster of $KUBECONFIG; the API is on PORT, without authentication
 #   argocd_down DIR
 #
-# It is no program that `go install` would take: its go.mod replaces gitops-engine by a
-# folder that the module leaves out.
+# `go install` cannot build it: its go.mod replaces gitops-engine with a directory that the module omits.
 
 ARGOCD_VERSION=3.6.6
 ARGOCD=$ORACLES_CACHE/argocd-$ARGOCD_VERSION
 ARGOCD_CRDS=$ARGOCD/manifests/crds
-# The toolchain that its go.mod asks for.
+# The toolchain that its go.mod requires.
 ARGOCD_GO=go1.27.3
 
 need_argocd_crds() {
@@ -50,15 +49,15 @@ build_argocd() (
   argocd_remove_modules && rm -rf "$work"
 )
 
-# argocd_module PATH: where its source is.
+# argocd_module PATH: downloads the Go module and prints its source directory.
 argocd_module() (
   cd / && GOMODCACHE=$ARGOCD/modules GOTOOLCHAIN=$ARGOCD_GO GOFLAGS="" "$GO" mod download -json "$1@v$ARGOCD_VERSION" | jq -er .Dir
 )
 
-# Some gigabytes that only another version would want; Go makes them read-only.
+# The modules take gigabytes and are needed only to build another version. Go makes them read-only.
 argocd_remove_modules() { chmod -R u+w "$ARGOCD/modules" && rm -rf "$ARGOCD/modules"; }
 
-# (The context has to name the namespace; the name of the program decides what it is.)
+# The kubeconfig context must name the namespace. The binary selects its component by the name it is called with.
 argocd_up() {
   local dir=$1 port=$2 name file
   need redis-server=redis-server git=git && mkdir -p "$dir"/{bin,tls,ssh,gpg/source,cmp,tmp} && install -d -m 700 "$dir/gpg/keys" || return 1
@@ -87,6 +86,6 @@ argocd_run() {
 
 argocd_down() {
   local file
-  # The server ends only when its streams are closed.
+  # SIGKILL, because the server waits for its streams to close before it exits.
   for file in "$1"/*.pid; do [ ! -e "$file" ] || kill -KILL "$(cat "$file")" 2>/dev/null || true; done
 }

@@ -1,21 +1,17 @@
 # shellcheck shell=bash
-# A real control plane on loopback: etcd, kube-apiserver and
-# kube-controller-manager with the certificates kubeadm makes. It takes four
-# ports from PORT on (API, etcd client, etcd peer, controller manager) and
-# keeps everything in a folder:
+# A real control plane on loopback: etcd, kube-apiserver and kube-controller-manager, with certificates from kubeadm. It
+# uses four ports from PORT on (API, etcd client, etcd peer, controller manager) and keeps its state in one directory:
 #
 #   pki/ admin.conf super-admin.conf   as kubeadm lays them out
-#   kubeadm.yaml                       what it was asked for
-#   NAME.log NAME.pid                  of the three
+#   kubeadm.yaml                       the kubeadm configuration
+#   NAME.log NAME.pid                  for each of the three processes
 #
-# CONTROL_PLANE_SANS (a list of names and addresses) goes into the API server's
-# certificate, CONTROL_PLANE_MANAGER_FLAGS (an array) to the controller manager.
-# With CONTROL_PLANE_ETCD (URLs of members that run) it starts no etcd of its own;
-# their certificates are in the folder CONTROL_PLANE_ETCD_PKI, as etcd.sh makes them.
+# CONTROL_PLANE_SANS (a list of names and addresses) goes into the API server's certificate, and
+# CONTROL_PLANE_MANAGER_FLAGS (an array) to the controller manager. CONTROL_PLANE_ETCD (URLs of running members) selects
+# an external etcd, whose certificates are in CONTROL_PLANE_ETCD_PKI as etcd.sh creates them.
 #
-# It serves what `kubeadm init` leaves behind without a kubelet: kubeadm-config,
-# kubeadm-certs (its key in certificate-key), a bootstrap token (in token), and
-# cluster-info with signatures.
+# It serves the objects that `kubeadm init` creates without a kubelet: kubeadm-config, kubeadm-certs (its key is in the
+# file certificate-key), a bootstrap token (in the file token), and a signed cluster-info.
 
 uses kubernetes
 
@@ -40,7 +36,7 @@ control_plane_up() {
   wait_for 30 control_plane_signed "$dir" "$port" || control_plane_failed "$dir" kube-controller-manager || return 1
 }
 
-# control_plane_down DIR: ends its processes; the folder stays.
+# control_plane_down DIR: stops its processes; the directory stays.
 control_plane_down() {
   local file
   for file in "$1"/{kube-controller-manager,kube-apiserver*,etcd}.pid; do
@@ -49,7 +45,7 @@ control_plane_down() {
   done
 }
 
-# control_plane_kill DIR NAME…: kill -9 of these; an API server that is asked to end waits for whoever watches.
+# control_plane_kill DIR NAME…: kill -9 of these processes. After SIGTERM an API server waits for open watches.
 control_plane_kill() {
   local name pid
   for name in "${@:2}"; do
@@ -65,7 +61,7 @@ end_pid() {
   wait_for 10 pid_gone "$1" || kill -KILL "$1" 2>/dev/null || true
 }
 
-# A zombie that nobody has waited for is gone as well, once all its threads are: the last one holds its ports.
+# An unreaped zombie counts as gone once all its threads have exited: the last thread holds its ports.
 pid_gone() { ! grep -qE '^State:\s+[^Z]' "/proc/$1"/task/*/status 2>/dev/null; }
 
 control_plane_failed() {
@@ -81,8 +77,8 @@ control_plane_signed() {
     jq -e '.data | keys | any(startswith("jws-kubeconfig-"))'
 }
 
-# Certificates and kubeconfigs. kubeadm refuses a loopback address to advertise;
-# nobody is told of this one.
+# Creates certificates and kubeconfigs. kubeadm refuses to advertise a loopback address; no client uses the one given
+# here.
 control_plane_files() {
   local dir=$1 port=$2 name
   cat >"$dir/kubeadm.yaml" <<EOF
@@ -112,7 +108,7 @@ EOF
 control_plane_run() {
   local dir=$1 name=$2
   shift 2
-  # Process 1 gets it, so that nobody has to wait for it.
+  # Detach it, so that process 1 reaps it and the caller need not wait.
   setsid -f bash -c 'echo $$ >"$1"; shift; exec "$@"' - "$dir/$name.pid" "$@" >>"$dir/$name.log" 2>&1 </dev/null
 }
 
@@ -126,8 +122,8 @@ control_plane_etcd() {
     --peer-cert-file "$pki/etcd/peer.crt" --peer-key-file "$pki/etcd/peer.key" --peer-client-cert-auth --peer-trusted-ca-file "$pki/etcd/ca.crt"
 }
 
-# control_plane_api DIR PORT [NAME ADDRESS PORT]: with the options of kubeadm's
-# manifest; another one beside the first if it has a name and a place of its own.
+# control_plane_api DIR PORT [NAME ADDRESS PORT]: starts an API server with the flags of kubeadm's manifest. The
+# optional arguments start an additional one.
 control_plane_api() {
   local dir=$1 pki=$1/pki name=${3:-kube-apiserver} address=${4:-127.0.0.1} port=${5:-$2}
   local etcd=${CONTROL_PLANE_ETCD:-https://127.0.0.1:$(($2 + 1))} ca=$pki/etcd/ca.crt client=$pki/apiserver-etcd-client
@@ -155,17 +151,17 @@ control_plane_manager() {
     "${CONTROL_PLANE_MANAGER_FLAGS[@]}"
 }
 
-# What kubeadm init puts into the API once it serves; its secrets go to files.
+# Creates the API objects of `kubeadm init`, and writes the token and the certificate key to files.
 control_plane_publish() {
   local dir=$1 phase
-  local said=$dir/.said
+  local output=$dir/.output
   for phase in "upload-config all" "bootstrap-token" "upload-certs --upload-certs"; do
     # shellcheck disable=SC2086 # words of a command line
-    (umask 077 && "$KUBERNETES/bin/kubeadm" init phase $phase --config "$dir/kubeadm.yaml" --kubeconfig "$dir/super-admin.conf" >>"$said") || return 1
+    (umask 077 && "$KUBERNETES/bin/kubeadm" init phase $phase --config "$dir/kubeadm.yaml" --kubeconfig "$dir/super-admin.conf" >>"$output") || return 1
   done
   # kubeadm init does this when it first uses admin.conf.
   "$KUBERNETES/bin/kubectl" --kubeconfig "$dir/super-admin.conf" create clusterrolebinding kubeadm:cluster-admins \
     --clusterrole=cluster-admin --group=kubeadm:cluster-admins || return 1
-  (umask 077 && grep -oE '[a-z0-9]{6}\.[a-z0-9]{16}' "$said" | head -1 >"$dir/token" && grep -xE '[0-9a-f]{64}' "$said" >"$dir/certificate-key")
-  rm -f "$said"
+  (umask 077 && grep -oE '[a-z0-9]{6}\.[a-z0-9]{16}' "$output" | head -1 >"$dir/token" && grep -xE '[0-9a-f]{64}' "$output" >"$dir/certificate-key")
+  rm -f "$output"
 }

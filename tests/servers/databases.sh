@@ -1,17 +1,16 @@
 # shellcheck shell=bash
-# Real PostgreSQL and MariaDB on loopback, as their own users, with TLS by an
-# authority of their own:
+# Real PostgreSQL and MariaDB servers on loopback, each under its own system user and with TLS from its own CA:
 #
-#   postgres_up DIR [SETTING=VALUE…]    starts one in an absolute DIR; DIR/port has its port
-#   postgres_do DIR [PSQL ARGUMENT…]    psql as its superuser
+#   postgres_up DIR [SETTING=VALUE…]    starts one in an absolute DIR; DIR/port holds its port
+#   postgres_do DIR [PSQL ARGUMENT…]    runs psql as the superuser
 #   postgres_start DIR, postgres_stop DIR, postgres_down DIR
-#   mariadb_up DIR [FLAG…]              likewise
+#   mariadb_up DIR [FLAG…]              the same for MariaDB
 #   mariadb_do DIR [MARIADB ARGUMENT…]
 #   mariadb_start DIR, mariadb_stop DIR, mariadb_down DIR
-#   need_mysql, mysql_up DIR            MySQL itself
+#   need_mysql, mysql_up DIR            the same for MySQL
 #
-# In the folder: tls/ca.crt, port, log, and the data. Over TCP the user `app`
-# has the password `app-secret` and needs it; `postgres` and `root` need none.
+# The directory holds tls/ca.crt, port, log and the data. Over TCP the user `app` needs the password `app-secret`;
+# `postgres` and `root` need none.
 
 need_postgres() {
   need openssl=openssl jq=jq psql=postgresql-client || return 1
@@ -27,14 +26,14 @@ postgres_bin() {
   [ -n "$found" ] && dirname "$found"
 }
 
-# As a user of the system, if we may choose.
+# as_user USER COMMAND…: runs the command as that system user if the caller is root, otherwise as the caller.
 as_user() {
   local user=$1
   shift
   if [ "$(id -u)" = 0 ]; then (cd / && exec runuser -u "$user" -- "$@"); else "$@"; fi
 }
 
-# database_dir DIR USER: a folder of this user, with a certificate of 127.0.0.1.
+# database_dir DIR USER: creates a directory owned by the user, with a certificate for 127.0.0.1 and a port file.
 database_dir() {
   local dir=$1 user=$2 tls=$1/tls
   mkdir -p "$tls"
@@ -115,7 +114,7 @@ mariadb_do() { mariadb --no-defaults --socket="$(realpath "$1")/s.sock" -u root 
 
 need_mysql() { need_forge MYSQL mysql-server=8.4.2; }
 
-# It is stopped and spoken with as MariaDB is. The cache is its user's alone, so it runs as that one.
+# The mariadb_ functions stop and query this server too. It runs as the current user, since no other can read the cache.
 mysql_up() {
   local dir=$1 mysqld=("$MYSQL/bin/mysqld" --no-defaults --datadir="$1/data" --user="$(id -un)")
   mkdir -p "$dir"

@@ -1,16 +1,16 @@
 # shellcheck shell=bash
-# A real Elasticsearch on loopback, from Maven Central (databases.sh is needed):
+# A real Elasticsearch on loopback, from Maven Central (requires databases.sh):
 #
-#   need_elasticsearch              its archive, once, into the cache
-#   elastic_up DIR [SETTING…]       starts one; then ELASTIC is its URL
-#   elastic_shared DIR              the runner's shared server, empty, or else one of its own (`Shares: elastic`)
-#   elastic_start DIR               the same one again, behind the same port
+#   need_elasticsearch              installs it into the cache
+#   elastic_up DIR [SETTING…]       starts one; sets ELASTIC to its URL
+#   elastic_shared DIR              uses the runner's empty shared server (`Shares: elastic`), or else starts one
+#   elastic_start DIR               restarts it on the same port
 #   elastic_kill DIR                kill -9; its data stays
-#   elastic_do METHOD PATH [JSON]   asks it
+#   elastic_do METHOD PATH [JSON]   sends a request
 #   elastic_down DIR
 #
-# The archive is made for tests, and is a whole server but for data streams and
-# lifecycles; `GET /` has no handler in it.
+# This is the integration test distribution: a complete server except for data streams and lifecycles. It has no handler
+# for `GET /`.
 
 ELASTIC_VERSION=8.19.21
 ELASTIC_HOME=$ORACLES_CACHE/elasticsearch-$ELASTIC_VERSION
@@ -34,7 +34,8 @@ elastic_install() {
   } >&2 && elastic_users "$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION" >&2 && touch "$ELASTIC_HOME/complete"
 }
 
-# Two who have the same password. Its program takes a while, so that is done once.
+# Creates the users `admin` and `ship` with the same password. elasticsearch-users is slow, so this runs once, at
+# installation.
 elastic_users() {
   chmod +x "$1"/bin/*
   ES_PATH_CONF=$1/config ES_JAVA_HOME=$(elastic_java) bash "$1/bin/elasticsearch-users" useradd admin -p elastic-secret -r superuser || return 1
@@ -44,14 +45,14 @@ elastic_users() {
 
 elastic_java() { dirname "$(dirname "$(readlink -f "$(command -v java)")")"; }
 
-# elastic_up DIR [SETTING…]: with TLS by DIR/elastic/tls/ca.crt; the users `admin`, who may do all, and `ship`, who may
-# write to logs-* alone, have the password elastic-secret.
+# elastic_up DIR [SETTING…]: the CA is DIR/elastic/tls/ca.crt. The superuser `admin` and the user `ship`, who may write
+# only to logs-*, have the password elastic-secret.
 elastic_up() {
   local dir=$1/elastic settings=$1/elastic/config/elasticsearch.yml setting
   database_dir "$dir" "$ELASTIC_USER"
   mkdir "$dir"/{data,logs,tmp}
   cp -r "$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION/config" "$dir/config"
-  # Links take no time; to another disk there are none.
+  # Hard links are fast, but do not work across file systems.
   cp -rl "$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION" "$dir/home" 2>/dev/null ||
     cp -rf "$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION/." "$dir/home"
   cp "$dir"/tls/server.{crt,key} "$dir/config/"
@@ -63,7 +64,7 @@ elastic_up() {
     for setting in "${@:2}"; do echo "$setting"; done
   } >"$settings"
   printf 'shipper:\n  indices:\n    - names: ["logs-*"]\n      privileges: [create_doc, auto_configure]\n' >>"$dir/config/roles.yml"
-  # A small one, and quick to be there.
+  # Use a small JVM that starts quickly.
   sed -i '/UseG1GC\|G1HeapRegion\|G1Reserve\|InitiatingHeap\|^-Xlog\|:gc/d' "$dir/config/jvm.options"
   chown -R "$ELASTIC_USER" "$dir"/{config,data,logs,tmp}
   ELASTIC=https://127.0.0.1:$(cat "$dir/port")
@@ -113,7 +114,7 @@ elastic_do() {
     ${3:+-H 'content-type: application/json' --data "$3"}
 }
 
-# The server itself is a child of the one that was started.
+# The server is a child of the launcher process.
 elastic_kill() {
   local pid
   pid=$(cat "$1/elastic/pid")

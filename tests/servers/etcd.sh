@@ -1,19 +1,20 @@
 # shellcheck shell=bash
 # A real etcd cluster on loopback, every member with mutual TLS:
 #
-#   etcd_up DIR PORT COUNT [FLAG…]   members m1, m2, … on PORT, PORT+10, …
-#   etcd_ctl DIR COMMAND…            etcdctl with the client's certificate
+#   etcd_up DIR PORT COUNT [FLAG…]   starts members m1, m2, … on PORT+10, PORT+20, …
+#   etcd_ctl DIR COMMAND…            runs etcdctl with the client certificate
 #   etcd_kill DIR NAME…              kill -9
-#   etcd_start DIR NAME [FLAG…]      again, or for the first time
-#   etcd_leaderless DIR NAME         this member has noticed that nobody leads
-#   etcd_down DIR                    ends all of them; the folder stays
+#   etcd_start DIR NAME [FLAG…]      starts or restarts a member
+#   etcd_leaderless DIR NAME         whether this member reports that there is no leader
+#   etcd_down DIR                    stops all members; the directory stays
 #
-# In the folder: pki/{ca.crt,client.crt,client.key,…}, endpoints, and of each
-# member NAME.env, NAME.log, NAME.pid and its data.
+# The directory holds pki/{ca.crt,client.crt,client.key,…}, endpoints, and for each member NAME.env, NAME.log, NAME.pid
+# and its data.
 
 etcd_install() { need etcd=etcd-server etcdctl=etcd-client openssl=openssl jq=jq curl=curl; }
 
-# A CA, and one certificate for servers and clients alike, as kubeadm's peers have.
+# Creates a CA, a client certificate, and a server certificate that is also valid for clients, like kubeadm's peer
+# certificates.
 etcd_pki() {
   local dir=$1/pki
   mkdir -p "$dir"
@@ -31,7 +32,7 @@ etcd_certificate() {
     -extfile <(printf 'basicConstraints=critical,CA:FALSE\n%s\n' "$3") -out "$1/$2.crt" 2>/dev/null
 }
 
-# etcd_configure DIR NAME CLIENT_URL PEER_URL: what its process is started with.
+# etcd_configure DIR NAME CLIENT_URL PEER_URL: writes the member's environment file.
 etcd_configure() {
   local pki=$1/pki
   cat >"$1/$2.env" <<END
@@ -58,7 +59,7 @@ etcd_peer_url() { sed -n 's/^ETCD_LISTEN_PEER_URLS=//p' "$1/$2.env"; }
 etcd_start() {
   local dir=$1 name=$2
   shift 2
-  # shellcheck disable=SC2046  # one word a setting
+  # shellcheck disable=SC2046  # one word per setting
   env $(cat "$dir/$name.env") etcd "$@" >>"$dir/$name.log" 2>&1 </dev/null &
   echo $! >"$dir/$name.pid"
 }
@@ -75,7 +76,7 @@ etcd_up() {
   etcd_bootstrap "$dir" "$count" "$(IFS=,; echo "${urls[*]}")" "$@"
 }
 
-# etcd_bootstrap DIR COUNT INITIAL_CLUSTER [FLAG…]: the described members, for the first time.
+# etcd_bootstrap DIR COUNT INITIAL_CLUSTER [FLAG…]: starts the configured members as a new cluster.
 etcd_bootstrap() {
   local dir=$1 count=$2 initial=$3 n
   shift 3
@@ -102,7 +103,7 @@ etcd_kill() {
   shift
   for name in "$@"; do
     pid=$(cat "$dir/$name.pid")
-    # The shell would announce the death of its child.
+    # The redirection hides the shell's "Killed" message.
     { kill -KILL "$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
     rm -f "$dir/$name.pid"
   done
@@ -120,7 +121,7 @@ etcd_down() {
   done
 }
 
-# etcd_fill DIR FROM TO: keys of 1 MB each that do not compress.
+# etcd_fill DIR FROM TO: writes keys with 1 MB of incompressible data each.
 etcd_fill() {
   local n
   for n in $(seq "$2" "$3"); do

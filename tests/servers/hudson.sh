@@ -1,17 +1,17 @@
 # shellcheck shell=bash
-# A real Hudson on loopback, from which Jenkins was forked: its jobs, its builds and their logs answer alike
-# (oracles.sh is needed).
+# A real Hudson on loopback (requires oracles.sh). Jenkins was forked from it, and has the same API for jobs, builds and
+# logs.
 #
-#   need_hudson                it and its Java, once, into the cache
-#   hudson_up DIR              starts one; then HUDSON is its URL, which DIR/hudson/url has as well
-#   hudson_job NAME SCRIPT…    a job with the text parameters RUN and WHO that runs these lines
+#   need_hudson                installs it and its Java into the cache
+#   hudson_up DIR              starts one; its URL is in HUDSON and in DIR/hudson/url
+#   hudson_job NAME SCRIPT…    creates a job that runs these lines, with the string parameters RUN and WHO
 #   hudson_down DIR
 
 HUDSON_VERSION=3.3.2
 HUDSON_HOME_DIR=$ORACLES_CACHE/hudson-$HUDSON_VERSION
 
 need_hudson() {
-  # The last Java it knows.
+  # The newest Java that Hudson supports.
   need_forge HUDSON_JAVA openjdk=8.0.472 || return 1
   [ ! -e "$HUDSON_HOME_DIR/complete" ] || return 0
   { need mvn=maven curl=curl && hudson_install; } || {
@@ -34,7 +34,7 @@ hudson_up() {
   mkdir -p "$1/hudson/tmp"
   HUDSON=http://127.0.0.1:$port
   echo "$HUDSON" >"$1/hudson/url"
-  # It would look for others of its kind, and ask people to set it up.
+  # Disable the discovery of other instances and the setup wizard.
   HUDSON_HOME=$1/hudson HOME=$1/hudson "$HUDSON_JAVA/bin/java" -DskipInitSetup=true -Dhudson.udp=0 -Dhudson.DNSMultiCast.disabled=true \
     -Djava.io.tmpdir="$1/hudson/tmp" -Xmx512m -XX:TieredStopAtLevel=1 -jar "$HUDSON_HOME_DIR/hudson-war-$HUDSON_VERSION.war" \
     --httpPort="$port" --httpListenAddress=127.0.0.1 >"$1/hudson/log" 2>&1 </dev/null &

@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# Machines with IPMI on loopback: a real simulator, and a controller that misbehaves.
+# IPMI controllers on loopback: OpenIPMI's simulator, and a stand-in that injects faults.
 #
-#   ipmi_up DIR [TEMPERATURES]    ipmi_sim (OpenIPMI), with so many more sensors; $IPMI is its address
-#   ipmi_faulty_up DIR [FAULT…]      tests/oracles/ipmi_controller.py, which names the faults; $FAULTY_IPMI is its
-#                                 address, DIR/sessions how many sessions are open there
-#   ipmi_tool ADDRESS WORD…       ipmitool, as its user `monitor`; CIPHER is the suite, 3 if none is named
-#   ipmi_port                     a port for datagrams that nobody has
-#   ipmi_down DIR                 ends what was started there
+#   ipmi_up DIR [TEMPERATURES]    starts ipmi_sim with that many extra sensors; $IPMI is its address
+#   ipmi_faulty_up DIR [FAULT…]   starts tests/oracles/ipmi_controller.py, which lists the faults; $FAULTY_IPMI
+#                                 is its address, and DIR/sessions holds the number of open sessions
+#   ipmi_tool ADDRESS ARG…        runs ipmitool as the user `monitor`; CIPHER is the cipher suite [default: 3]
+#   ipmi_port                     prints an unused UDP port
+#   ipmi_down DIR                 stops all controllers started in DIR
 
 ipmi_port() { python3 -c 'import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 
@@ -25,11 +25,11 @@ ipmi_faulty_up() {
   local port
   port=$(ipmi_port)
   FAULTY_IPMI=127.0.0.1:$port
-  # Those before it may still count.
+  # Earlier controllers may still write their counts, so each has its own file.
   ln -sfn "sessions-$port" "$1/sessions"
-  python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/odd.log" 2>&1 </dev/null &
+  python3 "$ROOT/tests/oracles/ipmi_controller.py" "$port" "$1/sessions-$port" "${@:2}" >"$1/faulty.log" 2>&1 </dev/null &
   echo $! >"$1/ipmi-$!.pid"
-  wait_for 60 test -s "$1/sessions" || die 3 "the controller does not start: $(tail -5 "$1/odd.log")"
+  wait_for 60 test -s "$1/sessions" || die 3 "the controller does not start: $(tail -5 "$1/faulty.log")"
 }
 
 ipmi_tool() {

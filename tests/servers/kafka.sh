@@ -1,25 +1,23 @@
 # shellcheck shell=bash
 # Real Apache Kafka brokers on loopback (KRaft, plain jars from Maven Central):
 #
-#   need_kafka                 jars, Java and kcat, once, into the cache
-#   kafka_up DIR [COUNT]       one broker or three; then KAFKA is host:port,…
-#   kafka_shared DIR           the runner's shared broker, empty, or else one of its own (`Shares: kafka`)
-#   kafka_kill DIR N           kill -9 of broker N, its data stays
-#   kafka_start DIR N          again
-#   kafka_ready [COUNT]        that many brokers answer
-#   kafka_tool CLASS ARG…      one of Kafka's own: TopicCommand, consumer.group.ConsumerGroupCommand, …
+#   need_kafka                 installs the jars into the cache, and Java and kcat
+#   kafka_up DIR [COUNT]       starts one broker or three; sets KAFKA to host:port,…
+#   kafka_shared DIR           uses the runner's empty shared broker (`Shares: kafka`), or else starts one
+#   kafka_kill DIR N           kill -9 of broker N; its data stays
+#   kafka_start DIR N          restarts broker N
+#   kafka_ready [COUNT]        whether that many brokers are up
+#   kafka_tool CLASS ARG…      runs one of Kafka's tools: TopicCommand, consumer.group.ConsumerGroupCommand, …
 #   kafka_topic NAME PARTITIONS
-#   kafka_coordinator          the broker that leads the groups' offsets
-#   kafka_down DIR             ends all of them; the folder stays
+#   kafka_coordinator          prints the ID of the group coordinator
+#   kafka_down DIR             stops all brokers; the directory stays
 #
-# In the folder, of each broker: N.properties, N.log, N.pid and its data in N.
-# KAFKA_OPTIONS adds lines to the properties of brokers that are yet to be made,
-# KAFKA_LISTENERS listeners to those of one broker, each NAME:PROTOCOL:PORT.
-# All clusters have the same ID, unless KAFKA_CLUSTER_ID gives another of 22 characters.
+# The directory holds N.properties, N.log, N.pid and the data directory N of each broker. KAFKA_OPTIONS adds lines to
+# the properties of new brokers. KAFKA_LISTENERS adds listeners to a single broker, each as NAME:PROTOCOL:PORT. All
+# clusters have the same ID, unless KAFKA_CLUSTER_ID gives another of 22 characters.
 #
-# Left as they ship: unclean leader election is off, so three brokers with
-# min.insync.replicas=2 lose nothing to a kill -9. One broker flushes to the
-# page cache, which outlives its process but not its machine.
+# Unclean leader election is off by default, so three brokers with min.insync.replicas=2 lose nothing to a kill -9. A
+# single broker writes to the page cache, which survives a crash of the process but not of the machine.
 
 KAFKA_VERSION=4.4.0
 KAFKA_JARS=$ORACLES_CACHE/kafka-$KAFKA_VERSION
@@ -35,8 +33,7 @@ need_kafka() {
   [ -e "$KAFKA_CLASSES" ] || kafka_classes
 }
 
-# A broker that has lived once leaves its classes as the machine needs them: all others
-# are there in half the time.
+# Runs a broker once to create a class data sharing archive, which halves the startup time of later brokers.
 kafka_classes() {
   local dir KAFKA java=("${KAFKA_JAVA[@]/-XX:SharedArchiveFile=*/-XX:ArchiveClassesAtExit=$KAFKA_CLASSES.new}")
   local KAFKA_JAVA=("${java[@]}")
@@ -46,7 +43,7 @@ kafka_classes() {
   [ -e "$KAFKA_CLASSES" ]
 }
 
-# kafka_2.13 comes without a binding for its log, and without one it is mute.
+# kafka_2.13 includes no SLF4J binding, and logs nothing without one.
 kafka_install() {
   say "fetching Kafka $KAFKA_VERSION from Maven Central into $KAFKA_JARS"
   rm -rf "$KAFKA_JARS" && mkdir -p "$KAFKA_JARS" || return 1
@@ -62,45 +59,45 @@ kafka_install() {
 </project>
 END
   mvn -q -B -f "$KAFKA_JARS/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$KAFKA_JARS/libs" >&2 || return 1
-  # Formatting takes as long as starting does; all brokers are made from this one.
+  # Formatting takes as long as starting, so all brokers copy this formatted directory.
   kafka_properties "$KAFKA_JARS" formatted 1 1=127.0.0.1:1 127.0.0.1:2
   "${KAFKA_JAVA[@]}" kafka.tools.StorageTool format -t bareplane-bareplane-00 -c "$KAFKA_JARS/formatted.properties" >&2
 }
 
-# Small, and quick to be there: a test lives shorter than the second compiler needs.
+# A small JVM that starts quickly: tests end before the optimising JIT compiler pays off.
 KAFKA_FLAGS=${KAFKA_FLAGS:--Xms64m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1}
-# shellcheck disable=SC2206 # one word a flag
+# shellcheck disable=SC2206 # one word per flag
 KAFKA_JAVA=(java $KAFKA_FLAGS -XX:-UsePerfData -XX:SharedArchiveFile="$KAFKA_CLASSES"
   -Dlog4j2.level=WARN -cp "$KAFKA_JARS/libs/*")
 
-# kafka_properties DIR NAME ID VOTERS BROKER: what a broker is started with.
+# kafka_properties DIR NAME ID VOTERS BROKER: writes a broker's properties file.
 kafka_properties() {
-  local copies=1 listener more='' protocols=''
-  [[ $4 != *,* ]] || copies=3
+  local replicas=1 listener extra_listeners='' protocols=''
+  [[ $4 != *,* ]] || replicas=3
   for listener in ${KAFKA_LISTENERS:-}; do
-    more+=,${listener%%:*}://127.0.0.1:${listener##*:} protocols+=,${listener%:*}
+    extra_listeners+=,${listener%%:*}://127.0.0.1:${listener##*:} protocols+=,${listener%:*}
   done
   cat >"$1/$2.properties" <<END
 process.roles=broker,controller
 node.id=$3
 controller.quorum.voters=$(sed -E 's/([0-9]+)=([^,]+)/\1@\2/g' <<<"$4")
-listeners=PLAINTEXT://$5,CONTROLLER://$(sed -E "s/.*\b$3=([^,]+).*/\1/" <<<"$4")$more
-advertised.listeners=PLAINTEXT://$5$more
+listeners=PLAINTEXT://$5,CONTROLLER://$(sed -E "s/.*\b$3=([^,]+).*/\1/" <<<"$4")$extra_listeners
+advertised.listeners=PLAINTEXT://$5$extra_listeners
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT$protocols
 log.dirs=$1/$2
 auto.create.topics.enable=false
 num.partitions=4
-default.replication.factor=$copies
-min.insync.replicas=$(((copies + 1) / 2))
-offsets.topic.replication.factor=$copies
+default.replication.factor=$replicas
+min.insync.replicas=$(((replicas + 1) / 2))
+offsets.topic.replication.factor=$replicas
 offsets.topic.num.partitions=1
-transaction.state.log.replication.factor=$copies
-transaction.state.log.min.isr=$(((copies + 1) / 2))
+transaction.state.log.replication.factor=$replicas
+transaction.state.log.min.isr=$(((replicas + 1) / 2))
 transaction.state.log.num.partitions=1
-share.coordinator.state.topic.replication.factor=$copies
-share.coordinator.state.topic.min.isr=$(((copies + 1) / 2))
+share.coordinator.state.topic.replication.factor=$replicas
+share.coordinator.state.topic.min.isr=$(((replicas + 1) / 2))
 transaction.max.timeout.ms=3600000
 group.initial.rebalance.delay.ms=0
 group.min.session.timeout.ms=1000
@@ -148,13 +145,13 @@ kafka_shared() {
 kafka_reset() {
   local topics
   topics=$(kafka_user_topics) || return 1
-  # shellcheck disable=SC2086 # one word a topic
+  # shellcheck disable=SC2086 # one word per topic
   kafka_admin delete $topics && wait_for 5 kafka_is_empty
 }
 kafka_user_topics() { kcat -b "$KAFKA" -L -J -m 5 | jq -r '.topics[].topic | select(IN("__consumer_offsets", "__transaction_state") | not)'; }
 kafka_is_empty() { [ -z "$(kafka_user_topics)" ]; }
 
-# A port nobody listens on, below those the kernel hands out, in KAFKA_PORT.
+# Sets KAFKA_PORT to an unused port below the kernel's ephemeral range.
 kafka_port() {
   for _ in $(seq 100); do
     KAFKA_PORT=$((20000 + RANDOM % 10000))
@@ -167,7 +164,7 @@ kafka_port() {
 }
 
 kafka_start() {
-  # What it unpacks it leaves behind when it is killed.
+  # A killed broker leaves its unpacked files behind, so keep them in DIR.
   "${KAFKA_JAVA[@]}" -Djava.io.tmpdir="$1" kafka.Kafka "$1/$2.properties" >>"$1/$2.log" 2>&1 </dev/null &
   echo $! >"$1/$2.pid"
 }
@@ -181,7 +178,7 @@ kafka_kill() {
   shift
   for n in "$@"; do
     pid=$(cat "$dir/$n.pid")
-    # The shell would announce the death of its child.
+    # The redirection hides the shell's "Killed" message.
     { kill -KILL "$pid" && wait_child 120 "$pid"; } 2>/dev/null || true
     rm -f "$dir/$n.pid"
   done
@@ -208,7 +205,7 @@ kafka_topic() {
   for broker in ${KAFKA//,/ }; do wait_for 30 kafka_has_leaders "$broker" "$1" "$2" || return 1; done
 }
 
-# kafka_has_leaders BROKER TOPIC PARTITIONS: it has been told who leads each of them.
+# kafka_has_leaders BROKER TOPIC PARTITIONS: whether the broker's metadata has a leader for each partition.
 kafka_has_leaders() {
   kcat -b "$1" -L -J -t "$2" -m 5 | jq -e ".topics[0].partitions | length == $3 and all(.leader >= 0)"
 }

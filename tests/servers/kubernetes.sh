@@ -1,9 +1,8 @@
 # shellcheck shell=bash
-# Kubernetes itself, as conda-forge builds it (oracles.sh is needed):
+# Kubernetes binaries from conda-forge (requires oracles.sh):
 #
-#   need_kubernetes     its programs are in $KUBERNETES/bin, the network plugins in $KUBERNETES/lib/cni
-#   need_node_images TREE
-#                       the images a node would pull, as the containerd of this root tree keeps them, in $IMAGES
+#   need_kubernetes        installs the programs into $KUBERNETES/bin and the CNI plugins into $KUBERNETES/lib/cni
+#   need_node_images TREE  builds the images that a node would pull into $IMAGES, a store for the containerd of this root tree
 
 KUBERNETES_VERSION=1.34.3
 KUBERNETES=$ORACLES_CACHE/kubernetes-server=$KUBERNETES_VERSION
@@ -13,15 +12,15 @@ need_kubernetes() {
   need_forge KUBERNETES {kubernetes-server,kubernetes-node,kubernetes-client}=$KUBERNETES_VERSION cni-plugins=1.3.0
 }
 
-# need_cluster_hosts: what hosts-lab starts, the tree below its hosts and these images.
+# need_cluster_hosts: prepares what hosts-lab needs for a cluster: its programs, its root tree and the node images.
 need_cluster_hosts() (
   # shellcheck source=/dev/null
   uses hosts
   is_root && need_hosts && build_root && need_node_images "$(root_tree)"
 )
 
-# (conda-forge's CoreDNS, 1.8.4, ends as soon as it is started here.)
-# No registry is in reach: one layer holds all programs, under the names kubeadm asks for.
+# No registry is reachable, so one layer holds all programs, tagged with the image names that kubeadm expects. CoreDNS
+# is built from source, because conda-forge's 1.8.4 exits at startup here.
 need_node_images() {
   local work=$IMAGES/work
   [ ! -e "$IMAGES/complete" ] || return 0
@@ -41,14 +40,14 @@ node_layer() {
   ln -s usr/lib usr/lib64 usr/sbin usr/bin "$2" && ln -s . "$2/usr/local" &&
     cp "$KUBERNETES"/bin/kube-{apiserver,controller-manager,scheduler,proxy} "$ORACLES"/{etcd,coredns} "$bin" &&
     cc -static -Os -o "$bin/pause" "$ROOT/tests/oracles/pause.c" || return 1
-  # kube-proxy's helpers, and what they load.
-  # shellcheck disable=SC2016 # for the shell there
+  # The programs that kube-proxy runs, and their libraries.
+  # shellcheck disable=SC2016 # expanded by the inner shell
   chroot "$1" sh -c 'for name in xtables-nft-multi nft conntrack; do echo "/usr/sbin/$name"; ldd "/usr/sbin/$name" | grep -o "/[^ ]*"; done |
     sort -u | tar -chT - /usr/lib/x86_64-linux-gnu/xtables' 2>/dev/null | tar -x --keep-directory-symlink -C "$2" || return 1
   for name in ip{,6}tables{,-save,-restore}; do ln -s xtables-nft-multi "$2/usr/sbin/$name" || return 1; done
 }
 
-# node_archive DIR: what `docker save` writes beside DIR/layer.tar.
+# node_archive DIR: writes the metadata of a `docker save` archive beside DIR/layer.tar.
 node_archive() {
   local image name digest
   digest=sha256:$(sha256sum "$1/layer.tar" | cut -c1-64)
@@ -60,7 +59,7 @@ node_archive() {
   done | jq -s . >"$1/manifest.json"
 }
 
-# node_store TREE DIR: unpacked by whoever will open this store.
+# node_store TREE DIR: imports the archive with the tree's own containerd, which later opens this store.
 node_store() {
   # shellcheck disable=SC2016
   systemd-nspawn --quiet --register=no --keep-unit --directory="$1" --volatile=overlay --resolv-conf=off --timezone=off --pipe \

@@ -1,22 +1,20 @@
 # shellcheck shell=bash
-# A real Apache NiFi 2 on loopback, put together from Maven Central:
+# A real Apache NiFi 2 on loopback, assembled from Maven Central:
 #
-#   need_nifi            its archives, a Java that is new enough, JDBC drivers; once, into the cache
-#   nifi_up DIR          starts one in an absolute DIR; then NIFI is its URL
+#   need_nifi            installs its archives, a recent Java and JDBC drivers into the cache
+#   nifi_up DIR          starts one in an absolute DIR; sets NIFI to its URL
 #   nifi_down DIR
 #
-# NIFI_LIB holds its archives, each with its manifest of extensions; NIFI_DRIVERS
-# the drivers.
+# NIFI_LIB holds its archives (NARs), each with its extension manifest. NIFI_DRIVERS holds the drivers.
 #
-# The whole is not there as one file, nor are all archives. That of the standard
-# processors is packed from their jar and what it needs (tests/oracles/nifi/Pack.java).
-# Those of Kafka are in no registry: PublishKafka and its connection are stand-ins of
-# the same names, properties and relationships, which send to real brokers.
+# Maven Central has neither the full distribution nor every NAR. The NAR of the standard processors is packed from their
+# jar and its dependencies (tests/oracles/nifi/Pack.java). The Kafka NARs are in no registry: PublishKafka and its
+# connection service are stand-ins with the same names, properties and relationships, which send to real brokers.
 
 NIFI_VERSION=2.3.0
 NIFI_HOME=$ORACLES_CACHE/nifi-$NIFI_VERSION
 NIFI_LIB=$NIFI_HOME/lib
-# shellcheck disable=SC2034 # for those who read this
+# shellcheck disable=SC2034 # used by the tests
 NIFI_DRIVERS=$NIFI_HOME/drivers
 NIFI_JDK=openjdk=25.0.2
 NIFI_JAVA=$NIFI_HOME/java/bin/java
@@ -29,6 +27,7 @@ need_nifi() {
   }
 }
 
+# Prints the fingerprint of the installation. Any change to the code of these functions installs NiFi again.
 nifi_made_of() { { declare -f nifi_install nifi_fetch nifi_pack && cat "$ROOT"/tests/oracles/nifi/*.java; } | sha256sum; }
 
 nifi_install() {
@@ -37,7 +36,7 @@ nifi_install() {
   rm -rf "$dir" && mkdir -p "$dir"/{jars,shared,lib,drivers,made} || return 1
   {
     need_forge JDK "$NIFI_JDK" && ln -s "$JDK" "$dir/java" || return 1
-    # shellcheck disable=SC2046 # a word each
+    # shellcheck disable=SC2046 # one word per artifact
     nifi_fetch lib one org.slf4j:{slf4j-api,jul-to-slf4j,jcl-over-slf4j,log4j-over-slf4j}:2.0.17 \
       ch.qos.logback:logback-{classic,core}:1.5.18 jakarta.servlet:jakarta.servlet-api:6.0.0 \
       org.eclipse.jetty.toolchain:jetty-schemas:5.2 org.apache.nifi:nifi-api:2.0.0 \
@@ -56,7 +55,7 @@ nifi_install() {
   } >&2 && nifi_made_of >"$dir/made-of"
 }
 
-# nifi_fetch FOLDER one|all ARTIFACT…: these artifacts, or also what they need to run.
+# nifi_fetch DIR one|all ARTIFACT…: fetches the artifacts alone (one), or with their runtime dependencies (all).
 nifi_fetch() {
   local folder=$NIFI_HOME/$1 what=$2 artifact parts alone=''
   shift 2
@@ -78,7 +77,7 @@ nifi_fetch() {
 nifi_pack() (
   cd "$NIFI_HOME" || return 1
   source=$ROOT/tests/oracles/nifi
-  # Jars that both have: those the archives around them bring.
+  # Where both directories have a jar, the one from the parent archives comes first.
   all=$(printf '%s:' shared/*.jar jars/*.jar)made/api
   compile() { java/bin/java -jar made/ecj-*.jar -21 -nowarn -proc:none -cp "$all" -d "made/$1" "$source/$2.java"; }
   compile api KafkaConnectionService && compile service Kafka3ConnectionService &&
@@ -108,13 +107,13 @@ nifi_pack() (
 )
 
 nifi_up() {
-  local dir=$1 port manage
+  local dir=$1 port management_port
   mkdir -p "$dir/conf"
-  read -r port manage < <(python3 -c 'import socket
-all = [socket.socket() for _ in range(2)]
-for one in all: one.bind(("127.0.0.1", 0))
-print(*[one.getsockname()[1] for one in all])')
-  # Archives are unpacked once for all.
+  read -r port management_port < <(python3 -c 'import socket
+sockets = [socket.socket() for _ in range(2)]
+for sock in sockets: sock.bind(("127.0.0.1", 0))
+print(*[sock.getsockname()[1] for sock in sockets])')
+  # All instances share the NAR working directory, so archives are unpacked only once.
   cat >"$dir/conf/nifi.properties" <<END
 nifi.web.http.host=127.0.0.1
 nifi.web.http.port=$port
@@ -170,12 +169,12 @@ END
 END
   (cd "$dir" && exec "$NIFI_JAVA" -Xms256m -Xmx768m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData \
     -Djava.io.tmpdir="$dir" -Dnifi.properties.file.path="$dir/conf/nifi.properties" -Dorg.apache.nifi.bootstrap.config.log.dir="$dir" \
-    -Dorg.apache.nifi.management.server.address="127.0.0.1:$manage" \
+    -Dorg.apache.nifi.management.server.address="127.0.0.1:$management_port" \
     -cp "$dir/conf:$NIFI_LIB/*" org.apache.nifi.NiFi >"$dir/log" 2>&1 </dev/null) &
   echo $! >"$dir/pid"
   NIFI=http://127.0.0.1:$port
   export NIFI
-  # Some 25 seconds of one processor; a busy machine has less for us.
+  # Startup takes about 25 seconds of CPU time, and longer on a busy machine.
   for _ in $(seq 600); do
     [ -e "/proc/$(cat "$dir/pid")" ] || break
     ! curl -sf -m 5 "$NIFI/nifi-api/flow/about" >/dev/null || return 0

@@ -1,15 +1,14 @@
 # shellcheck shell=bash
-# Objects in a real API server (tests/servers/controlplane.sh) whose nodes have no
-# kubelet: what kubelets would report is written in their place, everything
-# else is the work of the real controllers.
+# Creates objects in a real API server (tests/servers/controlplane.sh) whose nodes have no kubelet. These functions
+# write the status that kubelets would report; the real controllers do everything else.
 #
-#   api METHOD PATH [BODY]          the API as an administrator, from API_DIR at API_PORT
-#   create_node NAME IP [control]    a node, ready
-#   patch_node_status NAME JQ            changes its status
-#   renew_node_lease NAME [SECONDS]       renews its lease, so long ago
-#   mark_pods_running [SELECTOR [STATUS]]    every pod gets a node and is ready (True) or not (False)
+#   api METHOD PATH [BODY]                 calls the API at API_PORT as an administrator, with the files of API_DIR
+#   create_node NAME IP [control]          creates a Ready node
+#   patch_node_status NAME JQ              changes its status
+#   renew_node_lease NAME [SECONDS]        renews its lease, as of that many seconds ago
+#   mark_pods_running [SELECTOR [STATUS]]  binds every pod to a node, and sets Ready to True or False
 
-# What the server says goes to standard output; no if it says no.
+# Prints the response body; fails on an HTTP error.
 api() {
   local type=application/json
   [ "$1" != PATCH ] || type=application/merge-patch+json
@@ -17,7 +16,7 @@ api() {
     -H "content-type: $type" ${3:+--data-binary "$3"} "https://127.0.0.1:$API_PORT$2"
 }
 
-# The administrator's certificate and key, for curl.
+# Extracts the administrator's certificate and key for curl.
 api_certificate() {
   (umask 077 && for name in certificate key; do
     sed -n "s/.*client-$name-data: //p" "$API_DIR/super-admin.conf" | base64 -d
@@ -44,14 +43,14 @@ patch_node_status() {
 }
 
 renew_node_lease() {
-  local leases=/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases when
-  when=$(date -u -d "${2:-0} seconds ago" +%Y-%m-%dT%H:%M:%S.%6NZ)
-  api PATCH "$leases/$1" "{\"spec\":{\"renewTime\":\"$when\"}}" >/dev/null 2>&1 ||
-    api POST "$leases" "{\"metadata\":{\"name\":\"$1\"},\"spec\":{\"holderIdentity\":\"$1\",\"leaseDurationSeconds\":40,\"renewTime\":\"$when\"}}" >/dev/null
+  local leases=/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases renewed_at
+  renewed_at=$(date -u -d "${2:-0} seconds ago" +%Y-%m-%dT%H:%M:%S.%6NZ)
+  api PATCH "$leases/$1" "{\"spec\":{\"renewTime\":\"$renewed_at\"}}" >/dev/null 2>&1 ||
+    api POST "$leases" "{\"metadata\":{\"name\":\"$1\"},\"spec\":{\"holderIdentity\":\"$1\",\"leaseDurationSeconds\":40,\"renewTime\":\"$renewed_at\"}}" >/dev/null
 }
 
 mark_pods_running() {
-  local pods namespace name node address number=1 ready=${2:-True} nodes spare
+  local pods namespace name node address number=1 ready=${2:-True} nodes fallback
   pods=$(api GET "/api/v1/pods?labelSelector=${1:-}" | jq -c '.items[]')
   read -ra nodes <<<"$(api GET /api/v1/nodes | jq -j '.items[] | select(.spec.unschedulable | not).metadata.name + " "')"
   # The server did not answer. A division by zero would end the caller, even one that ignores errors.
@@ -62,9 +61,9 @@ mark_pods_running() {
     node=$(jq -r '.spec.nodeName // ""' <<<"$pod")
     number=$((number + 1))
     if [ -z "$node" ]; then
-      # A daemon set says itself where each of its pods belongs.
-      spare=${nodes[$((number % ${#nodes[@]}))]}
-      node=$(jq -r --arg spare "$spare" '.spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[0].matchFields[0].values[0] // $spare' <<<"$pod")
+      # A DaemonSet's pods name their node in their node affinity.
+      fallback=${nodes[$((number % ${#nodes[@]}))]}
+      node=$(jq -r --arg fallback "$fallback" '.spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms[0].matchFields[0].values[0] // $fallback' <<<"$pod")
       api POST "/api/v1/namespaces/$namespace/pods/$name/binding" "{\"apiVersion\":\"v1\",\"kind\":\"Binding\",\"metadata\":{\"name\":\"$name\"},\"target\":{\"kind\":\"Node\",\"name\":\"$node\"}}" >/dev/null
     fi
     address=10.244.1.$number
@@ -73,7 +72,7 @@ mark_pods_running() {
   done <<<"$pods"
 }
 
-# kubelets NODE…: what is left of pods that were asked to leave these nodes goes, those to come are run; until killed.
+# kubelets NODE…: simulates the kubelets of these nodes until killed: removes terminating pods and runs new ones.
 kubelets() {
   local pod
   while :; do
@@ -86,7 +85,7 @@ kubelets() {
   done 2>/dev/null || true
 }
 
-# workload KIND NAMESPACE NAME REPLICAS LABELS: pods that do nothing.
+# workload KIND NAMESPACE NAME REPLICAS LABELS: creates a workload of placeholder pods.
 workload() {
   local replicas="" kind=${1,,}s
   [ "$1" = DaemonSet ] || replicas="\"replicas\":$4,"

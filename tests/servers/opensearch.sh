@@ -1,16 +1,16 @@
 # shellcheck shell=bash
-# A real OpenSearch on loopback, with logins and TLS, from Maven Central (databases.sh and elastic.sh are needed):
+# A real OpenSearch on loopback, with authentication and TLS, from Maven Central (requires databases.sh and elastic.sh):
 #
-#   need_opensearch                    its archive, once, into the cache
-#   opensearch_up DIR [SETTING…]       starts one; then OPENSEARCH is its URL
-#   opensearch_do METHOD PATH [JSON]   asks it
+#   need_opensearch                    installs it into the cache
+#   opensearch_up DIR [SETTING…]       starts one; sets OPENSEARCH to its URL
+#   opensearch_do METHOD PATH [JSON]   sends a request
 #   opensearch_down DIR
 #
-# The archive is made for tests, and is a whole server without its modules; lifecycles (ISM) are
-# a plugin that nobody publishes.
+# This is the integration test distribution: a complete server without its modules. The lifecycle plugin (ISM) is not
+# published there.
 
 OPENSEARCH_VERSION=2.19.6
-# The newest there is: it works once it says that it is made for this server.
+# The newest published security plugin. It works once its descriptor names this server version.
 OPENSEARCH_SECURITY=2.19.4.0
 OPENSEARCH_HOME=$ORACLES_CACHE/opensearch-$OPENSEARCH_VERSION
 
@@ -37,7 +37,7 @@ opensearch_install() {
   } >&2 && opensearch_users "$home" >&2 && touch "$OPENSEARCH_HOME/complete"
 }
 
-# Two who have the same password. To hash it takes a while, so that is done once.
+# Creates the users `admin` and `ship` with the same password. Hashing is slow, so this runs once, at installation.
 opensearch_users() {
   local plugin=$1/plugins/opensearch-security config=$1/config/opensearch-security hash
   chmod +x "$1"/bin/*
@@ -64,7 +64,7 @@ opensearch_up() {
   database_dir "$dir" "$ELASTIC_USER"
   mkdir "$dir"/{data,logs,tmp}
   cp -r "$OPENSEARCH_HOME/opensearch-$OPENSEARCH_VERSION/config" "$dir/config"
-  # Links take no time; to another disk there are none.
+  # Hard links are fast, but do not work across file systems.
   cp -rl "$OPENSEARCH_HOME/opensearch-$OPENSEARCH_VERSION" "$dir/home" 2>/dev/null ||
     cp -rf "$OPENSEARCH_HOME/opensearch-$OPENSEARCH_VERSION/." "$dir/home"
   cp "$dir"/tls/{server.crt,server.key,ca.crt} "$dir/config/"
@@ -78,7 +78,7 @@ opensearch_up() {
     printf 'plugins.security.allow_default_init_securityindex: true\nplugins.security.authcz.admin_dn: [CN=nobody]\n'
     for setting in "${@:2}"; do echo "$setting"; done
   } >"$dir/config/opensearch.yml"
-  # A small one, and quick to be there.
+  # Use a small JVM that starts quickly.
   sed -i '/UseG1GC\|G1HeapRegion\|G1Reserve\|InitiatingHeap\|^-Xlog\|:gc/d' "$dir/config/jvm.options"
   chown -R "$ELASTIC_USER" "$dir"/{config,data,logs,tmp}
   OPENSEARCH=https://127.0.0.1:$(cat "$dir/port")
@@ -90,7 +90,7 @@ opensearch_up() {
   echo $! >"$dir/pid"
   for _ in $(seq 480); do
     [ -e "/proc/$(cat "$dir/pid")" ] || break
-    # Its users are there some seconds after its port is.
+    # The users become available some seconds after the port opens.
     ! opensearch_do GET /_cluster/health >/dev/null 2>&1 || return 0
     sleep 0.5
   done
@@ -103,7 +103,7 @@ opensearch_do() {
     ${3:+-H 'content-type: application/json' --data "$3"}
 }
 
-# The server may be a child of the one that was started.
+# The server may be a child of the launcher process.
 opensearch_down() {
   local pid
   [ -e "$1/opensearch/pid" ] || return 0

@@ -1,17 +1,16 @@
 # shellcheck shell=bash
-# A stand-in for Amazon Redshift on loopback: its Data API, COPY and manifests by
-# tests/oracles/redshift_data.py, all other SQL by a real PostgreSQL, the lake in
-# the stand-in for S3 (databases.sh and s3.sh are needed, and running):
+# A stand-in for Amazon Redshift on loopback. tests/oracles/redshift_data.py implements the Data API, COPY and
+# manifests; a real PostgreSQL runs all other SQL. Requires running servers from databases.sh and s3.sh.
 #
-#   redshift_up DIR PG      starts it; AWS_ENDPOINT_URL_REDSHIFT_DATA is its URL
-#   redshift_faults DIR MODE…  what goes wrong next; nothing if there is none
-#   redshift_batch_count DIR      how many batches were run
+#   redshift_up DIR PG         starts it; sets AWS_ENDPOINT_URL_REDSHIFT_DATA to its URL
+#   redshift_faults DIR MODE…  sets the faults to inject; no MODE clears them
+#   redshift_batch_count DIR   prints how many batches were run
 #   redshift_down DIR
 
 redshift_up() {
   local dir=$1/redshift port
   mkdir -p "$dir"
-  # What Redshift has, and PostgreSQL has not.
+  # Redshift's types, functions and system views that PostgreSQL lacks.
   postgres_do "$2" <<'END'
 CREATE DOMAIN super AS jsonb;
 CREATE FUNCTION json_parse(text) RETURNS super LANGUAGE sql AS 'SELECT $1::jsonb::super';

@@ -1,22 +1,21 @@
 # shellcheck shell=bash
-# Registries of images on loopback, and who else speaks with them:
+# Container registries on loopback, and third-party clients for them:
 #
 #   need_registry           installs Debian's registry, skopeo and buildah
-#   registry_up DIR         starts one with TLS and a password; REGISTRY is its host and
-#                           port, DIR/ca.crt its authority, DIR/config.json who may come in:
-#                           REGISTRY_USER with the password in REGISTRY_PASSWORD
-#   registry_plain DIR      one without either; PLAIN_REGISTRY is its host and port
-#   registry_modern DIR     one of a newer kind without TLS, whose passwords buy tokens; it knows what refers
-#                           to an image and lets uploads go on (OCI 1.1, olareg); MODERN_REGISTRY
+#   registry_up DIR         starts a registry with TLS and a password. REGISTRY is its host and port, DIR/ca.crt
+#                           its CA, and DIR/config.json holds the credentials REGISTRY_USER and REGISTRY_PASSWORD
+#   registry_plain DIR      starts one without TLS or password, at PLAIN_REGISTRY
+#   registry_modern DIR     starts olareg (OCI 1.1) without TLS, at MODERN_REGISTRY; it has token
+#                           authentication, the referrers API and resumable uploads
 #   registry_cut DIR HOST:PORT BYTES TIMES
-#                           a way there that breaks off TIMES times, after BYTES from the client; CUT_REGISTRY
-#   registry_down DIR       ends all of them
-#   store_up DIR            a store for buildah, in the environment
+#                           starts a proxy at CUT_REGISTRY that drops the connection TIMES times, after BYTES from the client
+#   registry_down DIR       stops all of them
+#   store_up DIR            configures buildah's storage through the environment
 #   need_docker, docker_up DIR, docker_down DIR
-#                           Docker's engine on a socket of its own, without a network
+#                           Docker Engine on a private socket, without networking
 #   need_buildkit, buildkit_up DIR, buildkit_down DIR
-#                           BuildKit's daemon likewise; its client is in $ORACLES/buildkit
-#   skopeo_do DIR WORD…     skopeo, which trusts and knows what we do
+#                           the same for BuildKit's daemon; its client is in $ORACLES/buildkit
+#   skopeo_do DIR ARG…      runs skopeo with this CA and these credentials
 
 REGISTRY_USER=ci
 
@@ -25,10 +24,10 @@ need_registry() {
     python3=python3 busybox=busybox-static
 }
 
-# What Debian does not have is built once, from tests/oracles, into the cache.
+# Debian has no olareg, so it is built from tests/oracles into the cache.
 need_olareg() { need_go_oracle olareg github.com/olareg/olareg/cmd/olareg; }
 
-# registry_serve DIR NAME PORT SETTINGS: Debian's registry.
+# registry_serve DIR NAME PORT SETTINGS: starts Debian's docker-registry.
 registry_serve() {
   cat >"$1/$2.yml" <<EOF
 version: 0.1
@@ -52,7 +51,7 @@ auth: {htpasswd: {realm: tests, path: $1/htpasswd}}"
   registry_wait --cacert "$1/ca.crt" "https://$REGISTRY/v2/"
 }
 
-# registry_login DIR HOST: makes the password that is good there, in the files of both sides.
+# registry_login DIR HOST: generates a password, and writes it to the server's htpasswd and the client's config.json.
 registry_login() {
   [ -n "${REGISTRY_PASSWORD:-}" ] || REGISTRY_PASSWORD=$(head -c 12 /dev/urandom | base64 | tr -d /+=)
   export REGISTRY_PASSWORD
@@ -62,7 +61,7 @@ registry_login() {
     '.auths[$host].auth = $auth' "$1/config.json" >"$1/config.new" && cat "$1/config.new" >"$1/config.json"
 }
 
-# An authority, and a certificate of it for loopback.
+# Creates a CA, and a server certificate for loopback.
 registry_pki() {
   local name
   for name in ca server; do
@@ -106,7 +105,7 @@ registry_cut() {
   registry_wait "http://$CUT_REGISTRY/v2/"
 }
 
-# registry_wait WORD…: waits until curl gets any answer, half a minute.
+# registry_wait CURL_ARG…: waits up to 30 seconds for any HTTP response.
 registry_wait() {
   wait_for 30 curl -s -o /dev/null --max-time 1 "$@" || {
     say "no registry answers: curl $*"
@@ -162,7 +161,7 @@ buildkit_down() {
   rm "$1/buildkit.pid"
 }
 
-# skopeo_do DIR WORD…
+# skopeo_do DIR ARG…
 skopeo_do() {
   local dir=$1
   shift

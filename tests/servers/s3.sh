@@ -1,22 +1,22 @@
 # shellcheck shell=bash
-# A stand-in for S3 on loopback (moto), and one in between that misbehaves:
+# A stand-in for S3 on loopback (moto), and a proxy that injects faults:
 #
-#   need_moto              installs it, once, into the cache; MOTO is its Python
-#   s3_up DIR              starts it; S3 is its URL, and the AWS_ variables fit it
-#   s3_bucket NAME         makes a bucket
-#   s3_get NAME DIR        copies a bucket's files into a folder
-#   s3_remove NAME KEY     removes an object
-#   s3_faults DIR MODE     a server in front of it that fails as told; S3_FAULTS is its URL
-#   s3_down DIR            ends both
+#   need_moto              installs it into the cache; MOTO is its Python
+#   s3_up DIR              starts it; sets S3 to its URL, and the AWS_ variables to match
+#   s3_bucket NAME         creates a bucket
+#   s3_get NAME DIR        downloads a bucket's objects into a directory
+#   s3_remove NAME KEY     deletes an object
+#   s3_faults DIR MODE     starts the proxy with this fault mode; sets S3_FAULTS to its URL
+#   s3_down DIR            stops both
 #
-# It keeps what it has in memory, and honours If-None-Match as Amazon does.
+# moto keeps its objects in memory, and honours If-None-Match as Amazon does.
 
 need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.5' moto; }
 
-# s3_wait URL: waits until it does, half a minute.
+# s3_wait URL: waits up to 30 seconds for any HTTP response.
 s3_wait() {
   wait_for 30 curl -s -o /dev/null --max-time 1 "$1" || {
-    say "nobody answers at $1"
+    say "no response from $1"
     return 1
   }
 }

@@ -1,9 +1,9 @@
 # shellcheck shell=bash
-# A real SonarQube on loopback (oracles.sh and maven.sh are needed). It takes minutes to start:
+# A real SonarQube on loopback (requires oracles.sh and maven.sh). It takes minutes to start:
 #
-#   need_sonarqube          it, its Java and its scanner for Maven, once, into the cache
-#   sonarqube_up DIR PORT   starts one; admin's password is `admin`
-#   sonarqube_scan DIR WORD…   analyses the Java application in DIR
+#   need_sonarqube            installs it, its Java and its Maven scanner into the cache
+#   sonarqube_up DIR PORT     starts one; admin's password is `admin`
+#   sonarqube_scan DIR ARG…   analyses the Java application in DIR
 #   sonarqube_down DIR
 
 SONARQUBE_VERSION=26.9.0.129388
@@ -28,8 +28,8 @@ sonarqube_install() {
     mvn -q -B -Dmaven.repo.local="$MAVEN_REPOSITORY" "$SONARQUBE_SCANNER:help" >&2 && touch "$SONARQUBE/complete"
 }
 
-# It refuses to be root's, and writes into its own folder. Who is nobody may not look into root's cache. Its search
-# engine wants a tenth of the disk to itself, or takes nothing in.
+# SonarQube refuses to run as root and writes into its own directory, and the user `nobody` cannot read root's cache, so
+# it runs from a copy. Its Elasticsearch would stop indexing with less than a tenth of the disk free.
 sonarqube_up() {
   local home=$1/sonarqube
   chmod a+x "$1" && cp -r "$SONARQUBE/home" "$home" && cp -r "$SONARQUBE_JAVA" "$1/java" || return 1
@@ -43,7 +43,7 @@ sonar.telemetry.enable=false
 sonar.updatecenter.activate=false
 END
   chown -R nobody "$home"
-  # Its servers are children of the first: a group of their own.
+  # The launcher starts child servers, so it gets its own process group.
   (cd "$home" && exec setsid setpriv --reuid nobody --regid nogroup --clear-groups env HOME="$home/temp" \
     "$1/java/bin/java" -jar lib/sonar-application-*.jar >"$1/sonarqube.log" 2>&1 </dev/null) &
   echo $! >"$1/sonarqube.pid"
@@ -51,7 +51,7 @@ END
 }
 
 sonarqube_is_up() { curl -sS -m 5 "http://127.0.0.1:$1/api/system/status" | grep -q '"status":"UP"'; }
-# The scanner fetches the Java that it analyses with from the server: Maven's own may be too old.
+# The scanner downloads its Java runtime from the server, since Maven's may be too old.
 sonarqube_scan() { maven "$1" "$SONARQUBE_SCANNER:sonar" "${@:2}"; }
 sonarqube_down() {
   local group

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# PySpark with its Kafka connector: SPARK is a Python that has it, SPARK_JARS the connector.
+# PySpark with its Kafka connector. SPARK is a Python that has PySpark; SPARK_JARS lists the connector's jars.
 #
-#   need_spark           installs it, once, into the cache
-#   spark_submit FILE    makes a spark-submit for the jobs of spark-render, on this machine alone
+#   need_spark           installs it into the cache
+#   spark_submit FILE    writes a spark-submit wrapper that runs spark-render's jobs in local mode
 
 SPARK_WHEEL=pyspark==4.2.0
 SPARK_CONNECTOR=4.2.0
@@ -23,7 +23,7 @@ need_spark() {
   SPARK_JARS=$(printf '%s\n' "$jars"/*.jar | paste -sd,)
 }
 
-# What Spark itself brings is not brought twice.
+# Excludes the dependencies that PySpark already bundles.
 spark_install() {
   install_wheels "$1" "$SPARK_WHEEL" || return 1
   rm -rf "$2" && mkdir -p "$2" || return 1
@@ -47,7 +47,7 @@ END
   mvn -q -B -f "$2/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$2" && touch "$2/complete"
 }
 
-# A job names the connector it needs; it is here already.
+# The wrapper drops the arguments before the first --conf: they name the connector, which is already installed.
 spark_submit() {
   cat >"$1" <<END
 #!/bin/sh

@@ -1,23 +1,25 @@
 # shellcheck shell=bash
-# Real stores of keys on loopback:
+# Real key-value stores on loopback.
+#
+# Redis:
 #
 #   need_redis                      installs it
-#   redis_up DIR [FLAG…]            starts one; DIR/redis.port has its port
-#   redis_do DIR [ARGUMENT…]        redis-cli
+#   redis_up DIR [FLAG…]            starts one; DIR/redis.port holds its port
+#   redis_do DIR [ARGUMENT…]        runs redis-cli
 #   redis_down DIR
 #
-# MongoDB (oracles.sh and databases.sh are needed):
+# MongoDB (requires oracles.sh and databases.sh):
 #
-#   need_mongodb                    installs it and its own client for Python; PYMONGO is its Python
-#   mongodb_up DIR [secure]         starts one; DIR/mongo/port has its port. Secure: TLS by DIR/mongo/tls, and
-#                                   the user `app` of the database `shop` has the password `app-secret`
+#   need_mongodb                    installs it and PyMongo; PYMONGO is the Python that has the client
+#   mongodb_up DIR [secure]         starts one; DIR/mongo/port holds its port. `secure` adds TLS from DIR/mongo/tls,
+#                                   and the user `app` of the database `shop`, with the password `app-secret`
 #   mongodb_down DIR
 #
-# What is put into them:
+# Test input:
 #
-#   message OFFSET VALUE            prints one about the key `a`
-#   messages COUNT KEYS             so many about so many keys, one in ten a tombstone, go into the file `many`,
-#                                   the rows they leave into `want`
+#   message OFFSET VALUE            prints a message with the key `a`
+#   messages COUNT KEYS             writes COUNT messages over KEYS keys to the file `many`, one in ten a tombstone,
+#                                   and the rows that should remain to `want`
 
 need_redis() { need redis-server=redis-server redis-cli=redis-tools; }
 

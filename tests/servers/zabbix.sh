@@ -1,15 +1,15 @@
 # shellcheck shell=bash
-# Real Zabbix servers with their API on loopback, 6.0 and 7.0 (oracles.sh and databases.sh are needed):
+# Real Zabbix 6.0 and 7.0 servers with their API on loopback (requires oracles.sh and databases.sh):
 #
-#   need_zabbix                      both, once, into the cache, with their databases loaded
+#   need_zabbix                      installs both into the cache, with initialised databases
 #   zabbix_up DIR VERSION [LINE…]    starts one in an absolute DIR; the lines are added to its configuration
 #   zabbix_down DIR
 #   zabbix_template DIR VERSION      imports the template that zbx-lld prints
-#   zabbix_do DIR METHOD [PARAMS]    asks the API as Admin, and prints the result
-#   zabbix_send DIR [ARGUMENT…]      Zabbix's own sender
-#   zabbix_sql DIR QUERY             asks its database
+#   zabbix_do DIR METHOD [PARAMS]    calls the API as Admin, and prints the result
+#   zabbix_send DIR [ARGUMENT…]      runs zabbix_sender
+#   zabbix_sql DIR QUERY             queries its database
 #
-# In the folder: port has that of the server, url that of the API; server.log, ui.log, and db/ the database.
+# The directory holds port (of the server), url (of the API), server.log, ui.log and the database in db/.
 
 ZABBIX_CACHE=$ORACLES_CACHE/zabbix
 ZABBIX_PASSWORD=zabbix
@@ -25,37 +25,37 @@ need_zabbix() {
       rm -rf "${ZABBIX_CACHE:?}/$version"
       return 1
     }
-    # What its pages write graphs with is elsewhere on a machine that has the packages.
+    # The unpacked frontend looks for the fonts of its graphs in its own tree.
     [ -e "$ZABBIX_CACHE/$version/usr/share/fonts" ] || ln -sfn /usr/share/fonts "$ZABBIX_CACHE/$version/usr/share/fonts"
   done
 }
 
 zabbix_install() {
-  local place=$ZABBIX_CACHE/$1 package dir status=0 missing=()
-  say "fetching Zabbix $1 into $place"
-  rm -rf "$place" && mkdir -p "$place/packages" || return 1
+  local prefix=$ZABBIX_CACHE/$1 package dir status=0 missing=()
+  say "fetching Zabbix $1 into $prefix"
+  rm -rf "$prefix" && mkdir -p "$prefix/packages" || return 1
   if [ "$1" = 6.0 ]; then
-    (cd "$place/packages" && quietly apt-get -q download zabbix-server-pgsql zabbix-agent zabbix-frontend-php) || return 1
+    (cd "$prefix/packages" && quietly apt-get -q download zabbix-server-pgsql zabbix-agent zabbix-frontend-php) || return 1
   else
-    zabbix_backports "$place" || return 1
+    zabbix_backports "$prefix" || return 1
   fi
-  for package in "$place"/packages/*.deb; do dpkg-deb -x "$package" "$place" || return 1; done
-  # What they need besides, where the machine lacks it.
-  for package in $(dpkg-deb -f "$place"/packages/zabbix-server*.deb Depends | grep -oE '\blib[a-z0-9.+-]+') \
+  for package in "$prefix"/packages/*.deb; do dpkg-deb -x "$package" "$prefix" || return 1; done
+  # Install the dependencies that the machine lacks.
+  for package in $(dpkg-deb -f "$prefix"/packages/zabbix-server*.deb Depends | grep -oE '\blib[a-z0-9.+-]+') \
     php-pgsql php-mbstring php-gd php-xml php-bcmath; do
     dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing+=("$package")
   done
   [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}" || return 1
-  # Where its configuration is stands in its source: each run has its own.
-  sed -i "s|'/etc/zabbix/zabbix.conf.php'|\\\\ZABBIX_CONFIGURATION|" "$place/usr/share/zabbix/include/classes/core/CConfigFile.php"
+  # The frontend hard-codes the path of its configuration, but each test needs its own.
+  sed -i "s|'/etc/zabbix/zabbix.conf.php'|\\\\ZABBIX_CONFIGURATION|" "$prefix/usr/share/zabbix/include/classes/core/CConfigFile.php"
   dir=$(mktemp -d)
   zabbix_load "$dir" "$1" || status=1
   postgres_down "$dir/db"
-  rm -rf "$place/packages" "$dir"
+  rm -rf "$prefix/packages" "$dir"
   return $status
 }
 
-# Debian has 7.0 among its backports; the machine's own lists are left alone.
+# Downloads 7.0 from Debian's backports, without changing the machine's package lists.
 zabbix_backports() {
   local lists=$1/lists apt
   mkdir -p "$lists/partial"
@@ -66,28 +66,28 @@ zabbix_backports() {
   quietly "${apt[@]}" update && (cd "$1/packages" && quietly "${apt[@]}" download zabbix-server-pgsql zabbix-frontend-php)
 }
 
-# The database as the server wants it, stopped, as an archive.
+# Loads the schema and initial data into a new database, stops it and archives it.
 zabbix_load() {
-  local place=$ZABBIX_CACHE/$2 db=$1/db part
+  local prefix=$ZABBIX_CACHE/$2 db=$1/db part
   postgres_up "$db" && postgres_do "$db" -c 'CREATE ROLE zabbix LOGIN' -c 'CREATE DATABASE zabbix OWNER zabbix' || return 1
   for part in schema images data; do
-    zcat "$place/usr/share/zabbix-server-pgsql/$part.sql.gz" |
+    zcat "$prefix/usr/share/zabbix-server-pgsql/$part.sql.gz" |
       PGOPTIONS='-c synchronous_commit=off' psql -X -q -1 -v ON_ERROR_STOP=1 -h "$db" -p "$(cat "$db/port")" -U zabbix zabbix >/dev/null || return 1
   done
-  postgres_stop "$db" && tar -C "$db" -cf "$place/database.new" data && mv "$place/database.new" "$place/database.tar"
+  postgres_stop "$db" && tar -C "$db" -cf "$prefix/database.new" data && mv "$prefix/database.new" "$prefix/database.tar"
 }
 
 zabbix_database() {
   local db=$1/db
   database_dir "$db" postgres
   tar -C "$db" -xf "$ZABBIX_CACHE/$2/database.tar"
-  # The last line counts.
+  # The last value of a setting wins.
   printf "port = %s\nunix_socket_directories = '%s'\nssl = off\n" "$(cat "$db/port")" "$db" >>"$db/data/postgresql.conf"
-  # Before it has counted its rows, it takes a minute to link triggers that depend on others.
+  # Without planner statistics, linking dependent triggers takes a minute.
   postgres_start "$db" && zabbix_sql "$1" 'ANALYZE items, functions, triggers, trigger_depends'
 }
 
-# The cache of configurations is read anew every second: a story waits for it.
+# The configuration cache reloads every second, because tests wait for it.
 zabbix_server() {
   local dir=$1 version=$2
   [ -e "$dir/port" ] || zabbix_port >"$dir/port"
@@ -99,7 +99,7 @@ zabbix_server() {
   echo $! >"$dir/server.job"
 }
 
-# It takes no port above 32767, where the system's free ones are.
+# Zabbix accepts no port above 32767, which rules out the ephemeral range.
 zabbix_port() {
   local port
   while port=$(shuf -n 1 -i 20000-32000) && is_listening "$port"; do :; done
@@ -108,7 +108,7 @@ zabbix_port() {
 
 zabbix_server_down() { zabbix_end "$1/server.job"; }
 
-# zabbix_end FILE: the group whose number is there is asked to end, and waited for.
+# zabbix_end FILE: terminates the process group whose ID is in the file, and waits for it.
 zabbix_end() {
   local group
   [ -e "$1" ] || return 0
@@ -131,7 +131,7 @@ zabbix_ui() {
 \$ZBX_SERVER = '127.0.0.1'; \$ZBX_SERVER_PORT = '$(cat "$dir/port")'; \$ZBX_SERVER_NAME = 'lab'; \$IMAGE_FORMAT_DEFAULT = IMAGE_FORMAT_PNG;
 END
   echo "<?php define('ZABBIX_CONFIGURATION', '$dir/zabbix.conf.php');" >"$dir/before.php"
-  # Without American English there are no graphs; all that it takes from it is in C, which every machine has.
+  # Graphs need the en_US locale. C.utf8, which every machine has, provides all that they use.
   mkdir -p "$dir/locale" && ln -sfn /usr/lib/locale/C.utf8 "$dir/locale/en_US.utf8"
   LOCPATH=$dir/locale PHP_CLI_SERVER_WORKERS=2 setsid php -d auto_prepend_file="$dir/before.php" -d max_execution_time=300 -d max_input_time=300 \
     -d post_max_size=16M -d memory_limit=256M -d date.timezone=UTC -S "127.0.0.1:$port" \
@@ -158,7 +158,7 @@ zabbix_down() {
 zabbix_do() {
   local dir=$1 url token method=$2 params=${3:-\{\}}
   url=$(cat "$dir/url")/api_jsonrpc.php
-  # 6.0 knows both names of the member, 7.0 one.
+  # 6.0 accepts both `user` and `username`; 7.0 only the latter.
   [ -s "$dir/token" ] || zabbix_rpc "$url" user.login '{"username":"Admin","password":"'$ZABBIX_PASSWORD'"}' | jq -r . >"$dir/token"
   token=$(cat "$dir/token")
   zabbix_rpc "$url" "$method" "$params" "$token"
