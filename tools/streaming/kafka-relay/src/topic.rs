@@ -130,7 +130,8 @@ struct Relay<'a, 'o> {
     pending: Pending,
     assignment: Assignment,
     commit_timer: CommitTimer,
-    /// The time of the last full batch of messages, rebalance or rate-limit pause. `--stall` counts from it.
+    /// The time of the last full batch of messages, rebalance or rate-limit pause. `--stall-timeout`
+    /// counts from it.
     last_activity_at: Instant,
     /// Limits how often the offsets of the group's other members are requested.
     group_check: Interval,
@@ -214,7 +215,7 @@ impl Relay<'_, '_> {
         }
     }
 
-    /// Fails if an expected message or assignment has not arrived within `--stall`.
+    /// Fails if an expected message or assignment has not arrived within `--stall-timeout`.
     fn check_stalled(&self) -> Result<()> {
         let Some(timeout) = self.job.stall.filter(|timeout| self.last_activity_at.elapsed() > *timeout)
         else {

@@ -54,7 +54,7 @@ impl Relay<'_, '_> {
         self.consumer.let_go().map_err(told(&self.doing))
     }
 
-    /// Ends the current assignment, and gives the group a full `--stall` period to send the next one.
+    /// Ends the current assignment, and gives the group a full `--stall-timeout` period to send the next one.
     pub(super) fn await_assignment(&mut self) {
         self.assignment.revoke();
         self.last_activity_at = Instant::now();
