@@ -1,5 +1,5 @@
 #!/bin/bash
-# ami-deploy beside moto's EC2 and Auto Scaling: two groups brought to a new image, followed, and taken back.
+# ami-deploy rolls two Auto Scaling groups to a new image, reports their status and rolls them back, against moto.
 # Weight: 0.5
 # Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -16,8 +16,8 @@ def prepare():
     data = {"ImageId": old, "InstanceType": "t3.micro", "KeyName": "ops", "UserData": "IyEvYmluL3NoCg=="}
     template = ec2.create_launch_template(LaunchTemplateName="web", LaunchTemplateData=data)["LaunchTemplate"]
     for name, version in ("green", "$Default"), ("blue", "1"):
-        of = {"LaunchTemplateId": template["LaunchTemplateId"], "Version": version}
-        groups.create_auto_scaling_group(AutoScalingGroupName=name, MinSize=2, MaxSize=2, LaunchTemplate=of, AvailabilityZones=["us-east-1a"])
+        spec = {"LaunchTemplateId": template["LaunchTemplateId"], "Version": version}
+        groups.create_auto_scaling_group(AutoScalingGroupName=name, MinSize=2, MaxSize=2, LaunchTemplate=spec, AvailabilityZones=["us-east-1a"])
     print(old, new, arm)
 def edit():
     """Makes a version with the same image and another key the default."""
@@ -36,9 +36,9 @@ END
 aws() { "$MOTO" aws.py "$1"; }
 read -r old new arm < <(aws prepare)
 deploy() {
-  local verb=$1 image=$2
+  local subcommand=$1 image=$2
   shift 2
-  ami-deploy "$verb" --image "$image" --template web --group green --group blue "$@"
+  ami-deploy "$subcommand" --image "$image" --template web --group green --group blue "$@"
 }
 
 amazon_clear_requests
@@ -51,31 +51,31 @@ expect 1 deploy plan ami-0000000000000000f
 assert_records 'map(.check) == ["image-usable"]'
 expect 2 ami-deploy plan --image "$new" --template web --group red
 assert_stderr "looking for the group red: none found"
-proved "plan shows all that would change, and an image of another architecture or none at all is refused"
+proved "plan shows all pending changes, and rejects a missing image or one of another architecture"
 
 amazon_faults CreateLaunchTemplateVersion:throttled StartInstanceRefresh:throttled
 expect 0 deploy apply "$new" --refresh --journal undo
 aws state >state.json
 jq -e '.default == [2] and .groups == {green: "$Default", blue: "2"}' state.json >/dev/null || fail "$(cat state.json)"
-# AWS takes all else from the source, which moto does not.
+# AWS copies all other settings from the source version. moto does not, so check the request instead.
 amazon_requests_match "map(select(.operation == \"CreateLaunchTemplateVersion\").input | {SourceVersion, LaunchTemplateData}) | unique
   == [{SourceVersion: \"1\", LaunchTemplateData: {ImageId: \"$new\"}}]"
 expect 0 deploy apply "$new" --refresh --journal undo
 assert_records 'length == 0'
 expect 0 deploy status "$new"
 assert_records 'map(select(.check == "machines").current) | all(startswith("2 of 2 run") and endswith("refresh Successful at 100 %"))'
-proved "a version that differs in the image alone is the default, the pinned group names it, and a second apply does nothing"
+proved "the new default version differs only in its image, the pinned group uses it, and a second apply does nothing"
 
 expect 0 ami-deploy undo --journal undo
 aws state | jq -e '.default == [1] and .groups == {green: "$Default", blue: "1"}' >/dev/null || fail "undo left something"
 expect 0 deploy status "$old"
-proved "undo brings templates, groups and machines back"
+proved "undo restores templates, groups and instances"
 
 touch "$AMAZON/refreshes"
 expect 1 deploy apply "$new" --refresh --journal undo
 assert_records 'map(select(.record == "finding" and .status == "fail").current) == ["refresh Failed at 66 %: Timed out waiting for instances to be healthy"]'
 expect 0 ami-deploy undo --journal undo
-proved "a refresh that fails is told, and can be undone"
+proved "a failed instance refresh is reported and can be undone"
 
 aws refresh
 expect 1 deploy status "$old"
@@ -83,7 +83,7 @@ assert_records 'map(select(.status == "fail").target) == ["blue"]'
 expect 1 deploy plan "$old" --refresh
 assert_records 'map(.target) == ["machines/blue"]'
 expect 0 deploy apply "$old" --refresh --journal undo
-proved "while a refresh runs nothing is done, even if all machines have the image"
+proved "a running refresh keeps status and plan from passing, even if all instances have the image"
 
 expect 0 deploy apply "$new" --journal undo
 expect 0 deploy apply "$new" --refresh --journal refreshed

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Who asks Amazon's services is found as their own tools do: variables, profiles, roles that are taken, those of pods, containers and instances. All of them are stand-ins on loopback.
+# AWS credentials are resolved as in the AWS CLI: environment variables, profiles, assumed roles, and the roles of pods,
+# containers and instances. All servers are stand-ins on loopback.
 # Weight: 0.75
 # Needs: need_moto
 # Suite: smoke
@@ -14,11 +15,11 @@ within 20 is_listening "$port"
 ROLES=http://127.0.0.1:$port
 unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_REGION AWS_DEFAULT_REGION
 
-look() { env "$@" ssm-params export --prefix /base; }
+export_params() { env "$@" ssm-params export --prefix /base; }
 
-expect 2 look AWS_REGION=eu-west-1
+expect 2 export_params AWS_REGION=eu-west-1
 assert_stderr "none found"
-expect 2 look AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b
+expect 2 export_params AWS_ACCESS_KEY_ID=a AWS_SECRET_ACCESS_KEY=b
 assert_stderr "--region NAME"
 
 cat >config <<'END'
@@ -38,24 +39,24 @@ region = eu-west-1
 sso_session = people
 END
 amazon_clear_requests
-expect 0 look AWS_CONFIG_FILE=config AWS_PROFILE=base
-expect 0 look AWS_CONFIG_FILE=config AWS_PROFILE=builder
+expect 0 export_params AWS_CONFIG_FILE=config AWS_PROFILE=base
+expect 0 export_params AWS_CONFIG_FILE=config AWS_PROFILE=builder
 amazon_requests_match 'map(select(.operation == "AssumeRole").input) | length == 1 and .[0].ExternalId == "shop"'
-expect 2 look AWS_CONFIG_FILE=config AWS_PROFILE=person
+expect 2 export_params AWS_CONFIG_FILE=config AWS_PROFILE=person
 assert_stderr "export-credentials --profile person"
-expect 2 look AWS_CONFIG_FILE=config AWS_PROFILE=nobody
+expect 2 export_params AWS_CONFIG_FILE=config AWS_PROFILE=nobody
 assert_stderr "no profile nobody"
 echo pods-token-of-the-tests >token
-expect 0 look AWS_REGION=eu-west-1 AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=arn:aws:iam::123456789012:role/pod
+expect 0 export_params AWS_REGION=eu-west-1 AWS_WEB_IDENTITY_TOKEN_FILE=token AWS_ROLE_ARN=arn:aws:iam::123456789012:role/pod
 amazon_requests_match 'any(.operation == "AssumeRoleWithWebIdentity" and .input.WebIdentityToken == "pods-token-of-the-tests")'
-proved "a profile's keys, a role it takes, and a pod's"
+proved "credentials come from a profile's keys, an assumed role or a pod's web identity"
 
-expect 0 look AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=token-of-the-tests
-expect 2 look AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=other
+expect 0 export_params AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=token-of-the-tests
+expect 2 export_params AWS_REGION=eu-west-1 AWS_CONTAINER_CREDENTIALS_FULL_URI="$ROLES/container" AWS_CONTAINER_AUTHORIZATION_TOKEN=other
 [ "$(cat roles)" = "GET /container" ] || fail "$(cat roles)"
 rm roles
 amazon_faults DescribeParameters:expired
-expect 0 look AWS_EC2_METADATA_DISABLED=false AWS_EC2_METADATA_SERVICE_ENDPOINT="$ROLES"
+expect 0 export_params AWS_EC2_METADATA_DISABLED=false AWS_EC2_METADATA_SERVICE_ENDPOINT="$ROLES"
 [ "$(grep -c /builder roles)" = 2 ] || fail "an expired session was not renewed: $(cat roles)"
 grep -q placement/region roles || fail "$(cat roles)"
-proved "the role of a container, and of an instance, renewed when it runs out"
+proved "credentials come from a container or instance role, and are renewed when they expire"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# ami-deploy keeps the laws of changing commands.
+# ami-deploy passes the conformance suite for mutating commands, against moto.
 # Weight: 1
 # Needs: need_moto
 . "$(dirname "$0")/../lib.sh"

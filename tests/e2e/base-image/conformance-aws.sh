@@ -1,5 +1,5 @@
 #!/bin/bash
-# The commands for Systems Manager and Image Builder keep the laws of changing commands.
+# The Systems Manager and Image Builder commands pass the conformance suite for mutating commands, against moto.
 # Weight: 1
 # Needs: need_moto
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# k8s-label and pull-policy keep the laws of changing commands, and leave files usable by SOPS and Helm.
+# k8s-label and pull-policy pass the conformance suite for mutating commands, and leave files usable by SOPS and Helm.
 # Weight: 0.75
 # Needs: need_registry, need_yaml, need_forge HELM kubernetes-helm, need_forge SOPS go-sops age
 . "$(dirname "$0")/../lib.sh"
@@ -38,9 +38,10 @@ expect 1 pull-policy apply --policy Always deploy
 assert_records 'map(select(.check == "refused").file) == ["deploy/part.json", "deploy/part.yaml"]'
 for file in whole.yaml part.yaml part.json; do expect 0 sops decrypt "deploy/$file"; done
 { grep -q 'team: shop' deploy/plain.yaml && grep -q Always deploy/plain.yaml; } || fail "the plain file is not edited"
-proved "SOPS decrypts its files after both commands, which name them and edit the others"
+proved "both commands report and skip encrypted files, which SOPS still decrypts, and edit the plain file"
 
-# pin STATUS KEY LABEL SUFFIX: pins a chart with this key beside the tag, this label, and this text after the tag.
+# pin STATUS KEY LABEL SUFFIX: writes a chart and pins its image, expecting exit STATUS. KEY is an extra entry next to
+# the tag in values.yaml, LABEL the template of the version label, and SUFFIX the template text after the tag.
 pin() {
   mkdir -p chart/templates
   printf 'apiVersion: v2\nname: api\nversion: 1.0.0\n' >chart/Chart.yaml
@@ -62,18 +63,18 @@ END
   expect "$1" pull-policy check --require-digest chart/values.yaml
   expect "$1" pull-policy check --require-digest rendered
 }
-renders() { grep -qx "      image: $REGISTRY/shop/api:1.4$1" rendered || fail "Helm renders $(grep image: rendered)"; }
+assert_rendered_suffix() { grep -qx "      image: $REGISTRY/shop/api:1.4$1" rendered || fail "Helm renders $(grep image: rendered)"; }
 pin 0 'sha: ""' .tag '{{ if .sha }}@sha256:{{ .sha }}{{ end }}'
-renders "@$digest"
+assert_rendered_suffix "@$digest"
 pin 0 'sha: ""' .tag '{{ if .sha }}@{{ .sha }}{{ end }}'
-renders "@$digest"
-own=$(printf '7c%.0s' {1..32})
-pin 0 "sha: $own" .tag '@sha256:{{ .sha }}'
-renders "@sha256:$own"
+assert_rendered_suffix "@$digest"
+existing_sha=$(printf '7c%.0s' {1..32})
+pin 0 "sha: $existing_sha" .tag '@sha256:{{ .sha }}'
+assert_rendered_suffix "@sha256:$existing_sha"
 pin 0 '' '"fixed"' ''
-renders "@$digest"
+assert_rendered_suffix "@$digest"
 pin 1 'checksum: ""' '"fixed"' '{{ with .checksum }}@{{ . }}{{ end }}'
-renders ""
+assert_rendered_suffix ""
 pin 1 '' .tag ''
-renders ""
+assert_rendered_suffix ""
 proved "Helm renders one digest and valid labels, whichever key the chart has and wherever it uses the tag"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# os-harden keeps the laws of changing commands, and its script makes the same changes as apply.
+# os-harden passes the conformance suite for mutating commands, and its script makes the same changes as apply.
 # Weight: 1
 # Needs: root
 . "$(dirname "$0")/../lib.sh"

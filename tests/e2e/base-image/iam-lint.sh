@@ -1,5 +1,6 @@
 #!/bin/bash
-# iam-lint over policies that AWS itself writes, beside Cloudsplaining and Parliament; and over an account as IAM tells of it.
+# iam-lint agrees with Cloudsplaining and Parliament on AWS managed policies, and analyzes an account's authorization
+# details from moto.
 # Weight: 0.75
 # Needs: need_wheel CLOUDSPLAINING cloudsplaining==0.9.1 cloudsplaining, need_wheel PARLIAMENT parliament==1.6.4 parliament, need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -10,7 +11,7 @@ need_wheel CLOUDSPLAINING cloudsplaining==0.9.1 cloudsplaining || skip "Cloudspl
 need_wheel PARLIAMENT parliament==1.6.4 parliament || skip "Parliament is missing"
 
 mkdir managed
-# One in four, all of them with SOAK=1.
+# Use every fourth managed policy, or all of them with SOAK=1.
 "$MOTO" - <<'END'
 import json, os
 from moto.iam.aws_managed_policies import aws_managed_policies_data as data
@@ -22,11 +23,11 @@ END
 definitions=$("$PARLIAMENT" -c 'from importlib.util import find_spec; print(find_spec("parliament").submodule_search_locations[0])')/iam_definition.json
 expect 1 iam-lint managed --actions "$definitions"
 mv "$OUT" found
-"$CLOUDSPLAINING" "$ROOT/tests/oracles/escalation.py" found managed || fail "Cloudsplaining knows better"
-proved "of $(files_in managed | wc -w) policies, each that Cloudsplaining finds is found, and it agrees with the others once conditions and resources are left aside"
+"$CLOUDSPLAINING" "$ROOT/tests/oracles/escalation.py" found managed || fail "Cloudsplaining disagrees"
+proved "of $(files_in managed | wc -w) policies, iam-lint flags all that Cloudsplaining flags, and Cloudsplaining agrees on the rest if conditions and resources are ignored"
 
-"$PARLIAMENT" "$ROOT/tests/oracles/unknown_actions.py" found managed || fail "Parliament knows better"
-proved "Parliament misses the same actions"
+"$PARLIAMENT" "$ROOT/tests/oracles/unknown_actions.py" found managed || fail "Parliament disagrees"
+proved "Parliament reports the same unknown actions"
 
 "$MOTO" - >account.json <<'END'
 import json, boto3
@@ -41,8 +42,8 @@ iam.attach_role_policy(RoleName="builder", PolicyArn=start)
 iam.put_role_policy(RoleName="builder", PolicyName="pass", PolicyDocument=policy("iam:PassRole"))
 iam.put_role_policy(RoleName="builder", PolicyName="images", PolicyDocument=policy("imagebuilder:StartImagePipelineExecution"))
 iam.attach_role_policy(RoleName="reader", PolicyArn="arn:aws:iam::aws:policy/ReadOnlyAccess")
-answer = iam.get_account_authorization_details(Filter=["User", "Role", "Group", "LocalManagedPolicy"])
-print(json.dumps(answer, default=str))
+response = iam.get_account_authorization_details(Filter=["User", "Role", "Group", "LocalManagedPolicy"])
+print(json.dumps(response, default=str))
 END
 expect 1 iam-lint account.json
 assert_records 'map(select(.check == "escalation").target) == ["role builder"]'
@@ -50,7 +51,7 @@ assert_records 'map(select(.check == "not-read") | "\(.target) \(.status)") == [
 expect 0 iam-lint account.json --who 'imagebuilder:*'
 assert_records 'map(.who) == ["role builder"]'
 expect 1 iam-lint account.json --who 'kms:Decrypt'
-proved "what two policies of a role allow together is found, a policy that is not there is named, and who may start builds"
+proved "an escalation across two policies of a role is found, a missing policy is reported, and --who lists who can start builds"
 
 printf '{"Records":[{"eventTime":"2026-01-02T03:04:05Z","eventSource":"ec2.amazonaws.com","eventName":"RunInstances","userIdentity":{"sessionContext":{"sessionIssuer":{"userName":"builder"}}}}]}' | gzip >events.json.gz
 expect 1 iam-lint account.json --used events.json.gz --by builder --minimal
@@ -59,4 +60,4 @@ assert_records 'map(select(.check == "unused") | "\(.current) \(.status)") == ["
 assert_records 'map(select(.record == "smaller-policy").denied) == [["imagebuilder:StartImagePipelineExecution"]]'
 expect 2 iam-lint account.json --used events.json.gz --by nobody
 assert_stderr "no event of nobody"
-proved "what nobody used is told from what nobody can know"
+proved "unused actions are distinguished from actions that CloudTrail cannot show"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# imagebuilder-render beside Image Builder as its service model describes it: made once, changed by hash, taken back.
+# imagebuilder-render creates each resource once, versions changed content by hash, and undoes changes. The server is an
+# Image Builder stand-in that validates requests against the AWS service model.
 # Weight: 0.5
 # Needs: need_yaml, need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -17,23 +18,23 @@ jq -c .request "$OUT" >rendered
 expect 1 imagebuilder-render plan image.yaml
 assert_records 'map(.action) | length == 5 and all(. == "create")'
 amazon_requests_match 'all(.operation | test("^(List|GetCallerIdentity)"))'
-proved "plan tells what is missing, and only looks"
+proved "plan lists the missing resources and makes only read requests"
 
 amazon_clear_requests
-# The third is made, and nobody hears of it.
+# The third resource is created, but its response is lost.
 amazon_faults CreateComponent:throttled CreateImageRecipe:failed CreateInfrastructureConfiguration:lost
 expect 0 imagebuilder-render apply --journal undo image.yaml
 assert_records 'map(.target | split("/")[0]) == ["component", "recipe", "infrastructure", "distribution", "pipeline"]'
 amazon_requests_match 'map(select(.refused == "ValidationException")) == []'
 amazon_requests_match 'map(select(.operation | startswith("Create"))) | length == 8 and (map(.input.clientToken) | unique | length == 5)'
 jq -c 'select((.operation | startswith("Create")) and .refused == null).input | del(.clientToken)' "$AMAZON/log" | uniq >sent
-diff <(jq -S . rendered) <(jq -S . sent) || fail "what was rendered is not what was sent"
+diff <(jq -S . rendered) <(jq -S . sent) || fail "the sent requests differ from the rendered ones"
 amazon_clear_requests
 expect 0 imagebuilder-render apply --journal undo image.yaml
 assert_records 'length == 0'
 amazon_requests_match 'all(.operation | test("^(List|Get)"))'
 expect 0 imagebuilder-render check image.yaml
-proved "through throttling, an error and a lost answer each is made once, in an order and form that the service's model allows"
+proved "despite throttling, an error and a lost response, each resource is created once, in order, with valid requests"
 
 echo "echo more" >>harden.sh
 expect 1 imagebuilder-render check image.yaml
@@ -46,7 +47,7 @@ amazon_requests_match 'map(select(.operation == "UpdateImagePipeline").input.ima
 amazon_requests_match 'map(select(.operation | startswith("Delete")).operation) == ["DeleteImageRecipe", "DeleteComponent"]'
 sed -i '$d' harden.sh
 expect 0 imagebuilder-render check image.yaml
-proved "a changed script makes one new version of what holds it, and undo takes it away"
+proved "a changed script creates one new version of its component and recipe, and undo deletes them"
 
 sed /schedule/d image.yaml >once.yaml
 amazon_clear_requests
@@ -56,11 +57,11 @@ amazon_requests_match 'map(select(.operation == "UpdateImagePipeline").input | h
 expect 0 imagebuilder-render check once.yaml
 expect 0 imagebuilder-render undo --journal undo
 expect 0 imagebuilder-render check image.yaml
-proved "without a schedule a pipeline waits for somebody to start it"
+proved "removing the schedule from the document removes it from the pipeline"
 
 sed -i s/us-east-1/eu-central-1/ image.yaml
 expect 2 imagebuilder-render plan image.yaml
 assert_stderr "the document is for 123456789012 in eu-central-1"
 amazon_faults 'denied*'
 expect 2 imagebuilder-render plan image.yaml
-proved "another region than the document's, and credentials that may not, are refused"
+proved "a region that differs from the document's and credentials without permission are rejected"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# pull-policy and k8s-label beside a real API server, which fills in policies and refuses labels; Helm renders what was
-# edited, and in real manifests and charts only the lines that were meant change.
+# pull-policy and k8s-label agree with a real API server on default pull policies and invalid labels. Edits of real
+# manifests and charts change only the intended lines, and Helm renders the result.
 # Weight: 0.75
 # Needs: need_registry, need_yaml, need_forge HELM kubernetes-helm, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -19,7 +19,7 @@ control_plane_files "$API_DIR" "$API_PORT"
 control_plane_etcd "$API_DIR" "$API_PORT"
 control_plane_api "$API_DIR" "$API_PORT"
 
-# Real manifests and values, as people save them and as Windows does.
+# Real manifests and values files, plus copies with a byte order mark and CRLF line endings.
 mkdir before windows
 cp "$ROOT"/tests/fixtures/examples/{shop,values,calico,canal}.yaml before
 if [ -d "${BAREPLANE_CORPUS:-}/values" ]; then
@@ -27,17 +27,17 @@ if [ -d "${BAREPLANE_CORPUS:-}/values" ]; then
   for file in "$BAREPLANE_CORPUS"/calico/*/calico.yaml; do cp "$file" "before/$(basename "$(dirname "$file")").yaml"; done
 fi
 for file in before/{shop,values,calico}.yaml; do { printf '\xef\xbb\xbf' && sed 's/$/\r/' "$file"; } >"windows/${file##*/}"; done
-# edited FOLDER POLICY: all of it gets this policy, once.
-edited() {
+# assert_policy_applied DIR POLICY: apply sets POLICY in a copy of DIR, and a second apply changes nothing.
+assert_policy_applied() {
   rm -rf after && cp -r "$1" after
   expect 0 pull-policy apply --policy "$2" after
   python3 "$ROOT/tests/oracles/pulled.py" "$2" "$1" after || fail "an edit did more or less than it should"
   expect 0 pull-policy apply --policy "$2" after
   assert_records 'length == 0'
 }
-edited before Always
-edited windows IfNotPresent
-proved "in real manifests and values only policies change, a line each"
+assert_policy_applied before Always
+assert_policy_applied windows IfNotPresent
+proved "in real manifests and values files only the pull policies change, one line each"
 
 mkdir -p chart/templates
 printf 'apiVersion: v2\nname: shop\nversion: 1.0.0\n' >chart/Chart.yaml
@@ -59,16 +59,16 @@ helm template shop chart >new
 diff old new >difference && fail "Helm renders the same"
 [ "$(grep -c '^>' difference)" = 1 ] || fail "Helm renders more than another policy: $(cat difference)"
 expect 0 pull-policy check --policy Always new
-# Helm itself says what becomes of a tag without quotes.
+# Helm is the oracle for how an unquoted tag is rendered.
 for tag in 1.20 1.2 20240101 123456 012 1e5 0812 1234e5 1.10.0 2024-01-01 0x1F; do
   printf 'image:\n  repository: a\n  tag: %s\n  pullPolicy: Always\n' "$tag" >tag.yaml
-  made=$(helm template shop chart -f tag.yaml | sed -n 's/.*image: "a:\([^"]*\)".*/\1/p')
-  said=$(pull-policy check tag.yaml | sed -n 's/.*templates make \([^ ]*\) of it.*/\1/p' || true)
-  [ "${said:-$tag}" = "$made" ] || fail "of the tag $tag Helm makes $made, not ${said:-$tag}"
+  rendered_tag=$(helm template shop chart -f tag.yaml | sed -n 's/.*image: "a:\([^"]*\)".*/\1/p')
+  predicted_tag=$(pull-policy check tag.yaml | sed -n 's/.*templates make \([^ ]*\) of it.*/\1/p' || true)
+  [ "${predicted_tag:-$tag}" = "$rendered_tag" ] || fail "Helm renders the tag $tag as $rendered_tag, not ${predicted_tag:-$tag}"
 done
-proved "Helm renders another policy and nothing else, templates are named, and tags that are numbers"
+proved "only the policy changes in Helm's output; templates and tags that YAML reads as numbers are reported"
 
-# One tag, two platforms: a pin is good for both.
+# The tag has two platforms, so the pin must be the digest of the image index.
 registry_plain "$WORK"
 head -c 1024 /dev/zero >layer
 . "$ROOT/tests/e2e/image.sh"
@@ -89,8 +89,8 @@ cp pin-values.yaml gone.yaml && sed -i 's/tag: "1.4", digest: "[^"]*"/tag: "9", 
 sed "s/@.* # ours//" pin.yaml >again.yaml && cp again.yaml kept.yaml
 expect 2 pull-policy apply --pin --plain-http "$PLAIN_REGISTRY" again.yaml gone.yaml
 assert_stderr 'there is no such image'
-cmp -s again.yaml kept.yaml || fail "half of it was changed"
-proved "a pin is the digest of all platforms, and all files are pinned or none"
+cmp -s again.yaml kept.yaml || fail "a file was changed although the apply failed"
+proved "a pin is the digest of the image index, and either all files are pinned or none"
 
 within 60 control_plane_get "$API_DIR" "$API_PORT" /readyz
 api_certificate
@@ -99,7 +99,7 @@ has_namespace() { kubectl get namespace default; }
 within 30 has_namespace >/dev/null
 kubectl create serviceaccount default >/dev/null
 
-# Names of every form, in every kind.
+# Every form of image reference, in every workload kind.
 digest=sha256:$(printf 'a%.0s' {1..64})
 python3 - "$digest" >kinds.json <<'END'
 import json, sys
@@ -120,42 +120,42 @@ json.dump({"apiVersion": "v1", "kind": "List", "items": items}, sys.stdout)
 END
 kubectl create --dry-run=server --output json --filename kinds.json >filled.json
 policies() { jq -c '(.items // [.])[] | .kind as $kind | [.. | objects | select(has("initContainers")) | (.initContainers + .containers)[] | .imagePullPolicy] | [$kind, .]' "$1"; }
-policies filled.json | sort >theirs
-pull-policy get kinds.json | jq -sc 'group_by(.object)[] | [(.[0].object | split(" ")[0]), map(.pull_policy)]' | sort >ours
-diff theirs ours || fail "the API server fills in other policies"
-[ "$(wc -l <ours)" = 9 ] || fail "a kind is missing"
-proved "the API server fills in the same policies, in each kind"
+policies filled.json | sort >expected
+pull-policy get kinds.json | jq -sc 'group_by(.object)[] | [(.[0].object | split(" ")[0]), map(.pull_policy)]' | sort >actual
+diff expected actual || fail "the API server defaults to other policies"
+[ "$(wc -l <actual)" = 9 ] || fail "a kind is missing"
+proved "the API server defaults to the same policies, for each kind"
 
-# Texts by the dice; SEED throws them again.
+# Random label keys and values. Set SEED to reproduce a run.
 SEED=${SEED:-$RANDOM}
 echo "SEED=$SEED"
 python3 - "$SEED" >objects <<'END'
 import json, random, sys
-dice = random.Random(int(sys.argv[1]))
+rng = random.Random(int(sys.argv[1]))
 parts = ["a", "b", "c", "1", "9", "Z", "-", "_", ".", "+", "/", "x" * 31, "x" * 32]
-texts = ["".join(dice.choice(parts) for _ in range(dice.choice([1, 1, 2, 3, 4]))) for _ in range(20)]
+texts = ["".join(rng.choice(parts) for _ in range(rng.choice([1, 1, 2, 3, 4]))) for _ in range(20)]
 labels = [label for text in texts for label in ({"key": text}, {text: "value"}, {f"{text}/name": "value"})]
 for number, label in enumerate(labels):
     print(json.dumps({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"c{number}", "labels": label}}))
 END
 while IFS= read -r object; do
   api POST '/api/v1/namespaces/default/configmaps?dryRun=All' "$object" >/dev/null 2>&1 || jq -r '"ConfigMap \(.metadata.name)"' <<<"$object"
-done <objects >theirs
-sed 's/^/---\n/' objects | k8s-label check --require none - | jq -r 'select(.check == "label-value").target' >ours || true
-diff theirs ours >wrong || fail "SEED=$SEED: the API server refuses others: $(head -3 wrong)"
-{ [ "$(wc -l <ours)" -gt 5 ] && [ "$(wc -l <ours)" -lt 55 ]; } || fail "the labels tell nothing"
+done <objects >expected
+sed 's/^/---\n/' objects | k8s-label check --require none - | jq -r 'select(.check == "label-value").target' >actual || true
+diff expected actual >wrong || fail "SEED=$SEED: the API server refuses others: $(head -3 wrong)"
+{ [ "$(wc -l <actual)" -gt 5 ] && [ "$(wc -l <actual)" -lt 55 ]; } || fail "the labels are nearly all valid or nearly all invalid"
 for text in 1.4 1.4.2 1_000 0x1F on y null 2024-01-01 12e4567 .5; do
   printf 'apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: a\n  labels:\n    version: %s\n' "$text" >typed.yaml
-  theirs=0 ours=0
-  kubectl create --dry-run=server --filename typed.yaml >/dev/null 2>&1 || theirs=1
+  server_rejects=0 tool_rejects=0
+  kubectl create --dry-run=server --filename typed.yaml >/dev/null 2>&1 || server_rejects=1
   k8s-label check --require name typed.yaml >"$OUT" || true
-  ! grep -q label-value "$OUT" || ours=1
-  [ $theirs = $ours ] || echo "$text: $theirs, $ours"
+  ! grep -q label-value "$OUT" || tool_rejects=1
+  [ $server_rejects = $tool_rejects ] || echo "$text: $server_rejects, $tool_rejects"
 done >wrong
-[ ! -s wrong ] || fail "text without quotes, theirs, ours: $(cat wrong)"
-proved "the API server refuses the same $(wc -l <ours) of 60 labels, and the same texts without quotes"
+[ ! -s wrong ] || fail "unquoted value, API server, k8s-label: $(cat wrong)"
+proved "the API server rejects the same $(wc -l <actual) of 60 labels, and the same unquoted values"
 
-# What runs takes its new labels: nothing that never changes was touched.
+# Existing workloads accept the edited manifest, because no immutable field was changed.
 cat >runs.yaml <<'END'
 apiVersion: apps/v1
 kind: StatefulSet
@@ -183,5 +183,5 @@ assert_stderr 'StatefulSet default/db selects the current app=db'
 assert_stderr 'restarts the pods of: StatefulSet default/db'
 expect 0 kubectl apply --dry-run=server --filename runs.yaml
 expect 0 kubectl apply --filename runs.yaml
-[ "$(kubectl get statefulset db --output jsonpath='{.spec.template.metadata.labels}')" = '{"app":"db","app.kubernetes.io/version":"1.5"}' ] || fail "the pods' labels are others"
-proved "what runs takes its new labels"
+[ "$(kubectl get statefulset db --output jsonpath='{.spec.template.metadata.labels}')" = '{"app":"db","app.kubernetes.io/version":"1.5"}' ] || fail "the pod template has the wrong labels"
+proved "existing workloads accept the new labels"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# os-audit reads a real Debian as its own programs do: sshd itself says what it would go by,
-# OpenSCAP judges the same, and an image is no other system than its tree.
+# os-audit agrees with `sshd -T` and OpenSCAP on a real Debian tree, and gives the same results for an image as for its
+# file tree.
 # Weight: 1
 # Needs: root, need_hardening_scanners, need ssh-keygen=openssh-client, need_packages, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
@@ -13,21 +13,21 @@ tree=$(tree one)
 expect 1 unshare --uts sh -c 'hostname telltale-host && exec os-audit "$@"' - --root "$tree" --profile kubernetes-node
 assert_records '[.[] | select(.record == "finding") | .check] | unique | length >= 120'
 assert_records '.[-1] | .record == "audit" and .distro == "debian-12" and .place == "tree" and .unknown == 0'
-! grep -qF -e telltale-host -e "$(uname -r)" "$OUT" || fail "it tells of this machine"
-proved "a profile of a node has more than 120 rules, and all of them are judged without a word of this machine"
+! grep -qF -e telltale-host -e "$(uname -r)" "$OUT" || fail "the output has details of the test host"
+proved "the node profile has at least 120 rules, and all are evaluated without details of the test host"
 
-# What the daemon would go by, in its own words.
+# `sshd -T` is the oracle for the effective configuration.
 ssh-keygen -q -t ed25519 -N '' -f "$tree/etc/ssh/ssh_host_ed25519_key"
 mkdir -p "$tree/run/sshd"
-daemon() { chroot "$tree" /usr/sbin/sshd -T | awk '{$1 = tolower($1); key = $1; sub(/^[^ ]+ /, ""); print key "\t" $0}' | sed 's/without-password/prohibit-password/'; }
-agree() {
-  local keyword said
+sshd_effective_config() { chroot "$tree" /usr/sbin/sshd -T | awk '{$1 = tolower($1); key = $1; sub(/^[^ ]+ /, ""); print key "\t" $0}' | sed 's/without-password/prohibit-password/'; }
+assert_matches_sshd() {
+  local keyword value
   os-audit --root "$tree" --profile kubernetes-node >"$OUT" || true
-  daemon >"$WORK/daemon"
+  sshd_effective_config >"$WORK/daemon"
   compared=0
-  while read -r keyword said; do
+  while read -r keyword value; do
     compared=$((compared + 1))
-    [ "$(awk -F '\t' -v key="$keyword" '$1 == key {print tolower($2)}' "$WORK/daemon")" = "$said" ] || fail "$1: $keyword is $said here, and to sshd $(grep "^$keyword" "$WORK/daemon")"
+    [ "$(awk -F '\t' -v key="$keyword" '$1 == key {print tolower($2)}' "$WORK/daemon")" = "$value" ] || fail "$1: $keyword is $value in os-audit, but sshd reports $(grep "^$keyword" "$WORK/daemon")"
   done < <(jq -r 'select(.check != null and (.check | startswith("sshd-")) and .status != "warn" and (.current // "") != "" and .check != "sshd-config-access")
     | [({"sshd-root-password": "permitrootlogin", "sshd-passwords": "passwordauthentication", "sshd-keyboard": "kbdinteractiveauthentication",
       "sshd-keys": "pubkeyauthentication", "sshd-empty-passwords": "permitemptypasswords", "sshd-environment": "permituserenvironment",
@@ -37,16 +37,16 @@ agree() {
       (.current | ascii_downcase)] | join(" ")' "$OUT")
   [ "$compared" -ge 15 ] || fail "$1: only $compared values were compared"
 }
-agree "as installed"
+assert_matches_sshd "as installed"
 printf 'MaxAuthTries = 9 # why\nMatch User ann\n  X11Forwarding no\n' >"$tree/etc/ssh/sshd_config.d/20-b.conf"
 printf 'PERMITROOTLOGIN "no"\nMaxAuthTries 3\nLoginGraceTime 45\n' >"$tree/etc/ssh/sshd_config.d/30-c.conf"
 printf 'PermitRootLogin yes\nMaxSessions 4\nLogLevel verbose\n' >>"$tree/etc/ssh/sshd_config"
-agree "first value, Include in its place, Match"
+assert_matches_sshd "first value, Include in its place, Match"
 sed -i '1,/^Include/s/^Include.*//' "$tree/etc/ssh/sshd_config"
-agree "without an Include"
-proved "every value is the one sshd -T tells, whoever sets it"
+assert_matches_sshd "without an Include"
+proved "every value matches sshd -T, whichever file sets it"
 
-# OpenSCAP's content ends with Debian 11, so a copy says it is one.
+# OpenSCAP has no content for releases after Debian 11, so this copy claims to be Debian 11.
 scap=$(tree scap)
 sed -i 's/VERSION_ID="12"/VERSION_ID="11"/; s/bookworm/bullseye/g; s/12 (/11 (/' "$scap/usr/lib/os-release"
 echo 11.11 >"$scap/etc/debian_version"
@@ -56,7 +56,7 @@ status=0
 (cd "$WORK" && OSCAP_PROBE_ROOT=$scap OSCAP_PROBE_OS_NAME=Linux OSCAP_PROBE_OS_VERSION=x OSCAP_PROBE_ARCHITECTURE=x86_64 OSCAP_PROBE_PRIMARY_HOST_NAME=image \
   oscap xccdf eval --skip-validation --profile xccdf_org.ssgproject.content_profile_anssi_np_nt28_high \
   --results results.xml /usr/share/xml/scap/ssg/content/ssg-debian11-ds.xml >"$ERR" 2>&1) || status=$?
-[ $status = 2 ] || fail "oscap answers $status"
+[ $status = 2 ] || fail "oscap exited with $status"
 python3 - "$WORK/results.xml" >"$WORK/scap" <<'END'
 import sys
 import xml.etree.ElementTree as tree
@@ -65,48 +65,49 @@ for rule in tree.parse(sys.argv[1]).iter(space + "rule-result"):
     print(rule.get("idref").rsplit("rule_", 1)[1], rule.find(space + "result").text)
 END
 os-audit --root "$scap" --profile minimal >"$OUT" || true
-# same OURS THEIRS…: ours fails exactly if one of theirs does.
-same() {
-  local ours theirs=pass rule
-  ours=$(jq -rs --arg check "$1" '[.[] | select(.check == $check) | .status] | if any(. == "fail") then "fail" else "pass" end' "$OUT")
+# assert_same_result CHECK SCAP_RULE…: the os-audit check fails if and only if one of the OpenSCAP rules fails.
+assert_same_result() {
+  local actual expected=pass rule
+  actual=$(jq -rs --arg check "$1" '[.[] | select(.check == $check) | .status] | if any(. == "fail") then "fail" else "pass" end' "$OUT")
   for rule in "${@:2}"; do
     grep -q "^$rule " "$WORK/scap" || fail "OpenSCAP has no rule $rule"
-    ! grep -q "^$rule fail" "$WORK/scap" || theirs=fail
+    ! grep -q "^$rule fail" "$WORK/scap" || expected=fail
   done
-  [ "$ours" = "$theirs" ] || fail "$1 is $ours, and to OpenSCAP $theirs"
+  [ "$actual" = "$expected" ] || fail "$1 is $actual, but OpenSCAP reports $expected"
 }
-same passwd-access file_permissions_etc_passwd file_owner_etc_passwd file_groupowner_etc_passwd
-same shadow-access file_permissions_etc_shadow file_owner_etc_shadow file_groupowner_etc_shadow
-same group-access file_permissions_etc_group file_owner_etc_group file_groupowner_etc_group
-same gshadow-access file_permissions_etc_gshadow file_owner_etc_gshadow file_groupowner_etc_gshadow
-same sysctl-hardlinks sysctl_fs_protected_hardlinks
-same sysctl-symlinks sysctl_fs_protected_symlinks
-same package-telnetd package_telnetd_removed package_telnetd-ssl_removed package_inetutils-telnetd_removed
-same package-nis package_nis_removed
-same apt-signed apt_conf_disallow_unauthenticated
-same sshd-root-login sshd_disable_root_login
+assert_same_result passwd-access file_permissions_etc_passwd file_owner_etc_passwd file_groupowner_etc_passwd
+assert_same_result shadow-access file_permissions_etc_shadow file_owner_etc_shadow file_groupowner_etc_shadow
+assert_same_result group-access file_permissions_etc_group file_owner_etc_group file_groupowner_etc_group
+assert_same_result gshadow-access file_permissions_etc_gshadow file_owner_etc_gshadow file_groupowner_etc_gshadow
+assert_same_result sysctl-hardlinks sysctl_fs_protected_hardlinks
+assert_same_result sysctl-symlinks sysctl_fs_protected_symlinks
+assert_same_result package-telnetd package_telnetd_removed package_telnetd-ssl_removed package_inetutils-telnetd_removed
+assert_same_result package-nis package_nis_removed
+assert_same_result apt-signed apt_conf_disallow_unauthenticated
+assert_same_result sshd-root-login sshd_disable_root_login
 proved "OpenSCAP comes to the same result where both have a rule"
 
-# differs OURS THEIRS: it wants a line, or a kernel that runs, where the default is right already.
-differs() {
-  grep -q "^$2 fail" "$WORK/scap" || fail "OpenSCAP no longer refuses $2"
+# assert_passes_by_default CHECK SCAP_RULE: OpenSCAP fails the rule because it needs an explicit setting or a running
+# kernel, while os-audit passes the check because the default is already correct.
+assert_passes_by_default() {
+  grep -q "^$2 fail" "$WORK/scap" || fail "OpenSCAP no longer fails $2"
   jq -es --arg check "$1" 'any(.[]; .check == $check and .status == "pass" and (.why | contains("default")))' "$OUT" >/dev/null || fail "$1 does not pass by its default"
 }
-differs sshd-empty-passwords sshd_disable_empty_passwords
-differs sysctl-aslr sysctl_kernel_randomize_va_space
-differs sysctl-suid-dumpable sysctl_fs_suid_dumpable
-proved "where they differ, a default holds that OpenSCAP does not count"
+assert_passes_by_default sshd-empty-passwords sshd_disable_empty_passwords
+assert_passes_by_default sysctl-aslr sysctl_kernel_randomize_va_space
+assert_passes_by_default sysctl-suid-dumpable sysctl_fs_suid_dumpable
+proved "where the results differ, os-audit applies a default that OpenSCAP ignores"
 
-# What rpm has installed, in both of its databases.
+# Read installed packages from both rpm database formats.
 need_packages || skip "packages of rpm are missing"
 printf 'version: 1\nrules: [{id: tool, why: nobody needs it, package: {names: tool, is: absent}}]\n' >"$WORK/own.yaml"
 for root in rpm rpm-bdb; do
   expect 1 os-audit --root "$PACKAGES/$root" --rules "$WORK/own.yaml" --only tool,package-telnet
   assert_records 'map(select(.check == "tool").current) == ["tool 2:1.2.3-4.el9"] and any(.check == "package-telnet" and .status == "pass")'
 done
-proved "packages are those that rpm installed"
+proved "packages installed by rpm are found"
 
-# The same files as an image of two layers, the upper one with a file less and one more.
+# Pack the same files as a two-layer image whose upper layer deletes one file and replaces another.
 small=$WORK/small
 mkdir "$small"
 (cd "$DEBIAN" && find etc usr/lib/os-release usr/lib/systemd usr/lib/sysctl.d var/lib/dpkg/status usr/sbin/sshd usr/bin/su usr/bin/passwd -print0) | tar -C "$DEBIAN" --null --no-recursion -T - -cf - | tar -C "$small" -xpf -
@@ -133,9 +134,9 @@ index = {"schemaVersion": 2, "manifests": [blob(json.dumps(manifest).encode(), "
 (work / "layout/index.json").write_text(json.dumps(index))
 (work / "layout/oci-layout").write_text('{"imageLayoutVersion":"1.0.0"}')
 END
-judged() { os-audit "$@" --profile kubernetes-node | jq -c 'del(.target, .place, .root)' || true; }
-judged --root "$small" >"$WORK/by-tree"
-judged --image "oci:$WORK/layout" >"$WORK/by-image"
-diff "$WORK/by-tree" "$WORK/by-image" >"$ERR" || fail "an image is judged otherwise than its tree"
-grep -q '"check":"hosts-access","status":"fail"' "$WORK/by-image" || fail "the upper layer does not count"
-proved "an image is judged as the tree that a container of it would see"
+audit_findings() { os-audit "$@" --profile kubernetes-node | jq -c 'del(.target, .place, .root)' || true; }
+audit_findings --root "$small" >"$WORK/by-tree"
+audit_findings --image "oci:$WORK/layout" >"$WORK/by-image"
+diff "$WORK/by-tree" "$WORK/by-image" >"$ERR" || fail "the image and its tree have different findings"
+grep -q '"check":"hosts-access","status":"fail"' "$WORK/by-image" || fail "the upper layer was ignored"
+proved "an image has the same findings as the tree that its container would see"

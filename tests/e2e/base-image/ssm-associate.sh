@@ -1,5 +1,6 @@
 #!/bin/bash
-# ssm-associate beside a stand-in for State Manager that judges every request by Amazon's own model and forgets what an update does not repeat: one association, whatever goes wrong, and the script arrives as it was.
+# ssm-associate keeps exactly one association despite API faults, and delivers its script unchanged. The State Manager
+# stand-in validates each request against the AWS service model, and drops fields that an update omits.
 # Weight: 0.5
 # Needs: need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -23,99 +24,99 @@ END
 status=0
 bash -e harden.sh >want || status=$?
 expect 0 ssm-associate render --script harden.sh base.yaml
-! grep -q '{{' "$OUT" || fail "Systems Manager would change it"
+! grep -q '{{' "$OUT" || fail "Systems Manager would expand a template in the script"
 jq -r '.mainSteps[0].inputs.runCommand[]' "$OUT" >packed
 (sh packed >got) && fail "status 0" || [ $? = "$status" ] || fail "another status"
 cmp want got || fail "another script"
-proved "a script that looks like a template runs on a machine as it does here"
+proved "a script that contains template syntax runs unchanged"
 
 machines() { printf '[{"InstanceId":"i-00000001","Tags":{"Role":"web"}},{"InstanceId":"i-00000002","Tags":{"Role":"db"}%s},{"InstanceId":"i-00000003"}]' "$1" >"$AMAZON/machines.json"; }
 machines ''
-keep() { ssm-associate "$1" --script harden.sh "${@:2}" base.yaml; }
-apply() { keep apply --journal undo "$@"; }
-# changes FILTER: it holds for the names of the calls that changed something.
-changes() { amazon_requests_match "map(select(.operation | test(\"^(Create|Update|Delete|Start)\")).operation) | $1"; }
-association() {
+associate() { ssm-associate "$1" --script harden.sh "${@:2}" base.yaml; }
+apply() { associate apply --journal undo "$@"; }
+# assert_mutations FILTER: the jq FILTER is true for the list of mutating operations that were called.
+assert_mutations() { amazon_requests_match "map(select(.operation | test(\"^(Create|Update|Delete|Start)\")).operation) | $1"; }
+describe_only_association() {
   amazon ListAssociations '{}'
   jq -e '.Associations | length == 1' answer >/dev/null || fail "not one association: $(cat answer)"
   ID=$(jq -r '.Associations[0].AssociationId' answer)
   amazon DescribeAssociation "{\"AssociationId\": \"$ID\"}"
 }
 
-expect 1 keep plan
+expect 1 associate plan
 assert_stderr "runs on 2 machines as soon as this is applied"
-changes 'length == 0'
+assert_mutations 'length == 0'
 expect 0 apply
 assert_records 'map(.action) == ["create", "create"]'
-changes '. == ["CreateDocument", "CreateAssociation"]'
+assert_mutations '. == ["CreateDocument", "CreateAssociation"]'
 amazon_clear_requests
 for verb in apply check plan; do
-  expect 0 keep $verb
-  [ ! -s "$ERR" ] || fail "it is not quiet"
+  expect 0 associate $verb
+  [ ! -s "$ERR" ] || fail "stderr is not empty"
 done
-changes 'length == 0'
-association
+assert_mutations 'length == 0'
+describe_only_association
 expect 0 ssm-associate status base.yaml
 assert_records 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 pass"]'
-proved "applied twice there is one association, and no call that changes anything"
+proved "a second apply leaves one association and makes no mutating call"
 
 amazon UpdateAssociation "$(jq -c '.AssociationDescription | {AssociationId, Name, AssociationName, Targets, ScheduleExpression, MaxConcurrency, MaxErrors, DocumentVersion,
   Parameters: {extra: ["kept"]}, CalendarNames: ["arn:aws:ssm:us-east-1:123456789012:document/quiet"]}' answer)"
-expect 0 keep check
+expect 0 associate check
 sed -i 's/errors: 1/errors: 0/' base.yaml
 echo 'echo more' >>harden.sh
 machines ',"Result":"Failed"'
 amazon_clear_requests
 expect 0 apply
-changes '. == ["UpdateDocument", "UpdateAssociation"]'
-association
+assert_mutations '. == ["UpdateDocument", "UpdateAssociation"]'
+describe_only_association
 jq -e '.AssociationDescription | .MaxErrors == "0" and .DocumentVersion == "2" and .ScheduleExpression == "rate(1 day)"
   and .Parameters.extra == ["kept"] and (.CalendarNames | length == 1)' answer >/dev/null || fail "$(cat answer)"
 expect 1 ssm-associate status base.yaml
 assert_records 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 fail"]'
-proved "an update takes nothing away, and a machine that failed is told"
+proved "an update keeps unmanaged fields, and a failed instance is reported"
 
 expect 0 ssm-associate undo --journal undo
-association
+describe_only_association
 jq -e '.AssociationDescription | .MaxErrors == "1" and .DocumentVersion == "1" and .Parameters.extra == ["kept"]' answer >/dev/null || fail "$(cat answer)"
 head -4 harden.sh >former.sh
 expect 0 ssm-associate check --script former.sh <(sed 's/errors: 0/errors: 1/' base.yaml)
-proved "undo runs the script that was there before"
+proved "undo restores the previous script"
 
-for wrong in UpdateAssociation:lost UpdateAssociation:throttled UpdateDocument:lost UpdateDocument:failed UpdateAssociation:unready; do
-  echo "echo $wrong" >>harden.sh
-  amazon_faults "$wrong"
+for fault in UpdateAssociation:lost UpdateAssociation:throttled UpdateDocument:lost UpdateDocument:failed UpdateAssociation:unready; do
+  echo "echo $fault" >>harden.sh
+  amazon_faults "$fault"
   expect 0 apply
-  association
-  expect 0 keep check
+  describe_only_association
+  expect 0 associate check
 done
 sed /schedule/d base.yaml >once.yaml
-once() { ssm-associate "$1" --script harden.sh "${@:2}" once.yaml; }
-expect 1 once check
-expect 0 once apply --journal undo
-association
+unscheduled() { ssm-associate "$1" --script harden.sh "${@:2}" once.yaml; }
+expect 1 unscheduled check
+expect 0 unscheduled apply --journal undo
+describe_only_association
 jq -e '.AssociationDescription | has("ScheduleExpression") | not' answer >/dev/null || fail "it still runs every day: $(cat answer)"
 expect 0 ssm-associate undo --journal undo
-expect 0 keep check
-proved "without a schedule it runs once, and undo lets it run every day again"
+expect 0 associate check
+proved "an association without a schedule runs once, and undo restores the daily schedule"
 
 amazon DeleteAssociation "{\"AssociationId\": \"$ID\"}"
 amazon_faults CreateAssociation:lost ListAssociations:stale ListAssociations:stale
 expect 0 apply
-association
-expect 0 keep plan
-proved "calls that are lost, throttled or too early still make one association, and it runs the newest script"
+describe_only_association
+expect 0 associate plan
+proved "lost responses, throttling and stale reads still give one association, which runs the newest script"
 
 amazon CreateAssociation '{"Name": "base-hardening", "AssociationName": "base-hardening", "Targets": [{"Key": "InstanceIds", "Values": ["*"]}]}'
 amazon_clear_requests
 expect 1 apply
 assert_records 'any(.current | test("2 associations have this name"))'
-changes 'length == 0'
+assert_mutations 'length == 0'
 amazon_faults 'skewed*'
-expect 3 keep plan
+expect 3 associate plan
 assert_stderr "clock"
 amazon_faults 'denied*'
-expect 2 keep plan
+expect 2 associate plan
 amazon_faults
 echo '[]' >"$AMAZON/machines.json"
 sed -i 's/base-hardening/base-nobody/' base.yaml
@@ -123,4 +124,4 @@ expect 0 apply
 assert_stderr "runs on 0 machines"
 expect 1 ssm-associate status base.yaml
 assert_records '.[0].status == "unknown"'
-proved "two of a name stay as they are, and where no machine ran it nothing has passed"
+proved "associations with a duplicate name are left unchanged, and the status is unknown if no instance ran the script"
