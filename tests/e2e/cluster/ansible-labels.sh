@@ -1,5 +1,5 @@
 #!/bin/bash
-# Labels of the platform document, as real Ansible sees them.
+# Real Ansible reads the platform document's labels from the inventory as literal text and as groups.
 # Weight: 1
 # Needs: need_ansible
 . "$(dirname "$0")/../lib.sh"
@@ -10,6 +10,6 @@ ln -s "$BAREPLANE_BIN/inventory" "$WORK/lab"
 export BAREPLANE_PLATFORM=$WORK/platform.yaml ANSIBLE_HOME=$WORK/ansible ANSIBLE_NOCOLOR=1
 
 expect 0 "$ANSIBLE/ansible" -i "$WORK/lab" place_Łódź -c local -m debug -a 'var=node_labels.zone'
-grep -q '"node_labels.zone": "{{ item }}"' "$OUT" || fail "braces in a label are no text to Ansible: $(cat "$OUT")"
+grep -q '"node_labels.zone": "{{ item }}"' "$OUT" || fail "Ansible expanded the braces in a label: $(cat "$OUT")"
 [ "$(grep -c SUCCESS "$OUT")" = 1 ] || fail "another host is in the group: $(cat "$OUT")"
-proved "a label is text, whatever it holds, and its group is of its machines alone"
+proved "a label is literal text, and its group contains only the hosts with that label"

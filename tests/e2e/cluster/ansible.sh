@@ -1,5 +1,6 @@
 #!/bin/bash
-# The playbook with real Ansible: an honest --check, a cluster, and a second run that changes nothing.
+# The cluster-up playbook with real Ansible on lab hosts: --check reports the pending changes, the first run builds a
+# cluster, and the second run changes nothing.
 # Weight: 1.5
 # Needs: root, need_cluster_hosts, need_kubernetes, need_ansible
 . "$(dirname "$0")/../lib.sh"
@@ -34,27 +35,27 @@ play() {
   BAREPLANE_PLATFORM=$WORK/platform.yaml hosts client "$ANSIBLE/ansible-playbook" -i "$WORK/lab" "$ROOT/scripts/ansible/cluster-up.yaml" \
     -e "platform=$WORK/platform.yaml" -e bareplane=/opt/bareplane -e "kubeadm_extra=$ROOT/tests/labs/kube-proxy-lab.yaml" "$@"
 }
-# recap HOST FIELD: a count of Ansible's last lines.
+# recap HOST FIELD: prints a counter from Ansible's PLAY RECAP.
 recap() { sed -n "s/^$1 .*\\b$2=\\([0-9]*\\).*/\\1/p" "$OUT" | tail -1; }
-stamps() { for name in lb1 lb2 cp1 w1; do hosts exec "$name" sh -c 'find /etc /var/lib/bareplane -printf "%p %i %T@ %C@ %s %l\n" 2>/dev/null | sort'; done; }
+file_metadata() { for name in lb1 lb2 cp1 w1; do hosts exec "$name" sh -c 'find /etc /var/lib/bareplane -printf "%p %i %T@ %C@ %s %l\n" 2>/dev/null | sort'; done; }
 
-stamps >"$WORK/bare"
+file_metadata >"$WORK/bare"
 expect 0 play --check
 for name in lb1 cp1 w1; do
   [ "$(recap "$name" changed)" -ge 3 ] || fail "--check does not say what would change on $name: $(tail -5 "$OUT")"
 done
-[ "$(stamps)" = "$(cat "$WORK/bare")" ] || fail "--check changed something: $(diff <(stamps) "$WORK/bare" | head -5)"
-proved "--check tells what would change, and changes nothing"
+[ "$(file_metadata)" = "$(cat "$WORK/bare")" ] || fail "--check changed something: $(diff <(file_metadata) "$WORK/bare" | head -5)"
+proved "--check reports the pending changes and changes nothing"
 
 expect 0 play
 [ "$(hosts exec cp1 kubectl --kubeconfig /etc/kubernetes/admin.conf get nodes --no-headers | wc -l)" = 2 ] || fail "not two nodes"
 hosts exec w1 test ! -e /run/bareplane/credentials.json || fail "credentials were left"
 proved "the playbook brings up the cluster through its balancers"
 
-stamps >"$WORK/stamps"
+file_metadata >"$WORK/stamps"
 expect 0 play
 for name in lb1 lb2 cp1 w1; do [ "$(recap "$name" changed)" = 0 ] || fail "the second run changed $name: $(grep -B3 ^changed "$OUT" | head -12)"; done
-[ "$(stamps)" = "$(cat "$WORK/stamps")" ] || fail "the second run wrote something: $(diff <(stamps) "$WORK/stamps" | head -5)"
+[ "$(file_metadata)" = "$(cat "$WORK/stamps")" ] || fail "the second run wrote something: $(diff <(file_metadata) "$WORK/stamps" | head -5)"
 expect 0 play --check
 for name in lb1 lb2 cp1 w1; do [ "$(recap "$name" changed)" = 0 ] || fail "--check would change $name"; done
 proved "the second run, and --check after it: changed=0, no file written"
@@ -63,7 +64,7 @@ cp "$WORK/platform.yaml" "$WORK/running.yaml"
 sed -i "s/$KUBERNETES_VERSION/${KUBERNETES_VERSION%.*}.99/; s/^network:/&\n  domain: lab.test/" "$WORK/platform.yaml"
 expect 2 play
 grep -q kubernetes-version "$OUT" || fail "the version is not named"
-[ "$(stamps)" = "$(cat "$WORK/stamps")" ] || fail "a refused run wrote something: $(diff <(stamps) "$WORK/stamps" | head -5)"
+[ "$(file_metadata)" = "$(cat "$WORK/stamps")" ] || fail "a refused run wrote something: $(diff <(file_metadata) "$WORK/stamps" | head -5)"
 proved "another version is refused before any host is changed"
 
 sed 's/cni: /max_pods: 90, &/' "$WORK/running.yaml" >"$WORK/platform.yaml"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# cluster-up on a cluster that runs: what it refuses before any host is changed, and what it reports.
-# The hosts are directories whose files the real kubeadm has written.
+# On an existing cluster, cluster-up refuses unsafe changes before it touches any host, and reports settings that are
+# not in effect. The hosts are directories whose files the real kubeadm has written.
 # Weight: 1
 # Needs: root, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
@@ -12,7 +12,7 @@ export KUBEADM=$KUBERNETES/bin/kubeadm CLUSTER=$WORK/cluster MACHINES=$WORK/mach
 PATH=$WORK/client:$BAREPLANE_BIN:$PATH
 mkdir client commands cluster
 
-# ssh runs its last word with the host's /etc, /run and /var/lib, and no network.
+# The fake ssh runs its last argument with the host's /etc, /run and /var/lib, and no network.
 cat >client/ssh <<'END'
 #!/bin/bash
 [[ " $* " != *" -O "* ]] || exit 0
@@ -58,41 +58,41 @@ cp machines/cp1/etc/kubernetes/pki/ca.* cluster
 kubeadm-init render --host cp1 --extra extra.yaml running.yaml | sed '1,/^---$/d' >cluster/kubeadm.yaml
 expect 0 kubeadm-join apply --root machines/w1 --host w1 --kubeadm "$ROOT/tests/oracles/kubeadm-tree" --credentials credentials.json running.yaml
 
-# up STATUS PARTS SED: cluster-up with the running cluster's document, edited.
+# up STATUS PARTS SED: runs cluster-up on the running cluster's document, edited by SED, and expects STATUS.
 up() {
   sed "$3" running.yaml >platform.yaml
   rm -f machines/*/etc/touched
   expect "$1" "$ROOT/scripts/cluster-up" --ssh-config ssh-config --commands "$WORK/commands" --extra extra.yaml --part "$2" platform.yaml
 }
-touched() { find machines -name touched | cut -d/ -f2 | sort | xargs; }
-# refused PARTS SED FILTER: a finding for which the filter holds, and no host was changed.
-refused() {
+changed_hosts() { find machines -name touched | cut -d/ -f2 | sort | xargs; }
+# assert_refused PARTS SED FILTER: cluster-up reports a failed finding that matches FILTER, and changes no host.
+assert_refused() {
   up 1 "$1" "$2"
   assert_records "any(.record == \"finding\" and .status == \"fail\" and $3)"
-  [ -z "$(touched)" ] || fail "$2: $(touched) changed"
+  [ -z "$(changed_hosts)" ] || fail "$2: $(changed_hosts) changed"
 }
 
 up 0 packages ''
-[ "$(touched)" = w2 ] || fail "packages were installed on $(touched), not on the new node alone"
+[ "$(changed_hosts)" = w2 ] || fail "packages were installed on $(changed_hosts), not on the new node alone"
 for version in 1.35.0 1.33.9 1.34.30; do
-  refused packages "s/$KUBERNETES_VERSION/$version/" '.check == "kubernetes-version" and .host == "w1"'
+  assert_refused packages "s/$KUBERNETES_VERSION/$version/" '.check == "kubernetes-version" and .host == "w1"'
 done
-refused hosts 's/name: w1,/& kubernetes: "1.34.1",/' '.check == "kubernetes-version" and .want == "1.34.1"'
-refused packages "s/$KUBERNETES_VERSION/1.35.0/; s/name: \(cp1\|w1\),/& kubernetes: \"$KUBERNETES_VERSION\",/" '.host == "w2"'
+assert_refused hosts 's/name: w1,/& kubernetes: "1.34.1",/' '.check == "kubernetes-version" and .want == "1.34.1"'
+assert_refused packages "s/$KUBERNETES_VERSION/1.35.0/; s/name: \(cp1\|w1\),/& kubernetes: \"$KUBERNETES_VERSION\",/" '.host == "w2"'
 expect 1 ssh w1 "bash $ROOT/scripts/lib/on-host $WORK/commands packages apply 1.35.0"
-[ -z "$(touched)" ] || fail "on-host changed the version"
+[ -z "$(changed_hosts)" ] || fail "on-host changed the version"
 proved "a joined node keeps its version, and a new one is not newer than the control plane"
 
-refused hosts 's/5.100/5.101/' '.check == "membership" and .host == "w1" and .current == "10.79.5.100:6443"'
-refused hosts 's/10.244/10.245/' '.current == "10.244.0.0/16"'
-refused hosts 's/5.31/5.39/' '.check == "kubelet-flags" and .want == "10.79.5.39"'
-refused hosts 's/\[control-plane\]/[worker]/; s/w1, roles: \[worker\]/w1, roles: [control-plane]/' '.check == "stage"'
+assert_refused hosts 's/5.100/5.101/' '.check == "membership" and .host == "w1" and .current == "10.79.5.100:6443"'
+assert_refused hosts 's/10.244/10.245/' '.current == "10.244.0.0/16"'
+assert_refused hosts 's/5.31/5.39/' '.check == "kubelet-flags" and .want == "10.79.5.39"'
+assert_refused hosts 's/\[control-plane\]/[worker]/; s/w1, roles: \[worker\]/w1, roles: [control-plane]/' '.check == "stage"'
 mkdir -p machines/lb2/etc/kubernetes/pki
 cp "$ROOT/tests/fixtures/examples/ca.crt" machines/lb2/etc/kubernetes/pki
-refused hosts '' '.check == "membership" and .host == "lb2"'
+assert_refused hosts '' '.check == "membership" and .host == "lb2"'
 rm -r machines/lb2/etc/kubernetes
 mv machines/cp1/etc/kubernetes .
-refused hosts '' '.check == "membership" and .host == "w1"'
+assert_refused hosts '' '.check == "membership" and .host == "w1"'
 mv kubernetes machines/cp1/etc
 proved "another endpoint, network, address, role or cluster is refused"
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# calico-cidr keeps the laws of changing commands.
+# calico-cidr passes the conformance suite for mutating commands.
 # Weight: 0.75
 # Needs: need_yaml
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A cron job of etcd-check save and prune loses no key, and no file that is not its own backup.
+# Scheduled runs of `etcd-check save` and `prune` against a real etcd lose no key, and delete only their own backups.
 # Weight: 0.75
 # Needs: need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -7,7 +7,7 @@ requires etcd
 servers=()
 trap 'status=$?; kill "${servers[@]}" || true; wait; end_test $status' EXIT
 
-# start NAME PORT: a cluster of one member.
+# start NAME PORT: starts a single-member etcd cluster.
 start() {
   local client=http://127.0.0.1:$2 peer=http://127.0.0.1:$(($2 + 1))
   etcd --name "$1" --data-dir "$WORK/$1" --listen-client-urls "$client" --advertise-client-urls "$client" \

@@ -1,5 +1,5 @@
 #!/bin/bash
-# node-prep and runtime-config keep the laws of changing commands, on an image tree.
+# node-prep and runtime-config pass the conformance suite for mutating commands, on an image tree.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 

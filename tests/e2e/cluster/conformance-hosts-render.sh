@@ -1,5 +1,5 @@
 #!/bin/bash
-# hosts-render keeps the laws of changing commands.
+# hosts-render passes the conformance suite for mutating commands.
 # Weight: 0.75
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# kubeadm-init and kubeadm-join keep the laws of changing commands, on trees that the real kubeadm writes.
+# kubeadm-init and kubeadm-join pass the conformance suite for mutating commands, on trees that the real kubeadm writes.
 # Weight: 1
 # Needs: root, need_kubernetes
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# node-replace keeps the laws of changing commands, in two real API servers whose nodes have full names.
+# node-replace passes the conformance suite for mutating commands, on two real API servers whose nodes have fully
+# qualified names.
 # Weight: 0.75
 # Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"

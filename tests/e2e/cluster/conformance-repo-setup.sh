@@ -1,5 +1,5 @@
 #!/bin/bash
-# repo-setup keeps the laws of changing commands, with apt and with dnf.
+# repo-setup passes the conformance suite for mutating commands, with apt and with dnf.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# ssh-fan --resume reaches each host once, after failed commands, lost output and results that are cut off.
+# `ssh-fan --resume` runs on each host once, after failed commands, lost output and truncated results. Uses a lab host.
 # Weight: 0.5
 # Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"

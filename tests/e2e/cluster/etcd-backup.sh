@@ -1,5 +1,5 @@
 #!/bin/bash
-# A backup taken while the cluster is written to is whole, private, and can be restored.
+# A backup of a real etcd cluster under write load is complete, readable only by its owner, and restorable.
 # Weight: 0.5
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 # Suite: smoke
@@ -29,21 +29,21 @@ assert_records 'length == 1 and .[0].record == "etcd-backup" and .[0].ok and .[0
 [ "$(jq -r .sha256 "$OUT")" = "$(sha256sum <"$WORK/backups/a.db" | cut -d' ' -f1)" ] || fail "another SHA-256"
 proved "under load: one file, mode 600, its SHA-256 in the record"
 leader=$(etcd-check check "${TLS[@]}" --endpoints "$(cat "$E/endpoints")" | jq -r 'select(.leads) | .endpoint')
-[ "$(jq -r .endpoint "$WORK/saved")" != "$leader" ] || fail "it was taken from the leader"
-proved "it was taken from a follower"
+[ "$(jq -r .endpoint "$WORK/saved")" != "$leader" ] || fail "the backup was taken from the leader"
+proved "the backup was taken from a follower"
 
 expect 0 etcd-check verify "$WORK/backups/a.db"
-ours=$(jq -c '[.revision, .keys, .db_bytes]' "$OUT")
-theirs=$(ETCDCTL_API=3 etcdctl snapshot status "$WORK/backups/a.db" -w json 2>/dev/null | jq -c '[.revision, .totalKey, .totalSize]')
-[ "$ours" = "$theirs" ] || fail "verify says $ours, etcdctl $theirs"
-proved "verify counts revision, keys and bytes as etcdctl does: $ours"
+actual=$(jq -c '[.revision, .keys, .db_bytes]' "$OUT")
+expected=$(ETCDCTL_API=3 etcdctl snapshot status "$WORK/backups/a.db" -w json 2>/dev/null | jq -c '[.revision, .totalKey, .totalSize]')
+[ "$actual" = "$expected" ] || fail "verify says $actual, etcdctl $expected"
+proved "verify counts revision, keys and bytes as etcdctl does: $actual"
 
 head -c 20000000 "$WORK/backups/a.db" >"$WORK/backups/cut.db"
 cp "$WORK/backups/a.db" "$WORK/backups/flipped.db"
 printf x | dd of="$WORK/backups/flipped.db" bs=1 seek=12345678 conv=notrunc status=none
 expect 1 etcd-check verify "$WORK/backups/cut.db" "$WORK/backups/flipped.db" "$WORK/backups/a.db"
 assert_records 'map(.ok) == [false, false, true] and .[1].error == "hash"'
-proved "a byte changed or missing is noticed"
+proved "verify detects a changed byte and a truncated file"
 
 ETCDCTL_API=3 etcdctl snapshot restore "$WORK/backups/a.db" --name m1 --data-dir "$R/m1" \
   --initial-cluster m1=https://127.0.0.1:25561 --initial-advertise-peer-urls https://127.0.0.1:25561 >/dev/null 2>&1 ||
@@ -71,4 +71,4 @@ expect 0 etcd-check prune apply "$WORK/backups" --keep 1
 rm "$WORK/backups/b.db"
 expect 1 etcd-check prune apply "$WORK/backups" --keep 1
 assert_records '.[0].error == "guard"'
-proved "prune keeps whole ones, counts no broken ones, removes nothing while there is no whole one"
+proved "prune keeps valid backups, does not count damaged ones, and deletes nothing if no valid one exists"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A database at its quota is announced, the alarm reported, and a backup can still be taken.
+# etcd-check warns when a real etcd nears its quota, reports the NOSPACE alarm, and can still take a backup.
 # Weight: 0.75
 # Needs: need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
@@ -22,7 +22,7 @@ until check >"$OUT" && warned; do
   [ "$n" -lt 120 ] || fail "no warning after $n MB"
   etcd_fill "$E" "$n" "$n" || fail "the database was full without a warning"
 done
-proved "from 80 % on it warns"
+proved "etcd-check warns from 80 % of the quota"
 
 for n in $(seq $((n + 1)) 200); do
   head -c 1000000 /dev/urandom | etcd_ctl "$E" put "/registry/fill/$n" >/dev/null 2>&1 || break

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Names, container runtime and repositories are set up on a real host, hold after a reboot, and are put back byte for byte.
+# hosts-render, runtime-config and repo-setup configure a running lab host. The changes survive a reboot, and undo
+# reverts them byte for byte.
 # Weight: 0.5
 # Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
@@ -19,11 +20,11 @@ hosts:
   - {name: w1, roles: [worker], ip: 10.79.3.31}
 END
 hosts up "$WORK/platform.yaml" >"$ERR" 2>&1 || skip "no lab of hosts: $(tail -1 "$ERR")"
-at() { hosts exec w1 "$@"; }
+on_host() { hosts exec w1 "$@"; }
 tool() { hosts exec w1 "/opt/bareplane/$1" "$2" --host w1 "${@:3}" - <"$WORK/platform.yaml"; }
-contents() { at sh -c 'cd /etc && find . -type f -print0 | sort -z | xargs -0 sha256sum; find . -printf "%p %m %U:%G %l\n" | sort'; }
-names() { at getent hosts "$1" | tr -s ' '; }
-at sh -c 'cat >/root/kubernetes.asc' <"$ROOT/tests/fixtures/examples/kubernetes.asc"
+contents() { on_host sh -c 'cd /etc && find . -type f -print0 | sort -z | xargs -0 sha256sum; find . -printf "%p %m %U:%G %l\n" | sort'; }
+resolve() { on_host getent hosts "$1" | tr -s ' '; }
+on_host sh -c 'cat >/root/kubernetes.asc' <"$ROOT/tests/fixtures/examples/kubernetes.asc"
 contents >"$WORK/before"
 
 expect 1 tool hosts-render plan
@@ -31,9 +32,9 @@ expect 1 tool runtime-config plan
 expect 1 tool repo-setup plan --key /root/kubernetes.asc
 [ "$(contents)" = "$(cat "$WORK/before")" ] || fail "a plan touched something"
 expect 0 tool hosts-render apply
-[ "$(names cp1)" = "10.79.3.21 cp1.lab.example cp1" ] || fail "cp1 is $(names cp1)"
-[ "$(names W1.lab.example)" = "10.79.3.31 w1.lab.example w1" ] || fail "w1 is $(names W1.lab.example)"
-proved "hosts know each other by name, the name with the domain first"
+[ "$(resolve cp1)" = "10.79.3.21 cp1.lab.example cp1" ] || fail "cp1 is $(resolve cp1)"
+[ "$(resolve W1.lab.example)" = "10.79.3.31 w1.lab.example w1" ] || fail "w1 is $(resolve W1.lab.example)"
+proved "host names resolve, with the fully qualified name first"
 
 expect 1 tool runtime-config apply --verify
 assert_records 'length == 2 and .[0].path == "/etc/containerd/config.toml" and .[1].check == "restart"'
@@ -41,51 +42,51 @@ for verb in check plan; do
   expect 1 tool runtime-config "$verb"
   assert_records 'map(select(.status == "fail").check) == ["restart"]'
 done
-was=$(at systemctl show -p MainPID --value containerd)
+old_pid=$(on_host systemctl show -p MainPID --value containerd)
 expect 0 tool runtime-config apply --restart
-[ "$was" != "$(at systemctl show -p MainPID --value containerd)" ] || fail "containerd keeps what it read before"
+[ "$old_pid" != "$(on_host systemctl show -p MainPID --value containerd)" ] || fail "containerd still runs with the old configuration"
 expect 0 tool runtime-config apply --restart
-[ ! -s "$OUT" ] || fail "containerd was restarted for nothing"
-expect 0 at /opt/bareplane/runtime-config undo --host w1
-was=$(at systemctl show -p MainPID --value containerd)
+[ ! -s "$OUT" ] || fail "containerd was restarted needlessly"
+expect 0 on_host /opt/bareplane/runtime-config undo --host w1
+old_pid=$(on_host systemctl show -p MainPID --value containerd)
 expect 0 tool runtime-config apply --verify --restart
 assert_records 'any(.[]; .step == "restart" and .ok)'
-[ "$was" != "$(at systemctl show -p MainPID --value containerd)" ] || fail "containerd was not restarted"
-[ "$(at systemctl is-active containerd)" = active ] || fail "containerd does not run with it"
-at containerd config dump | grep -q 'SystemdCgroup = true' || fail "containerd reads it differently"
-proved "containerd agrees with its configuration, and runs with it"
+[ "$old_pid" != "$(on_host systemctl show -p MainPID --value containerd)" ] || fail "containerd was not restarted"
+[ "$(on_host systemctl is-active containerd)" = active ] || fail "containerd does not run with it"
+on_host containerd config dump | grep -q 'SystemdCgroup = true' || fail "containerd reads it differently"
+proved "containerd accepts the configuration and runs with it"
 
-at sh -c 'mkdir -p /run/systemd/system/containerd.service.d && printf "[Service]\nExecStartPre=/bin/false\nRestart=no\n" >/run/systemd/system/containerd.service.d/fail.conf'
-at systemctl daemon-reload
-expect 1 at systemctl restart containerd
+on_host sh -c 'mkdir -p /run/systemd/system/containerd.service.d && printf "[Service]\nExecStartPre=/bin/false\nRestart=no\n" >/run/systemd/system/containerd.service.d/fail.conf'
+on_host systemctl daemon-reload
+expect 1 on_host systemctl restart containerd
 expect 1 tool runtime-config apply
 assert_records 'map(.why) == ["containerd fails to start"]'
-at rm -r /run/systemd/system/containerd.service.d
-at systemctl daemon-reload
+on_host rm -r /run/systemd/system/containerd.service.d
+on_host systemctl daemon-reload
 expect 0 tool runtime-config apply --restart
-[ "$(at systemctl is-active containerd)" = active ] || fail "containerd was not started"
-proved "a containerd that failed to start is no success, although its file is right"
+[ "$(on_host systemctl is-active containerd)" = active ] || fail "containerd was not started"
+proved "apply fails if containerd cannot start, although its file is correct"
 
 expect 0 tool repo-setup apply --key /root/kubernetes.asc
-at apt-get update --print-uris | grep -q "^'https://pkgs.k8s.io/core:/stable:/v1.35/deb/InRelease'" || fail "apt does not go there"
-at grep -q '^Pin: version 1.35.4-' /etc/apt/preferences.d/kubernetes || fail "nothing is pinned"
-proved "apt goes to the repository of the minor version"
+on_host apt-get update --print-uris | grep -q "^'https://pkgs.k8s.io/core:/stable:/v1.35/deb/InRelease'" || fail "apt does not use the repository"
+on_host grep -q '^Pin: version 1.35.4-' /etc/apt/preferences.d/kubernetes || fail "nothing is pinned"
+proved "apt uses the repository of the minor version"
 
 hosts reboot w1
-[ "$(names cp1)" = "10.79.3.21 cp1.lab.example cp1" ] || fail "after a reboot cp1 is $(names cp1)"
+[ "$(resolve cp1)" = "10.79.3.21 cp1.lab.example cp1" ] || fail "after a reboot cp1 is $(resolve cp1)"
 for name in hosts-render runtime-config repo-setup; do
   expect 0 tool "$name" apply
   [ ! -s "$OUT" ] || fail "the second apply of $name printed something"
   expect 0 tool "$name" check
 done
-proved "all of it holds after a reboot, and nothing is left to do"
+proved "all changes survive a reboot, and nothing is left to do"
 
-at sh -c 'echo "10.9.9.9 w1" >>/etc/hosts'
+on_host sh -c 'echo "10.9.9.9 w1" >>/etc/hosts'
 expect 1 tool hosts-render check
 assert_records 'any(.[]; .check == "hosts-conflict" and .current == "10.9.9.9 w1")'
-expect 1 at /opt/bareplane/hosts-render undo --host w1
+expect 1 on_host /opt/bareplane/hosts-render undo --host w1
 assert_records 'any(.[]; .error == "changed-since")'
-at sed -i '/^10.9.9.9 w1$/d' /etc/hosts
-for name in hosts-render runtime-config repo-setup; do expect 0 at "/opt/bareplane/$name" undo --host w1; done
+on_host sed -i '/^10.9.9.9 w1$/d' /etc/hosts
+for name in hosts-render runtime-config repo-setup; do expect 0 on_host "/opt/bareplane/$name" undo --host w1; done
 [ "$(contents)" = "$(cat "$WORK/before")" ] || fail "undo: $(diff <(contents) "$WORK/before" | head -5)"
-proved "undo refuses an edited file, then gives everything back byte for byte"
+proved "undo refuses an edited file, and otherwise restores everything byte for byte"

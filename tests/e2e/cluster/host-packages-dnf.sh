@@ -1,5 +1,5 @@
 #!/bin/bash
-# Kubernetes' packages by dnf: it believes the repository that repo-setup gives it, and brings the document's version.
+# Real dnf trusts the repository that repo-setup configures, and installs the document's Kubernetes version.
 # Weight: 0.75
 # Needs: root, need dnf=dnf createrepo_c=createrepo-c rpmbuild=rpm gpg=gpg, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
@@ -17,7 +17,7 @@ export GNUPGHOME=$WORK/gnupg
 mkdir -m 0700 "$GNUPGHOME"
 gpg --batch --quiet --passphrase '' --quick-generate-key lab rsa3072 sign 1y
 gpg --batch --armor --export lab >key.asc
-# package NAME VERSION
+# package NAME VERSION: builds an RPM into the mirror.
 package() {
   cat >package.spec <<END
 Name: $1
@@ -41,23 +41,23 @@ for name in kubelet kubeadm kubectl; do
   package "$name" "$KUBERNETES_VERSION"
   package "$name" "${KUBERNETES_VERSION%.*}.99"
 done
-# signed KEY: the packages, and the list of them.
-signed() {
+# sign_mirror KEY: signs the packages and the repository metadata.
+sign_mirror() {
   rpmsign --define "_gpg_name $1" --define "__gpg $(command -v gpg)" --resign "$MIRROR"/*/*.rpm >"$ERR" 2>&1 || fail "the packages cannot be signed"
   createrepo_c --quiet "$MIRROR"
   gpg --batch --quiet --yes --armor --local-user "$1" --detach-sign "$MIRROR/repodata/repomd.xml"
 }
-signed lab
+sign_mirror lab
 port=$(free_port)
 python3 -m http.server --directory mirror --bind 127.0.0.1 "$port" >server.log 2>&1 &
 server=$!
 
-# aside COMMAND…: on this machine's files, without apt-get; what it writes is gone with `changes`.
+# in_overlay COMMAND…: runs COMMAND in an overlay of this host's root without apt-get. Writes go to the tmpfs `changes`.
 mkdir changes
 mount -t tmpfs lab changes
 mkdir changes/{up,work}
-aside() {
-  # shellcheck disable=SC2016 # for the shell there
+in_overlay() {
+  # shellcheck disable=SC2016 # expanded by the inner shell
   unshare --mount sh -ec 'mkdir -p changes/root
     mount -t overlay -o lowerdir=/,upperdir=changes/up,workdir=changes/work lab changes/root
     for name in proc dev; do mount --rbind "/$name" "changes/root/$name"; done
@@ -65,28 +65,28 @@ aside() {
     exec chroot changes/root "$@"' sh "$@"
 }
 trap 'status=$?; kill "$server"; umount changes; end_test $status' EXIT
-repository() { aside "$BAREPLANE_BIN/repo-setup" "$1" --os rocky-9 --host cp1 --mirror "http://127.0.0.1:$port" --key "$WORK/key.asc" "$WORK/platform.yaml"; }
-packages() { aside bash "$ROOT/scripts/lib/on-host" "$BAREPLANE_BIN" packages "$1" "$KUBERNETES_VERSION"; }
+repository() { in_overlay "$BAREPLANE_BIN/repo-setup" "$1" --os rocky-9 --host cp1 --mirror "http://127.0.0.1:$port" --key "$WORK/key.asc" "$WORK/platform.yaml"; }
+packages() { in_overlay bash "$ROOT/scripts/lib/on-host" "$BAREPLANE_BIN" packages "$1" "$KUBERNETES_VERSION"; }
 
 expect 0 repository apply
 expect 1 packages plan
 expect 0 packages apply
 assert_records 'map(.path) == ["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"]'
-[ "$(aside rpm -q --qf '%{version}\n' kubelet kubeadm kubectl | sort -u)" = "$KUBERNETES_VERSION" ] || fail "installed are $(aside rpm -q kubelet kubeadm kubectl)"
-aside test -e /etc/systemd/system/multi-user.target.wants/kubelet.service || fail "kubelet does not start at boot"
+[ "$(in_overlay rpm -q --qf '%{version}\n' kubelet kubeadm kubectl | sort -u)" = "$KUBERNETES_VERSION" ] || fail "installed are $(in_overlay rpm -q kubelet kubeadm kubectl)"
+in_overlay test -e /etc/systemd/system/multi-user.target.wants/kubelet.service || fail "kubelet does not start at boot"
 expect 0 packages apply
 [ ! -s "$OUT" ] || fail "the second run changed something"
 expect 0 repository check
 proved "the document's version is installed from the mirror, once, and starts at boot"
 
-aside dnf -qy upgrade >"$OUT" 2>"$ERR" || fail "dnf fails"
-[ "$(aside rpm -q --qf '%{version}\n' kubelet)" = "$KUBERNETES_VERSION" ] || fail "an upgrade brought another kubelet"
-proved "an upgrade of the machine leaves them as they are"
+in_overlay dnf -qy upgrade >"$OUT" 2>"$ERR" || fail "dnf fails"
+[ "$(in_overlay rpm -q --qf '%{version}\n' kubelet)" = "$KUBERNETES_VERSION" ] || fail "an upgrade brought another kubelet"
+proved "a system upgrade does not change the Kubernetes packages"
 
 gpg --batch --quiet --passphrase '' --quick-generate-key other rsa3072 sign 1y
-signed other
-aside sh -c 'rpm -e kubectl && dnf -q clean all' >"$OUT" 2>"$ERR"
+sign_mirror other
+in_overlay sh -c 'rpm -e kubectl && dnf -q clean all' >"$OUT" 2>"$ERR"
 expect 3 packages apply
 assert_stderr "GPG"
-! aside rpm -q kubectl >/dev/null || fail "a package with another signature was installed"
-proved "packages that another key has signed are not installed"
+! in_overlay rpm -q kubectl >/dev/null || fail "a package with another signature was installed"
+proved "packages signed with another key are not installed"

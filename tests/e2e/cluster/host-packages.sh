@@ -1,5 +1,6 @@
 #!/bin/bash
-# Kubernetes' packages come from a signed mirror, in the document's version though a newer one is there, and stay.
+# On a lab host, apt installs the document's Kubernetes version from a signed mirror although a newer one is available,
+# and upgrades keep that version.
 # Weight: 0.75
 # Needs: root, need_debian_tree, need gpg=gpg dpkg-scanpackages=dpkg-dev apt-ftparchive=apt-utils, need_kubernetes
 . "$(dirname "$0")/../lib.sh"
@@ -20,7 +21,7 @@ hosts:
 END
 hosts up "$WORK/platform.yaml" >"$ERR" 2>&1 || skip "no lab of hosts: $(tail -1 "$ERR")"
 
-# package NAME VERSION: with the program that every host of the lab has elsewhere.
+# package NAME VERSION: builds a .deb into the mirror. It links to the binary that lab hosts have in /opt/kubernetes.
 package() {
   local tree=$WORK/package
   rm -rf "$tree"
@@ -55,16 +56,16 @@ expect 0 up
 assert_records 'map(.path) | contains(["/usr/bin/kubelet", "/usr/bin/kubeadm", "/usr/bin/kubectl"])'
 installed() { hosts exec cp1 dpkg-query -W -f '${Package} ${Version}\n' kubeadm kubectl kubelet; }
 [ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "installed are $(installed)"
-grep -q "GET .*InRelease" "$WORK/server.log" || fail "nobody asked the mirror: $(tail -3 "$WORK/server.log")"
+grep -q "GET .*InRelease" "$WORK/server.log" || fail "the mirror got no request: $(tail -3 "$WORK/server.log")"
 expect 0 up
 [ ! -s "$OUT" ] || fail "the second run changed something"
 proved "the document's version is installed from the mirror, once"
 
 hosts exec cp1 sh -c 'apt-get -q update && DEBIAN_FRONTEND=noninteractive apt-get -qy dist-upgrade' >"$OUT" 2>"$ERR" || fail "apt-get fails"
 [ "$(installed | cut -d' ' -f2 | sort -u)" = "$KUBERNETES_VERSION-1.1" ] || fail "an upgrade brought $(installed)"
-proved "an upgrade of the host leaves them as they are"
+proved "a system upgrade does not change the Kubernetes packages"
 
-# A node that has joined, and has lost its pin.
+# Simulate a node that has joined the cluster and lost its apt pin.
 hosts exec cp1 sh -c 'mkdir -p /etc/kubernetes && touch /etc/kubernetes/kubelet.conf && mv /etc/apt/preferences.d/kubernetes /root/pin'
 upgrade() { hosts exec cp1 /opt/bareplane/node-prep "$1" --host cp1 --only packages --upgrade all - <"$WORK/platform.yaml"; }
 expect 0 upgrade apply
@@ -74,12 +75,12 @@ hosts exec cp1 rm /etc/kubernetes/kubelet.conf
 expect 1 upgrade plan
 assert_records 'any(.[]; .diff | contains("+kubelet"))'
 hosts exec cp1 mv /root/pin /etc/apt/preferences.d/kubernetes
-proved "node-prep --upgrade leaves them as they are once the node has joined"
+proved "node-prep --upgrade skips the Kubernetes packages once the node has joined"
 
-# Somebody else's signature.
+# Sign the mirror with an untrusted key.
 gpg --batch --quiet --passphrase '' --quick-generate-key other ed25519 sign 1y
 (cd "$MIRROR" && gpg --batch --quiet --yes --local-user other --clearsign --output InRelease Release)
 hosts exec cp1 sh -c 'apt-get -qy purge kubectl && rm -rf /var/lib/apt/lists/*' >"$OUT" 2>"$ERR"
 expect 3 up
 hosts exec cp1 sh -c '! command -v kubectl' || fail "a package came from a mirror with another signature"
-proved "packages of a mirror that another key has signed are not installed"
+proved "packages from a mirror signed with another key are not installed"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tokens, pins and cluster-info against a real control plane and the real kubeadm.
+# kubeadm-join handles bootstrap tokens, CA hashes and cluster-info as a real control plane and the real kubeadm do.
 # Weight: 0.5
 # Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -22,7 +22,7 @@ verify() { kubeadm-join verify-cluster-info --credentials "$1" --timeout 5s; }
 pin=sha256:$(openssl x509 -in "$D/pki/ca.crt" -pubkey -noout | openssl pkey -pubin -outform der | sha256sum | cut -c1-64)
 [ "$(kubeadm-join ca-hash "$D/pki/ca.crt")" = "$pin" ] || fail "another hash than openssl's"
 [ "$(kubeadm-join ca-hash "$D/admin.conf")" = "$pin" ] || fail "another hash from the kubeconfig"
-proved "the hash of an ECDSA authority is openssl's, from the certificate and from a kubeconfig"
+proved "the hash of an ECDSA CA matches openssl's, from the certificate and from a kubeconfig"
 
 expect 0 kubeadm-join mint-token --endpoint "127.0.0.1:$PORT" --ca "$D/pki/ca.crt" --secret "$WORK/secret.yaml" --out "$WORK/minted.json" --ttl 1h
 [ "$(stat -c %a "$WORK/secret.yaml" "$WORK/minted.json" | xargs)" = "600 600" ] || fail "others may read the secrets"
@@ -32,17 +32,17 @@ expect 1 verify "$WORK/minted.json"
 assert_records '.[0].why | contains("no signature for token")'
 proved "a token the cluster does not know yet: cluster-info is not signed with it"
 kubectl apply -f "$WORK/secret.yaml" >/dev/null
-signed() { verify "$WORK/minted.json" >/dev/null 2>&1; }
-within 30 signed
+minted_token_verifies() { verify "$WORK/minted.json" >/dev/null 2>&1; }
+within 30 minted_token_verifies
 [ "$("$KUBERNETES/bin/kubeadm" token list --kubeconfig "$D/admin.conf" -o json | jq -s "any(.token == \"$(jq -r .token "$WORK/minted.json")\")")" = true ] || fail "kubeadm does not list the token"
 proved "once its Secret is applied, the controller signs with it, and kubeadm lists it"
 
 "$KUBERNETES/bin/kubeadm" token create --print-join-command --kubeconfig "$D/admin.conf" >"$WORK/printed" 2>/dev/null
 expect 0 kubeadm-join parse --out "$WORK/parsed.json" "$WORK/printed"
 assert_records ".[0].ca_cert_hash == \"$pin\" and .[0].endpoint == \"127.0.0.1:$PORT\""
-parsed() { verify "$WORK/parsed.json" >/dev/null 2>&1; }
-within 30 parsed
-proved "what kubeadm prints becomes credentials that hold"
+parsed_token_verifies() { verify "$WORK/parsed.json" >/dev/null 2>&1; }
+within 30 parsed_token_verifies
+proved "kubeadm's join command is parsed into valid credentials"
 
 jq '.token = (.token[0:7] + "0000000000000000")' "$WORK/parsed.json" >"$WORK/wrong.json"
 expect 1 verify "$WORK/wrong.json"
@@ -50,15 +50,15 @@ assert_records '.[0].why | contains("another secret")'
 jq ".ca_cert_hash = \"sha256:$(printf '1%.0s' {1..64})\"" "$WORK/parsed.json" >"$WORK/other.json"
 expect 1 verify "$WORK/other.json"
 assert_records '.[0].why | contains("CA is")'
-proved "another secret, and another authority, are told apart"
+proved "a wrong token secret and a wrong CA hash give different errors"
 
 id=$(jq -r .token "$WORK/parsed.json" | cut -d. -f1)
 "$KUBERNETES/bin/kubeadm" token delete "$id" --kubeconfig "$D/admin.conf" >/dev/null 2>&1
-unsigned() { ! verify "$WORK/parsed.json" >/dev/null 2>&1; }
-within 30 unsigned
+parsed_token_fails() { ! verify "$WORK/parsed.json" >/dev/null 2>&1; }
+within 30 parsed_token_fails
 expect 1 verify "$WORK/parsed.json"
-proved "a token that was deleted lets nobody in"
+proved "a deleted token fails verification"
 
 control_plane_kill "$D" kube-apiserver
 expect 3 verify "$WORK/minted.json"
-proved "nobody answers: status 3"
+proved "an unreachable API server gives status 3"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# node-replace on a real API server over three real members of etcd: dead and living nodes, guards, kills, undo.
+# node-replace removes dead and live nodes from a real API server with a three-member etcd. Also covers its guards,
+# resuming after kill -9, and undo.
 # Weight: 0.5
 # Needs: root, need_kubernetes, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
@@ -9,7 +10,7 @@ if [ -z "${IN_NAMESPACE:-}" ]; then
   need_kubernetes || skip "Kubernetes is missing"
   { etcd_install && need curl=curl; } || skip "etcd, jq or curl is missing"
   rm -rf "$WORK"
-  # Everything happens in a network of its own, so that nobody else has these addresses.
+  # Run in a private network namespace, so that the addresses cannot conflict with other tests.
   IN_NAMESPACE=1 exec unshare --net "$BASH" "$0"
 fi
 API_DIR=$WORK/api API_PORT=26443 E=$WORK/etcd
@@ -32,7 +33,8 @@ for n in 1 2 3; do
 done
 etcd_bootstrap "$E" 3 "$initial" || fail "etcd does not come up"
 CONTROL_PLANE_ETCD=$(cat "$E/endpoints") CONTROL_PLANE_ETCD_PKI=$E/pki
-# No kubelet reports here: nobody is to be declared dead for it, and nothing of a node that left swept up before we look.
+# No kubelet runs here. Keep the controller manager from marking nodes as unreachable, and from cleaning up after a
+# removed node before the test checks it.
 CONTROL_PLANE_MANAGER_FLAGS=(--node-monitor-grace-period=1h)
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
@@ -40,8 +42,8 @@ for n in 1 2 3; do create_node "cp$n" "10.77.0.2$n" control; done
 create_node w1 10.77.0.31
 workload DaemonSet kube-system agent 0 '{"app":"agent"}'
 workload Deployment default web 4 '{"app":"web"}'
-pods() { [ "$(api GET /api/v1/pods | jq "[.items[] | select(.metadata.deletionTimestamp | not)] | length")" = "$1" ]; }
-wait_for 20 pods 8 || fail "the controllers make no pods"
+pod_count_is() { [ "$(api GET /api/v1/pods | jq "[.items[] | select(.metadata.deletionTimestamp | not)] | length")" = "$1" ]; }
+wait_for 20 pod_count_is 8 || fail "the controllers make no pods"
 mark_pods_running
 
 PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
@@ -51,11 +53,11 @@ replace() {
 }
 members() { etcd_ctl "$E" member list | cut -d, -f3 | tr -d ' ' | sort | xargs; }
 member_ids() { etcd_ctl "$E" member list | cut -d, -f1 | sort | xargs; }
-node_is_there() { api GET "/api/v1/nodes/$1" >/dev/null 2>&1; }
+node_exists() { api GET "/api/v1/nodes/$1" >/dev/null 2>&1; }
 cordoned() { [ "$(api GET "/api/v1/nodes/$1" | jq -r '.spec.unschedulable // false')" = true ]; }
 pods_on() { api GET "/api/v1/pods?fieldSelector=spec.nodeName%3D$1" | jq -r "[.items[] | select(.metadata.labels.app == \"web\")] | length"; }
 
-# A dead machine: its member is gone, its kubelet silent, its pods confirm nothing.
+# Simulate a dead host: its etcd member is down, its kubelet is silent, and its pods never confirm deletion.
 etcd_kill "$E" m3
 patch_node_status cp3 '.conditions[0].status = "Unknown" | .conditions[0].reason = "NodeStatusUnknown"'
 KUBELETS=""
@@ -77,17 +79,17 @@ assert_records '[.[] | select(.record == "step").step] == ["guard", "cordon", "d
 assert_records 'any(.record == "next-step" and (.command | startswith("kubeadm-join renew --out")))'
 assert_records 'any(.record == "next-step" and .on == "cp3" and (.command | startswith("kubeadm-join apply --host cp3")))'
 [ "$(members)" = "cp1 cp2" ] || fail "etcd has $(members)"
-! node_is_there cp3 || fail "cp3 is a node still"
-proved "a dead node: its pods, its member and itself are gone (kubespray#10649)"
+! node_exists cp3 || fail "cp3 is still a node"
+proved "a dead node's pods, etcd member and Node object are removed (kubespray#10649)"
 
 expect 0 replace apply cp3
-[ ! -s "$OUT" ] || fail "a second apply says something"
+[ ! -s "$OUT" ] || fail "a second apply printed records"
 expect 0 replace plan cp3
 expect 1 replace undo cp3
 assert_records 'any(.step == "undo" and .error == "guard")'
 proved "a second apply does nothing, and undo is refused"
 
-# Its successor has its name and its address.
+# The replacement node has the same name and address.
 joins_etcd() { etcd_ctl "$E" member add cp3 --peer-urls=https://10.77.0.23:2380; }
 within 20 joins_etcd
 rm -rf "$E/m3"
@@ -97,15 +99,16 @@ wait_for 20 etcd_ctl "$E" endpoint health || fail "the successor does not join e
 create_node cp3 10.77.0.23 control
 after=$(member_ids)
 [ "$after" != "$before" ] || fail "the successor has the id of the dead member"
-untouched() { { node_is_there cp3 && [ "$(member_ids)" = "$after" ]; } || fail "$1"; }
+assert_untouched() { { node_exists cp3 && [ "$(member_ids)" = "$after" ]; } || fail "$1"; }
 expect 0 replace apply cp3 --force
 [ ! -s "$OUT" ] || fail "the successor was touched"
-untouched "the successor was touched"
-# Killed before it noted that it was done: only what the journal means is removed, and that is gone.
+assert_untouched "the successor was touched"
+# Simulate a run that was killed before it recorded completion. Resuming may remove only the objects in the journal,
+# which are already gone.
 jq '.state = "begun" | .steps |= map(.ended = (.step == "cordon" or .step == "drain"))' "$WORK/journal-cp3/journal.json" >"$WORK/old" && cp "$WORK/old" "$WORK/journal-cp3/journal.json"
 expect 0 replace apply cp3 --force
-untouched "the successor was taken for the dead one"
-proved "a successor of the same name and address is left alone, whatever the journal"
+assert_untouched "the successor was mistaken for the dead node"
+proved "a replacement with the same name and address is left alone, whatever the journal's state"
 
 etcd_kill "$E" m3
 expect 1 replace apply cp2
@@ -120,22 +123,22 @@ expect 1 replace plan cp2
 etcd_start "$E" m2
 etcd_start "$E" m3
 wait_for 20 etcd_ctl "$E" endpoint health || fail "etcd does not come back"
-# Watches come back from such an outage in their own time: who has any begins anew.
+# Watches can take long to recover from an etcd outage, so restart the components that use them.
 control_plane_kill "$API_DIR" kube-controller-manager kube-apiserver
 control_plane_api "$API_DIR" "$API_PORT"
 control_plane_serves "$API_DIR" "$API_PORT" || fail "the API server does not come back"
 control_plane_manager "$API_DIR" "$API_PORT"
 ! cordoned cp2 || fail "a refused apply cordoned"
-proved "without a majority, now or afterwards, nothing is touched; --force does not help"
+proved "nothing is changed if etcd has no quorum or would lose it, even with --force"
 
-# A budget that allows nobody to go.
+# Create a PodDisruptionBudget that allows no eviction.
 [ "$(pods_on cp2)" -gt 0 ] || fail "no pod on cp2 to begin with"
 api POST /apis/policy/v1/namespaces/default/poddisruptionbudgets '{"metadata":{"name":"web"},"spec":{"minAvailable":4,"selector":{"matchLabels":{"app":"web"}}}}' >/dev/null
-budget() {
+disruptions_allowed_is() {
   api GET /apis/policy/v1/namespaces/default/poddisruptionbudgets/web 2>"$ERR" | jq -c .status >"$OUT" &&
     jq -e ".disruptionsAllowed == $1 and .currentHealthy == 4" "$OUT"
 }
-within 20 budget 0
+within 20 disruptions_allowed_is 0
 expect 3 replace apply cp2 --timeout 4s
 assert_records 'any(.step == "drain" and .error == "timeout")'
 assert_stderr 'violate the pod'
@@ -143,27 +146,27 @@ cordoned cp2 || fail "cp2 is not cordoned"
 expect 0 replace undo cp2
 ! cordoned cp2 || fail "undo left cp2 cordoned"
 expect 0 replace undo cp2
-proved "a budget holds the drain up until time is up; undo uncordons"
+proved "a PodDisruptionBudget blocks the drain until the timeout; undo uncordons"
 
 api POST /api/v1/namespaces/default/pods '{"metadata":{"name":"alone"},"spec":{"nodeName":"cp2","containers":[{"name":"c","image":"none"}]}}' >/dev/null
 expect 1 replace apply cp2
 assert_stderr 'nothing would recreate these pods: default/alone'
 api DELETE /api/v1/namespaces/default/pods/alone '{"gracePeriodSeconds":0}' >/dev/null
-proved "a pod nobody makes again is not given up unasked"
+proved "a pod without a controller blocks the drain by default"
 
 api PATCH /apis/policy/v1/namespaces/default/poddisruptionbudgets/web '{"spec":{"minAvailable":3}}' >/dev/null
-within 20 budget 1
-# It leads etcd: once it is removed, nobody does for a moment, and who is started in that moment waits.
-leads() { etcd_ctl "$E" move-leader "$(etcd_ctl "$E" member list | awk -F', ' '$3 == "cp2" {print $1}')"; }
-within 20 leads
-# Killed again and again, each time a little later; then in the middle of etcd's step; then every few milliseconds.
+within 20 disruptions_allowed_is 1
+# Make cp2 the etcd leader. Removing it causes an election, and a run that starts during the election must wait.
+make_cp2_leader() { etcd_ctl "$E" move-leader "$(etcd_ctl "$E" member list | awk -F', ' '$3 == "cp2" {print $1}')"; }
+within 20 make_cp2_leader
+# Kill the run repeatedly: after growing delays, then during the etcd step, then at steps of a few milliseconds.
 apply_cp2=(node-replace apply --node cp2 --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/journal-cp2"
   --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" "$PLATFORM")
-kills=0 done=""
-# killed_after MS
+kills=0 finished=""
+# killed_after MS: starts the apply and kills it after MS milliseconds.
 killed_after() {
   status=0
-  # (timeout(1) does not wait for what it kills: the lock would be held still.)
+  # Avoid timeout(1): it does not wait for the killed process, which could still hold the lock.
   "${apply_cp2[@]}" >>"$WORK/killed" 2>"$ERR" &
   pid=$!
   sleep "$(printf '%d.%03d' $(($1 / 1000)) $(($1 % 1000)))"
@@ -171,10 +174,10 @@ killed_after() {
   [ "$status" = 0 ] || [ "$status" = 137 ] || fail "status $status after a kill: $(cat "$ERR")"
   [ "$status" = 0 ] || kills=$((kills + 1))
 }
-# Without a kubelet no pod goes, and the drain goes on.
+# With the kubelets paused no pod terminates, so the drain cannot finish.
 kill -STOP "$KUBELETS"
 for n in 20 50 100 150 200 300 400 500; do killed_after "$n"; done
-[ "$kills" = 8 ] || fail "it was done before it was killed"
+[ "$kills" = 8 ] || fail "the apply finished before it was killed"
 kill -CONT "$KUBELETS"
 "${apply_cp2[@]}" >>"$WORK/killed" 2>"$ERR" &
 pid=$!
@@ -182,26 +185,26 @@ text=""
 until [[ $text = *etcd-member* ]] || ! kill -0 $pid 2>/dev/null; do IFS= read -rd '' text <"$WORK/journal-cp2/journal.json" || true; done
 { kill -KILL $pid && wait $pid; } 2>/dev/null || true
 kills=$((kills + 1))
-# At the end so late that the slowest machine comes through.
+# The last delays are long enough for the slowest host to finish.
 for n in $(seq 15 2 200) 500 1000 2000 5000 10000; do
   killed_after "$n"
-  [ "$status" != 0 ] || { done=1 && break; }
+  [ "$status" != 0 ] || { finished=1 && break; }
 done
-[ -n "$done" ] || fail "it does not come to an end"
+[ -n "$finished" ] || fail "the apply never finishes"
 [ "$(members)" = "cp1 cp3" ] || fail "etcd has $(members)"
-! node_is_there cp2 || fail "cp2 is a node still"
+! node_exists cp2 || fail "cp2 is still a node"
 [ "$(grep -c '"target":"etcd-member/' "$WORK/killed")" -le 1 ] || fail "the member was removed twice"
 web_runs() { [ "$(api GET "/api/v1/pods?labelSelector=app=web" | jq '[.items[] | select(.metadata.deletionTimestamp | not) | select(.spec.nodeName != "cp2")] | length')" = 4 ]; }
 within 20 web_runs
 expect 0 replace apply cp2
-[ ! -s "$OUT" ] || fail "a second apply says something"
-proved "killed $kills times on its way it converges"
+[ ! -s "$OUT" ] || fail "a second apply printed records"
+proved "the apply converges after being killed $kills times"
 
-# What a join that broke off leaves behind.
+# An interrupted join leaves a learner that never started.
 learner_joins() { etcd_ctl "$E" member add cp2 --learner --peer-urls=https://10.77.0.22:2380; }
 within 20 learner_joins
 expect 0 replace apply cp2
-[ ! -s "$OUT" ] || fail "what is done was begun anew unasked"
+[ ! -s "$OUT" ] || fail "a finished replacement ran again without --again"
 expect 0 replace apply cp2 --again
 assert_records '[.[] | select(.record == "change").target] | length == 1 and (.[0] | startswith("etcd-member/"))'
 [ "$(members)" = "cp1 cp3" ] || fail "etcd has $(members)"
@@ -211,9 +214,9 @@ expect 2 replace apply w9
 assert_stderr 'w9 is not a host of the platform'
 expect 2 node-replace plan --node cp3 --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/j" --ca "$E/pki/client.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" "$PLATFORM"
 assert_stderr 'none answers'
-proved "a host nobody has, and an authority that did not sign, are status 2"
+proved "an unknown host and a wrong CA give status 2"
 
 control_plane_kill "$API_DIR" kube-apiserver
 expect 3 replace plan w1
 assert_stderr 'connection refused'
-proved "an API server that is gone is status 3"
+proved "an unreachable API server gives status 3"

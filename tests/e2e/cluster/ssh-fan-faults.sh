@@ -1,5 +1,6 @@
 #!/bin/bash
-# One host hangs, one refuses, one has another key, one fills its disk, one drops in the middle: the others go on.
+# ssh-fan continues with the other lab hosts when one hangs, refuses connections, has a changed host key, fills its disk
+# or drops the connection.
 # Weight: 0.5
 # Needs: root, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
@@ -18,12 +19,12 @@ PATH=$BAREPLANE_BIN:$PATH
 hosts up "$WORK/platform.yaml" >"$ERR" 2>&1 || skip "no lab of hosts: $(tail -1 "$ERR")"
 CFG=$(hosts ssh-config)
 fan() { inventory nodes "$WORK/platform.yaml" | hosts client ssh-fan "$1" --ssh-config "$CFG" "${@:2}"; }
-# of HOST FILTER: whether it holds for what came of a host.
-of() { jq -es --arg host "$1" "map(select(.record == \"ssh-result\" and .host == \$host))[0] | $2" "$OUT" >/dev/null || fail "$1: not $2: $(grep "\"host\":\"$1\"" "$OUT" | cut -c1-300)"; }
+# assert_result HOST FILTER: the jq FILTER is true for the ssh-result record of HOST.
+assert_result() { jq -es --arg host "$1" "map(select(.record == \"ssh-result\" and .host == \$host))[0] | $2" "$OUT" >/dev/null || fail "$1: not $2: $(grep "\"host\":\"$1\"" "$OUT" | cut -c1-300)"; }
 
 expect 0 fan run -- hostname
 assert_records 'length == 7 and all(.error == null and .rc == 0)'
-proved "seven hosts answer"
+proved "seven hosts respond"
 
 # Five faults at once.
 hosts cut w1
@@ -48,26 +49,26 @@ esac
 END
 expect 1 fan script --connect-timeout 10s --host-timeout 20s "$WORK/work" '{name}'
 cp "$OUT" "$WORK/results.ndjson"
-of cp1 '.error == null and .stdout == "done on cp1\n"'
-of w1 '.unreachable and (.error == "timeout" or .error == "unreachable")'
-of w2 '.unreachable and .error == "refused"'
-of w3 '.unreachable and .error == "host-key"'
-of w4 '.error == "host-failed" and .rc == 1 and (.stderr | contains("No space left"))'
-of w5 '.error == "timeout" and .timed_out'
-of w6 '.error == "dropped"'
+assert_result cp1 '.error == null and .stdout == "done on cp1\n"'
+assert_result w1 '.unreachable and (.error == "timeout" or .error == "unreachable")'
+assert_result w2 '.unreachable and .error == "refused"'
+assert_result w3 '.unreachable and .error == "host-key"'
+assert_result w4 '.error == "host-failed" and .rc == 1 and (.stderr | contains("No space left"))'
+assert_result w5 '.error == "timeout" and .timed_out'
+assert_result w6 '.error == "dropped"'
 assert_stderr '6 of 7 hosts failed'
-proved "each record says what came of its host: $(jq -rs 'map(select(.record == "ssh-result") | .host + " " + (.error // "done")) | sort | join(", ")' "$OUT"); status 1"
-awake() { ! hosts exec w5 pgrep -f 'sleep 300'; }
-within 10 awake
-proved "what was timed out here was ended there"
+proved "each record has its host's outcome: $(jq -rs 'map(select(.record == "ssh-result") | .host + " " + (.error // "done")) | sort | join(", ")' "$OUT"); status 1"
+remote_sleep_ended() { ! hosts exec w5 pgrep -f 'sleep 300'; }
+within 10 remote_sleep_ended
+proved "a command that timed out is also killed on the remote host"
 
 expect 1 fan copy --connect-timeout 10s --host-timeout 2m "$WORK/payload" /small/payload
-of w4 '.error != null'
-[ -z "$(hosts exec w4 sh -c 'find /small -name "*payload*"')" ] || fail "half a file was left on the full disk"
-of cp1 '.error == null and .changed'
-proved "a copy onto a full disk fails and leaves nothing half"
+assert_result w4 '.error != null'
+[ -z "$(hosts exec w4 sh -c 'find /small -name "*payload*"')" ] || fail "a partial file was left on the full disk"
+assert_result cp1 '.error == null and .changed'
+proved "a copy to a full disk fails and leaves no partial file"
 
-# Mended, only those that failed are visited again.
+# Repair the faults. --resume must then run only on the hosts that failed.
 hosts mend w1
 hosts exec w2 systemctl start ssh
 sed -i '/^w3,/d' "$(dirname "$CFG")/known_hosts"
@@ -78,25 +79,25 @@ for name in w1 w2; do within 20 hosts ssh -o ConnectTimeout=2 "$name" true; done
 expect 0 fan run --resume "$WORK/results.ndjson" --raw -- 'echo again'
 assert_records 'map(.host) | sort == ["w1","w2","w3","w4","w5","w6"]'
 assert_records 'all(.error == null and .stdout == "again\n")'
-proved "--resume visits the six that failed, and not the one that was done"
+proved "--resume runs on the six hosts that failed, and skips the one that succeeded"
 
-# A rolling run stops where too many fail.
+# A rolling run stops when too many hosts fail.
 expect 1 fan run --serial 2 --max-fail 0 -- sh -c 'test "$(hostname)" = debian && test ! -e /tmp/stop; exit 1'
 assert_records 'map(select(.record == "ssh-result")) | ([.[] | select(.error == "host-failed")] | length) <= 2 and ([.[] | select(.error == "skipped")] | length) >= 5'
-proved "--serial 2 --max-fail 0: after the first two failed, nobody else is touched"
+proved "--serial 2 --max-fail 0: after the first batch fails, the other hosts are skipped"
 
-# Ten megabytes from each, with a bound.
+# Each host prints 10 MB, far above the output limit.
 expect 0 fan run --limit-output 65536 -- sh -c 'head -c 10000000 /dev/zero | tr "\0" x'
 assert_records 'all(.truncated and (.stdout | length | . > 60000 and . < 66000))'
-proved "output is bounded, and the record says so"
+proved "output is truncated at the limit, and the record is marked as truncated"
 
 inventory nodes "$WORK/platform.yaml" >"$WORK/all"
 hosts client script -qec "ssh-fan run --hosts $WORK/all --ssh-config $CFG -- true >$WORK/quiet" /dev/null >"$ERR"
 grep -q '7 of 7 hosts, 0 failed' "$ERR" || fail "no progress on a terminal"
-proved "on a terminal it says how far it has come"
+proved "progress is shown on a terminal"
 
 hosts exec w1 systemctl stop ssh
 hosts exec w2 systemctl stop ssh
 inventory select 'name=w1 || name=w2' "$WORK/platform.yaml" >"$WORK/two"
 expect 3 hosts client ssh-fan run --hosts "$WORK/two" --ssh-config "$CFG" -- true
-proved "nobody can be reached: status 3"
+proved "no reachable host gives status 3"
