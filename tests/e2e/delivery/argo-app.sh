@@ -1,5 +1,6 @@
 #!/bin/bash
-# argo-app and argo-wait beside a real API server with Argo CD's own definitions: the test says what Argo CD's controller would.
+# argo-app and argo-wait against a real API server with Argo CD's CRDs. The test writes the status in place of Argo CD's
+# controller.
 # Weight: 0.5
 # Needs: need_kubernetes, need_argocd_crds, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -22,10 +23,10 @@ render --path shop --values values-prod.yaml >shop.yaml
 expect 2 in_cluster plan shop.yaml
 assert_stderr 'Argo CD is not installed in this cluster'
 kubectl apply --server-side -f "$ARGOCD_CRDS/application-crd.yaml" >/dev/null
-served() { kubectl get applications --namespace argocd; }
-within 30 served
+crd_is_served() { kubectl get applications --namespace argocd; }
+within 30 crd_is_served
 
-# Strictly: a field that the definition does not have is an error.
+# With strict validation, a field that is not in the CRD is an error.
 render --chart db --revision 1.2.3 --values "\$own/db.yaml" --source repo=https://git.lan/own,revision=main,ref=own --auto-sync prune,selfheal \
   --sync-option CreateNamespace=true --dest-name prod --annotation "note=it's: #1" >several.yaml
 for file in shop several; do
@@ -38,7 +39,7 @@ assert_stderr 'unknown field "spec.source.helm.valuesFiles"'
 grep -v 'destination:\|server:\|namespace: shop' shop.yaml >wrong.yaml
 expect 2 in_cluster plan wrong.yaml
 assert_stderr 'spec.destination: Required value'
-proved "Argo CD's own definition takes every field, and refuses others by name"
+proved "Argo CD's CRD accepts every rendered field, and unknown or missing fields are reported by name"
 
 expect 1 in_cluster plan shop.yaml
 expect 0 in_cluster apply --journal journal shop.yaml
@@ -52,26 +53,26 @@ expect 1 in_cluster check shop.yaml
 render --path shop --revision release --auto-sync >next.yaml
 expect 0 in_cluster apply --journal journal next.yaml
 expect 0 in_cluster check next.yaml
-[ "$(kubectl get --namespace argocd application shop --output jsonpath='{.metadata.annotations.others}{.spec.source.helm}')" = stay ] || fail "something of others is gone, or something old is left"
+[ "$(kubectl get --namespace argocd application shop --output jsonpath='{.metadata.annotations.others}{.spec.source.helm}')" = stay ] || fail "a foreign annotation is gone, or an old field is left"
 expect 0 in_cluster undo --journal journal
-[ "$(kubectl get --namespace argocd application shop --output jsonpath='{.spec.source.helm.releaseName}')" = by-hand ] || fail "it is not as it was"
-proved "plan, apply, check and undo: what others added stays, what the file no longer has goes"
+[ "$(kubectl get --namespace argocd application shop --output jsonpath='{.spec.source.helm.releaseName}')" = by-hand ] || fail "undo did not restore the application"
+proved "plan, apply, check and undo keep foreign annotations, and remove fields that the file no longer has"
 
-# What Argo CD's controller writes, as recorded of a real one.
+# The statuses were recorded from a real Argo CD controller.
 commit=$(jq -r .status.sync.revision "$ROOT/tests/fixtures/argocd/synced.json")
-status() { kubectl patch --namespace argocd application shop --type merge --patch "$(jq -c "{status: (.status | $2)}" "$ROOT/tests/fixtures/argocd/$1.json")" >/dev/null; }
+set_status() { kubectl patch --namespace argocd application shop --type merge --patch "$(jq -c "{status: (.status | $2)}" "$ROOT/tests/fixtures/argocd/$1.json")" >/dev/null; }
 expect 1 argo-wait nothing --kubeconfig "$KUBECONFIG"
 assert_records 'last.error == "not_found"'
 argo-wait shop --kubeconfig "$KUBECONFIG" --revision "$commit" >later 2>"$ERR" &
-waits=$!
-told() { jq -es "$1" later >/dev/null; }
-within 20 told 'length == 1'
-status out-of-sync .
-within 20 told 'last.sync == "out-of-sync"'
+wait_pid=$!
+wait_output_matches() { jq -es "$1" later >/dev/null; }
+within 20 wait_output_matches 'length == 1'
+set_status out-of-sync .
+within 20 wait_output_matches 'last.sync == "out-of-sync"'
 control_plane_kill "$API_DIR" kube-apiserver
 control_plane_api "$API_DIR" "$API_PORT"
 control_plane_serves "$API_DIR" "$API_PORT" || fail "the API server does not come back"
-within 30 status synced .
-wait $waits || fail "it does not see the change: $(cat later "$ERR")"
-told 'last | .sync == "synced" and .health == "healthy"' || fail "it ended too early: $(cat later)"
-proved "argo-wait sees it in the cluster too, though the API server was started anew in between"
+within 30 set_status synced .
+wait $wait_pid || fail "it does not see the change: $(cat later "$ERR")"
+wait_output_matches 'last | .sync == "synced" and .health == "healthy"' || fail "it ended too early: $(cat later)"
+proved "argo-wait sees the sync through the Kubernetes API, even across an API server restart"

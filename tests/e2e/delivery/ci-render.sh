@@ -1,5 +1,6 @@
 #!/bin/bash
-# ci-render: Groovy reads the Jenkinsfile and GitLab's schema the other one, both with the commands of the document to the letter.
+# ci-render writes a Jenkinsfile that Groovy parses and a pipeline that GitLab's schema accepts. Both contain the
+# document's commands verbatim.
 # Weight: 1
 # Needs: need_yaml, need busybox=busybox-static, need_groovy, need_gitlab_schema
 . "$(dirname "$0")/../lib.sh"
@@ -11,10 +12,10 @@ need_gitlab_schema || skip "check-jsonschema is missing"
 python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
 cd "$WORK"
 
-gitlab_takes() { "$CHECK_JSONSCHEMA" -m check_jsonschema --builtin-schema vendor.gitlab-ci "$@" >"$OUT" 2>"$ERR"; }
+gitlab_accepts() { "$CHECK_JSONSCHEMA" -m check_jsonschema --builtin-schema vendor.gitlab-ci "$@" >"$OUT" 2>"$ERR"; }
 as_json() { python3 -c 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' <"$1"; }
 
-# What people write, and what would end a text or be worked out in another language.
+# Realistic commands, plus characters that end a string or are interpolated in Groovy or YAML.
 cat >hard.yaml <<'END'
 environment: {TEXT: 'it''s "so" \ n', "ON": "on"}
 stages:
@@ -30,8 +31,8 @@ cp "$ROOT/tests/fixtures/examples/ci.yaml" .
 for document in ci hard; do
   expect 0 ci-render --target jenkins --out Jenkinsfile $document.yaml
   expect 0 ci-render --target gitlab --out gitlab.yml $document.yaml
-  gitlab_takes gitlab.yml || fail "GitLab does not take it: $(cat "$OUT")"
-  groovy_do "$ROOT/tests/oracles/jenkinsfile.groovy" Jenkinsfile >directives 2>"$ERR" || fail "Groovy does not take it"
+  gitlab_accepts gitlab.yml || fail "GitLab rejects it: $(cat "$OUT")"
+  groovy_do "$ROOT/tests/oracles/jenkinsfile.groovy" Jenkinsfile >directives 2>"$ERR" || fail "Groovy rejects it"
   as_json $document.yaml | jq -c '.stages[] | [.run] | flatten | map(rtrimstr("\n")) | join("\n")' >wanted
   jq -c 'select(.[0] | endswith(".sh")) | .[1] | rtrimstr("\n") | sub("^[^\n]*set -o pipefail[^\n]*\n"; "")' directives >jenkins
   as_json gitlab.yml | jq -c 'to_entries[].value | objects | select(.script) | .script | join("\n")' >gitlab
@@ -42,8 +43,8 @@ for document in ci hard; do
   as_json gitlab.yml | jq -c '.variables | to_entries[] | [.key, .value]' | cmp wanted - || fail "GitLab has other variables"
 done
 echo '{a: {script: 1}}' >broken
-! gitlab_takes broken || fail "its judge takes anything"
-proved "both read it, and run the commands of the document to the letter"
+! gitlab_accepts broken || fail "the schema validator accepts an invalid pipeline"
+proved "both files are valid, and contain the document's commands verbatim"
 
 cat >refs.yaml <<'END'
 stages:
@@ -65,7 +66,7 @@ as_json refs >"$OUT"
 assert_records '.[0] | (.preview.rules[0].if | startswith("$CI_COMMIT_BRANCH && ")) and (.release.rules[1].if | startswith("$CI_COMMIT_TAG && "))'
 proved "a stage for branches runs for no tag and no merge request"
 
-# Jenkins gives its script to `sh -xe`; GitLab's shell is told of pipes by its runner.
+# Jenkins runs scripts with `sh -xe`, so the script must set pipefail. GitLab's runner sets it itself.
 for run in 'false | cat' 'true | cat'; do
   expect 0 ci-render --target jenkins --out piped - <<<"stages: [{name: a, run: '$run'}]"
   groovy_do "$ROOT/tests/oracles/jenkinsfile.groovy" piped | jq -r 'select(.[0] | endswith(".sh"))[1]' >script
@@ -74,7 +75,7 @@ for run in 'false | cat' 'true | cat'; do
     expect "$([ "${run%% *}" = true ] && echo 0 || echo 1)" $shell -xe script
   done
 done
-proved "what fails in a pipe fails the stage, whatever its shell is"
+proved "a failure inside a pipe fails the stage, in every shell"
 
 expect 0 ci-render --target gitlab --check gitlab.yml hard.yaml
 sed -i 's/$/\r/' gitlab.yml
@@ -82,14 +83,14 @@ expect 0 ci-render --target gitlab --check gitlab.yml hard.yaml
 sed -i 's/echo/exho/' gitlab.yml
 expect 1 ci-render --target gitlab --check gitlab.yml hard.yaml
 assert_records '.[0].diff | test("-.*exho") and test("\\+.*echo")'
-proved "somebody's change is found, another editor's line ends are none"
+proved "--check detects a manual edit, and ignores CRLF line endings"
 
-gitlab_takes "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" || fail "GitLab does not take the template: $(cat "$OUT")"
+gitlab_accepts "$ROOT/scripts/ci/bareplane.gitlab-ci.yml" || fail "GitLab rejects the template: $(cat "$OUT")"
 cp Jenkinsfile other && echo >>other
 expect 0 groovy_do "$ROOT/tests/oracles/jenkins_step.groovy" "$ROOT/scripts/ci/vars/bareplane.groovy" \
   ' ' 'ci-render --target jenkins --check Jenkinsfile hard.yaml' 'test -e there || { touch there; exit 3; }' \
   'ci-render --target jenkins --check other hard.yaml >diff' unstable 'ci-render --target jenkins --check other hard.yaml >diff'
-diff - "$OUT" <<'END' || fail "the step takes a status for another"
+diff - "$OUT" <<'END' || fail "the step misinterprets an exit status"
 error: bareplane: the command is empty: is a variable unset?
 true
 sleeps 15
@@ -98,4 +99,4 @@ error: ci-render --target jenkins --check other hard.yaml >diff: the answer is n
 unstable: ci-render --target jenkins --check other hard.yaml >diff: the answer is no (status 1)
 false
 END
-proved "the ready-made steps know what a status means"
+proved "the GitLab template is valid, and the Jenkins step interprets each exit status"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# argo-app keeps the laws of changing commands on a real API server, and knows owners and early releases.
+# argo-app passes the conformance suite for mutating commands on a real API server. It also respects ownership, and
+# handles applications that an earlier release created.
 # Weight: 1
 # Needs: need_kubernetes, need_argocd_crds, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -28,12 +29,12 @@ expect 0 in_cluster check <(render early --cascade --annotation note=old)
 expect 1 in_cluster check <(render early)
 expect 0 in_cluster apply --journal journal <(render early)
 [ "$(live early '{.metadata.annotations.note}{.metadata.finalizers}{.metadata.annotations.others}')" = stay ] || fail "$(live early '{.metadata}')"
-proved "what an early release set is removed with the file's line, though no annotation lists it"
+proved "fields set by an earlier release are removed when the file drops them, although no annotation lists them"
 
 expect 0 in_cluster apply --journal journal <(render cascading --cascade)
 expect 0 in_cluster undo --journal journal
 assert_stderr 'without its resources'
-# With the finalizer, it would wait for Argo CD to delete them.
+# If the finalizer were kept, the application would remain until Argo CD deleted its resources.
 expect 1 live cascading '{.metadata}'
 proved "undo removes an application, and leaves its resources"
 

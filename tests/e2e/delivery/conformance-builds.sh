@@ -1,5 +1,5 @@
 #!/bin/bash
-# hook-recv and jenkins-run start one build for each commit, however often they run or fail.
+# hook-recv and jenkins-run start one build per commit on a Jenkins stand-in, however often they run or fail.
 # Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 port=$(free_port)
@@ -18,4 +18,4 @@ expect 2 build --param RUN=7 --param END=FAILURE
 assert_stderr 'has another END'
 expect 0 build --param RUN=8 --empty-param END
 grep -qx 'RUN=8&END=' "$JENKINS_STATE/built" || fail "the empty parameter is not sent"
-proved "a build with the key but other parameters does not pass for the requested one"
+proved "a build with the same key but other parameters is not mistaken for the requested build"

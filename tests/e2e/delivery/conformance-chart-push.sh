@@ -1,5 +1,5 @@
 #!/bin/bash
-# chart-push keeps the laws of changing and of scheduled commands, with real Git.
+# chart-push passes the conformance suites for mutating and for scheduled commands, with real Git.
 # Weight: 0.75
 # Needs: need_yaml, need git=git
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# helm-bump keeps the laws of changing commands.
+# helm-bump passes the conformance suite for mutating commands.
 # Weight: 0.75
 # Needs: need_yaml
 . "$(dirname "$0")/../lib.sh"

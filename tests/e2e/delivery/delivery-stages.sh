@@ -32,33 +32,33 @@ echo '{apiVersion: v2, name: mail, version: 1.0.0, appVersion: 0.9.0}' >seed/web
 git -C seed add . && git -C seed commit -qm start && git clone -q --bare seed charts.git
 echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=$WORK/reports" >settings
 
-# event REF COMMIT
-event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
-runs() { [ "$(git -C charts.git show main:web/mail/values.yaml)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
+# send_event REF COMMIT: runs delivery-stages for a webhook event.
+send_event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
+assert_chart_version() { [ "$(git -C charts.git show main:web/mail/values.yaml)" = "image: images.lan/web/mail:$1" ] || fail "the chart does not have $1"; }
 
 for ref in refs/merge-requests/4/head refs/heads/draft refs/tags/trunk refs/heads/trunk ''; do
-  expect 0 event "$ref" "$unreviewed"
+  expect 0 send_event "$ref" "$unreviewed"
   assert_stderr 'not delivered'
 done
-expect 0 event refs/merge-requests/4/head "$second"
-expect 0 event refs/heads/draft "$second"
-expect 0 event refs/heads/trunk ''
-runs 0.9.0
+expect 0 send_event refs/merge-requests/4/head "$second"
+expect 0 send_event refs/heads/draft "$second"
+expect 0 send_event refs/heads/trunk ''
+assert_chart_version 0.9.0
 proved "merge requests, other branches, tags off the branch and deletions deliver nothing"
 
-expect 0 event refs/tags/v1 "$first"
-runs 1.0.1
-NEWEST=1.0.2 expect 0 event refs/heads/trunk "$first"
-NEWEST=1.0.9 expect 1 event refs/heads/trunk "$second"
+expect 0 send_event refs/tags/v1 "$first"
+assert_chart_version 1.0.1
+NEWEST=1.0.2 expect 0 send_event refs/heads/trunk "$first"
+NEWEST=1.0.9 expect 1 send_event refs/heads/trunk "$second"
 assert_stderr '1.0.9 is newer'
-expect 0 event refs/heads/trunk "$second"
-runs 1.0.2
+expect 0 send_event refs/heads/trunk "$second"
+assert_chart_version 1.0.2
 echo BRANCH=draft >>settings
-expect 0 event refs/heads/draft "$unreviewed"
-runs 1.0.3
+expect 0 send_event refs/heads/draft "$unreviewed"
+assert_chart_version 1.0.3
 proved "a push of the branch is delivered, and a stray newer image does not stop it silently"
 
 echo 'IMAGES=' >>settings
-expect 2 event refs/heads/draft "$unreviewed"
+expect 2 send_event refs/heads/draft "$unreviewed"
 assert_stderr 'IMAGES is empty'
 proved "an empty setting is refused"

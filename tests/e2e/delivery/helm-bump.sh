@@ -30,26 +30,26 @@ spec:
     - {name: worker, image: {{ .Values.worker.image }}}
 END
 helm template shop . >before
-# A version that Helm would read as the number 1.1, were it written without quotes.
+# Helm would read this version as the number 1.1 if it were written without quotes.
 expect 1 helm-bump plan --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
 assert_records '[.[] | select(.record == "chart-value") | .after] == ["0.3.8", "1.10"]'
 expect 0 helm-bump apply --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
 helm template shop . >after
 diff before after >difference && fail "nothing changed"
 { [ "$(grep -c '^>' difference)" = 1 ] && grep -q '^> .*image: "registry.lan/shop/api:1.10"' difference; } || fail "Helm renders something else: $(cat difference)"
-helm lint . >"$OUT" 2>&1 || fail "helm lint finds fault"
+helm lint . >"$OUT" 2>&1 || fail "helm lint fails"
 expect 0 helm-bump apply --image registry.lan/shop/api:1.10 --bump patch values.yaml Chart.yaml
 assert_records 'length == 0'
-proved "Helm renders the new image and nothing else; again, nothing changes"
+proved "Helm renders the new image and no other change; a second apply changes nothing"
 
-# What one reader or another takes for a number, a boolean or a date is text to Helm as well.
+# Values that some YAML parsers read as a number, a boolean or a date must reach Helm as strings.
 mkdir -p odd/templates && cp Chart.yaml odd
 echo '{{ range $name, $value := .Values }}{{ kindOf $value }} {{ $value }} {{ end }}' >odd/templates/NOTES.txt
 printf 'a: x\nb: 1\nc: "x"\nd: 1.5\ne:\nf: true\ng: !!str 1\n' >odd/values.yaml
 expect 0 helm-bump apply --set a=1e5 --set b=on --set c=012 --set d=2024-01-01 --set e=12:30:45 --set f=no --set g=1_000 odd/values.yaml
 expect 0 helm install --dry-run=client odd odd
 grep -q '^string 1e5 string on string 012 string 2024-01-01 string 12:30:45 string no string 1_000' "$OUT" || fail "Helm reads something else"
-proved "what looks like something else stays text"
+proved "values that look like numbers, booleans or dates stay strings"
 
 if need_kubernetes; then
   mkdir kustomize && cd kustomize
@@ -65,10 +65,10 @@ else
   note_missing_oracle kubectl
 fi
 
-# As Windows saves it.
+# A file with a byte order mark and CRLF line endings.
 printf '\xef\xbb\xbf' >windows.yaml && sed 's/$/\r/' "$ROOT/tests/fixtures/examples/values.yaml" >>windows.yaml
 cp windows.yaml old.yaml
 expect 0 helm-bump apply --set api.image.tag=9 windows.yaml
 [ "$(diff old.yaml windows.yaml | grep -c '^>')" = 1 ] || fail "more than a line changed"
 head -c 3 windows.yaml | cmp -s - <(printf '\xef\xbb\xbf') || fail "the byte order mark is gone"
-proved "a byte order mark and line ends of Windows stay"
+proved "a byte order mark and CRLF line endings are preserved"

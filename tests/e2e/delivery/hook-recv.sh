@@ -1,5 +1,6 @@
 #!/bin/bash
-# hook-recv takes what GitLab delivers: what is to be built is built once, whoever repeats, refuses or is killed.
+# hook-recv builds each relevant GitLab webhook event exactly once, despite duplicate deliveries, failing commands and
+# kill -9. A script plays GitLab.
 # Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3 jq curl openssl
@@ -9,89 +10,90 @@ PORT=$(free_port)
 URL=http://127.0.0.1:$PORT
 export TOKEN=sesame-of-the-tests
 
-# receive WORD…: takes the place of its shell.
+# receive ARG…: replaces the calling shell with hook-recv.
 receive() { exec hook-recv --spool spool --listen "127.0.0.1:$PORT" --token env:TOKEN "$@"; }
-begin() {
+start_receiver() {
   (receive "$@") 2>>err.log &
   HOOKS=$!
   within 20 is_listening "$PORT"
 }
-finish() {
+stop_receiver() {
   local status=0
   kill "$HOOKS" && wait "$HOOKS" || status=$?
   [ $status = 0 ] || fail "hook-recv: status $status: $(tail -3 err.log)"
 }
-killed() { { kill -KILL "$HOOKS" && wait "$HOOKS"; } 2>/dev/null || true; }
-# deliver LINE…: as GitLab does; the answers are in $OUT.
+kill_receiver() { { kill -KILL "$HOOKS" && wait "$HOOKS"; } 2>/dev/null || true; }
+# deliver LINE…: sends the events as GitLab would. Writes the responses to $OUT.
 deliver() { printf '%s\n' "$@" | python3 "$ROOT/tests/oracles/gitlab_hooks.py" "$URL" "$TOKEN" >"$OUT" 2>"$ERR" || fail "delivering: $(cat "$ERR")"; }
-# kept FILTER: it holds for the list of events.
-kept() { hook-recv list --spool spool | jq -es "$1" >/dev/null; }
-settled() { kept 'all(.[]; .state != "pending" and .state != "running")'; }
+# spool_matches FILTER: the jq FILTER is true for the list of spooled events.
+spool_matches() { hook-recv list --spool spool | jq -es "$1" >/dev/null; }
+spool_is_idle() { spool_matches 'all(.[]; .state != "pending" and .state != "running")'; }
 
-# It notes what it was given, and whether it can see the token.
+# The build command logs its event, and whether it can see the token.
 cat >build <<'END'
 #!/bin/bash
 jq -c --arg token "${TOKEN:-}" '{id, ref, sha, kind: .payload.object_kind, $token}' >>built
 END
 chmod +x build
-begin --allow-project 'shop/*' -- ./build
+start_receiver --allow-project 'shop/*' -- ./build
 
-# Who sends nothing, half a head or half a body is not waited for; others are served meanwhile.
+# Clients that send nothing, half a header or half a body must time out without blocking other clients.
 python3 - "$PORT" "$TOKEN" >slow <<'END' &
 import socket, sys
 half = f"POST / HTTP/1.1\r\nhost: a\r\nx-gitlab-token: {sys.argv[2]}\r\ncontent-length: 100\r\n\r\n{{"
 slow = [socket.create_connection(("127.0.0.1", int(sys.argv[1]))) for _ in range(3)]
 slow[1].sendall(half[:30].encode())
 slow[2].sendall(half.encode())
-for one in slow:
-    one.settimeout(300)
-    print(one.recv(12).decode() or "closed", flush=True)
+for client in slow:
+    client.settimeout(300)
+    print(client.recv(12).decode() or "closed", flush=True)
 END
 SLOW=$!
 
 
-# Each kind, and whether there is something to build.
+# Send each kind of event. Only some kinds need a build.
 deliver '{"push": "main", "from": 1, "to": 2}' '{"tag": "v1.0", "from": 0, "to": 2}' '{"merge_request": 7, "action": "open", "to": 3}'
-[ "$(grep -c '^202 .*"pending"' "$OUT")" = 3 ] || fail "not taken: $(cat "$OUT")"
-within 20 settled
+[ "$(grep -c '^202 .*"pending"' "$OUT")" = 3 ] || fail "not accepted: $(cat "$OUT")"
+within 20 spool_is_idle
 deliver '{"push": "cart", "from": 3, "to": 0}' '{"push": "docs", "from": 0, "to": 4, "message": "Typos [skip ci]"}' \
   '{"merge_request": 7, "action": "update", "to": 3, "changes": {"labels": {}}}' '{"note": 1}' \
   '{"merge_request": 7, "action": "update", "from": 3, "to": 5}'
-within 20 settled
-kept 'map(.why // .state) == ["done", "done", "done", "deleted", "skip_ci", "no_commit", "event", "done"]' || fail "$(hook-recv list --spool spool)"
+within 20 spool_is_idle
+spool_matches 'map(.why // .state) == ["done", "done", "done", "deleted", "skip_ci", "no_commit", "event", "done"]' || fail "$(hook-recv list --spool spool)"
 [ "$(jq -r '"\(.kind) \(.ref)"' built | sort)" = "merge_request refs/merge-requests/7/head
 merge_request refs/merge-requests/7/head
 push refs/heads/main
 tag_push refs/tags/v1.0" ] || fail "built: $(cat built)"
 proved "a push, a tag and new commits of a merge request are built; a deleted branch, [skip ci], a label and a comment are not"
 
-# The same again, side by side, with a key, with an id of the event, and with nothing but the body.
+# Concurrent duplicates, identified by an idempotency key or only by their body.
 rm built
 deliver '{"push": "storm", "from": 1, "to": 2, "key": "same", "times": 300}' '{"push": "bare", "from": 1, "to": 2, "times": 100}'
 [ "$(grep -c '^202 ' "$OUT") $(grep -c '"again":false' "$OUT")" = "400 2" ] || fail "$(sort "$OUT" | uniq -c)"
-within 20 settled
+within 20 spool_is_idle
 [ "$(wc -l <built)" = 2 ] || fail "built: $(cat built)"
-proved "of 400 deliveries of two pushes two are built"
+proved "400 deliveries of two pushes start two builds"
 
-# Who is refused, and why.
+# Invalid requests and their status codes.
 post() { curl -sS -m 20 -o answer -w '%{http_code}' "$@" "$URL"; }
-same() { [ "$1" = "$2" ] || fail "answered $1, not $2: $(cat answer)"; }
-same "$(post -H 'X-Gitlab-Token: sesame' --data '{}')" 401
-same "$(post --data '{}')" 401
-same "$(post)" 405
-same "$(post -H "X-Gitlab-Token: $TOKEN" --data 'payload=%7B%7D')" 400
+assert_http_status() { [ "$1" = "$2" ] || fail "HTTP status $1, not $2: $(cat answer)"; }
+assert_http_status "$(post -H 'X-Gitlab-Token: sesame' --data '{}')" 401
+assert_http_status "$(post --data '{}')" 401
+assert_http_status "$(post)" 405
+assert_http_status "$(post -H "X-Gitlab-Token: $TOKEN" --data 'payload=%7B%7D')" 400
 head -c 26214401 /dev/zero >large
-same "$(post -H "X-Gitlab-Token: $TOKEN" --data-binary @large)" 413
-same "$(post -H "X-Gitlab-Token: $TOKEN" -H 'Transfer-Encoding: chunked' --data-binary @large)" 413
+assert_http_status "$(post -H "X-Gitlab-Token: $TOKEN" --data-binary @large)" 413
+assert_http_status "$(post -H "X-Gitlab-Token: $TOKEN" -H 'Transfer-Encoding: chunked' --data-binary @large)" 413
 within 60 eval '[ "$(wc -l <slow)" = 3 ]'
 wait "$SLOW"
 [ "$(sort slow)" = "HTTP/1.1 408
 closed
-closed" ] || fail "slow ones: $(cat slow)"
-proved "no token or a wrong one, no event, too much, and who is slow: each is refused with its reason"
-finish
+closed" ] || fail "slow clients: $(cat slow)"
+proved "a missing or wrong token, an invalid or oversized body and a slow client are each rejected with their own status"
+stop_receiver
 
-# One command runs for a branch and one event waits: the latest, whichever comes last. What answers 3 is tried again.
+# Each branch has at most one running and one pending event. The pending one is the latest commit, in any order of
+# arrival. A command that exits with 3 is retried.
 cat >slowly <<'END'
 #!/bin/bash
 event=$(cat)
@@ -104,30 +106,30 @@ esac
 END
 chmod +x slowly
 rm built
-begin -- ./slowly
+start_receiver -- ./slowly
 deliver '{"push": "flaky", "from": 1, "to": 2}' '{"push": "broken", "from": 1, "to": 2}' '{"push": "main", "from": 1, "to": 11}'
 within 20 grep -q refs/heads/main built
 deliver '{"push": "main", "from": 11, "to": 12}' '{"push": "main", "from": 13, "to": 14}' '{"push": "main", "from": 12, "to": 13}'
-kept 'map(select(.ref == "refs/heads/main"))[1:] | map(.state) == ["running", "joined", "pending", "joined"]' || fail "$(hook-recv list --spool spool --format text)"
+spool_matches 'map(select(.ref == "refs/heads/main"))[1:] | map(.state) == ["running", "joined", "pending", "joined"]' || fail "$(hook-recv list --spool spool --format text)"
 
-# Killed in the middle: the command goes on, and the next one knows how it ended.
-killed
-begin -- ./slowly
+# Kill hook-recv during a build. The command keeps running, and the next hook-recv picks up its result.
+kill_receiver
+start_receiver -- ./slowly
 : >go
-within 60 settled
-kept 'map(select(.ref == "refs/heads/main"))[1:] | map(.state) == ["done", "joined", "done", "joined"]' || fail "$(hook-recv list --spool spool --format text)"
+within 60 spool_is_idle
+spool_matches 'map(select(.ref == "refs/heads/main"))[1:] | map(.state) == ["done", "joined", "done", "joined"]' || fail "$(hook-recv list --spool spool --format text)"
 [ "$(jq -r 'select(.ref == "refs/heads/main").sha[-2:]' built | xargs)" = "0b 0e" ] || fail "built: $(cat built)"
 proved "of four pushes the first and the latest are built, although hook-recv was killed meanwhile"
-kept 'map(select(.ref == "refs/heads/flaky")) | length == 1 and (.[0] | .state == "done" and .tries == 2)' || fail "$(hook-recv list --spool spool --format text)"
+spool_matches 'map(select(.ref == "refs/heads/flaky")) | length == 1 and (.[0] | .state == "done" and .tries == 2)' || fail "$(hook-recv list --spool spool --format text)"
 ID=$(hook-recv list --spool spool | jq 'select(.ref == "refs/heads/broken" and .state == "failed" and .exit_status == 2).id')
 { grep -q "event $ID, shop/api refs/heads/broken: the command answered 2" err.log && grep -q '^no such target' err.log; } || fail "$(cat err.log)"
 expect 0 hook-recv replay "$ID" --spool spool
 within 20 eval '[ "$(jq -r .ref built | grep -c broken)" = 2 ]'
 expect 1 hook-recv replay 999999 --spool spool
-proved "what answers 3 is tried again, what answers 2 is not, unless somebody asks"
-finish
+proved "exit status 3 is retried, and status 2 only on replay"
+stop_receiver
 
-# Killed again and again while deliveries come: none is lost, none is built twice.
+# Kill hook-recv repeatedly during deliveries. No event may be lost or built twice.
 rm built
 printf '%s\n' '{"push": "kill-#", "from": 1, "to": 2, "key": "kill-#", "times": 100}' |
   python3 "$ROOT/tests/oracles/gitlab_hooks.py" "$URL" "$TOKEN" >answers &
@@ -135,35 +137,35 @@ SENDER=$!
 rounds=10
 [ -z "${SOAK:-}" ] || rounds=100
 for _ in $(seq "$rounds"); do
-  begin -- ./build
+  start_receiver -- ./build
   random_sleep 400
-  killed
+  kill_receiver
 done
-begin -- ./build
+start_receiver -- ./build
 wait "$SENDER"
 [ "$(grep -c '^202 ' answers)" = 100 ] || fail "$(sort answers | uniq -c)"
-within 60 settled
+within 60 spool_is_idle
 [ "$(jq -r .ref built | grep -c kill-) $(jq -r .ref built | sort -u | wc -l)" = "100 100" ] ||
   fail "$(wc -l <built) builds of $(jq -r .ref built | sort -u | wc -l) branches; $(hook-recv list --spool spool | jq -r .state | sort | uniq -c)"
-finish
-proved "killed while 100 deliveries came: each was built once"
+stop_receiver
+proved "each of 100 deliveries was built once, despite repeated kills"
 
-# With TLS, and signed by a token that is never sent.
+# Use TLS, and authenticate with an HMAC signature instead of sending the token.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost -addext 'subjectAltName=IP:127.0.0.1' \
   -keyout tls.key -out tls.crt 2>/dev/null
 echo "whsec_$(printf 'a key of the tests' | base64)" >signing
-begin --token file:signing --cert-file tls.crt --key-file tls.key -- ./build
+start_receiver --token file:signing --cert-file tls.crt --key-file tls.key -- ./build
 URL=https://127.0.0.1:$PORT
 BODY='{"object_kind":"push","ref":"refs/heads/signed","after":"a1","project":{"path_with_namespace":"shop/api"}}'
 now=$(date +%s)
 signature=$(printf 'd1.%s.%s' "$now" "$BODY" | openssl dgst -sha256 -hmac 'a key of the tests' -binary | base64)
-signed() { post --cacert tls.crt -H 'webhook-id: d1' -H "webhook-timestamp: $now" -H "webhook-signature: v1,$signature" --data "$1"; }
-same "$(signed "$BODY ")" 401
-same "$(signed "$BODY")" 202
+post_signed() { post --cacert tls.crt -H 'webhook-id: d1' -H "webhook-timestamp: $now" -H "webhook-signature: v1,$signature" --data "$1"; }
+assert_http_status "$(post_signed "$BODY ")" 401
+assert_http_status "$(post_signed "$BODY")" 202
 within 20 grep -q refs/heads/signed built
-finish
-proved "over TLS, a signature is as good as a token"
+stop_receiver
+proved "over TLS, a valid signature is accepted in place of a token"
 
 jq -es 'all(.[]; .token == "")' built >/dev/null || fail "a command was given the token"
 ! grep -rqF "$TOKEN" spool* err.log built || fail "the token is in $(grep -rlF "$TOKEN" spool* err.log built)"
-proved "the token is in no file, no message and no command's surroundings"
+proved "the token is in no file, no log message and no command's environment"

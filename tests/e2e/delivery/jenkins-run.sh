@@ -1,5 +1,6 @@
 #!/bin/bash
-# jenkins-run beside a real Hudson, from which Jenkins was forked, and a server with Jenkins' moods: each byte of a log comes once, and no build twice.
+# jenkins-run streams each byte of a build log once and never starts a build twice. It runs against a real Hudson, from
+# which Jenkins was forked, and a Jenkins stand-in that injects faults.
 # Weight: 0.75
 # Needs: need_hudson
 . "$(dirname "$0")/../lib.sh"
@@ -9,9 +10,9 @@ need_hudson || skip "Hudson is missing"
 trap 'status=$?; hudson_down "$WORK"; [ -z "${JENKINS:-}" ] || kill "$JENKINS"; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-# Hudson takes its time to be there.
+# Hudson is slow to start, so start it in the background.
 (hudson_up "$WORK") 2>hudson.err &
-UP=$!
+HUDSON_START_PID=$!
 
 PORT=$(free_port)
 mkdir state
@@ -21,52 +22,53 @@ within 20 is_listening "$PORT"
 export PASSWORD=secret
 RUN=(jenkins-run --url "http://127.0.0.1:$PORT" --user story --password env:PASSWORD --every 200ms --patience 30s --timeout 5m --job)
 run() { "${RUN[@]}" "$@"; }
-# asked PATTERN: how many requests were like it.
-asked() { grep -c -- "$1" state/asked || true; }
+# request_count PATTERN: prints the number of matching requests that the stand-in received.
+request_count() { grep -c -- "$1" state/asked || true; }
 
 run shop/api --param RUN=1 --once RUN --follow --out log1 >one 2>err1 &
-ONE=$!
+FIRST_RUN_PID=$!
 within 20 grep -q queue/item/101/ state/asked
-# Somebody presses "Retry" while it runs.
+# Simulate a user who presses "Retry" while the build runs.
 expect 0 run shop/api --param RUN=1 --once RUN --follow --out log2
 assert_records 'length == 1 and .[0].attached and .[0].result == "success" and .[0].number == 1'
 cmp log2 state/log || fail "the second log is not the build's"
-wait "$ONE" || fail "status $?: $(cat err1)"
+wait "$FIRST_RUN_PID" || fail "status $?: $(cat err1)"
 cmp log1 state/log || fail "the log is not the build's"
 jq -es '.[0] | .queue_id == 101 and .number == 1 and .result == "success" and (.attached | not)' one >/dev/null || fail "$(cat one)"
-[ "$(asked 'api/2/')" = 0 ] || fail "another build was made"
-proved "through 503, closed connections and answers that break off each byte of the log comes once; the same again follows the same build"
+[ "$(request_count 'api/2/')" = 0 ] || fail "another build was made"
+proved "despite 503s, closed connections and truncated responses, each log byte arrives once; a rerun attaches to the same build"
 
-# ends STATUS RESULT END WORD…: beside others.
-ends() {
+# assert_build_result STATUS RESULT END ARG…: runs a build that ends as END, and expects STATUS and RESULT. Uses its own
+# output files, so calls can run in parallel.
+assert_build_result() {
   OUT=$WORK/out-$2$1 ERR=$WORK/err-$2$1
   expect "$1" run shop/api --param "RUN=$2$1" --param "END=$3" --once RUN --follow --out "log-$2$1" "${@:4}"
   assert_records ".[0].result == \"$2\""
 }
-ends 1 failure FAILURE &
-ENDS=$!
-ends 1 unstable UNSTABLE &
-ENDS+=" $!"
-ends 0 unstable UNSTABLE --allow-unstable &
-ENDS+=" $!"
-for pid in $ENDS; do wait "$pid" || fail "a build ended with another status"; done
+assert_build_result 1 failure FAILURE &
+BUILD_PIDS=$!
+assert_build_result 1 unstable UNSTABLE &
+BUILD_PIDS+=" $!"
+assert_build_result 0 unstable UNSTABLE --allow-unstable &
+BUILD_PIDS+=" $!"
+for pid in $BUILD_PIDS; do wait "$pid" || fail "a build ended with another status"; done
 expect 2 run shop/none --follow
 assert_stderr 'no such job'
 expect 2 run shop/off
 assert_stderr 'the job is disabled'
 expect 2 run shop/api --param RUM=1
 assert_stderr 'hint: it has END, RUN'
-proved "each end has its status, and a job or a parameter that is not there is told"
+proved "each build result has its exit status, and an unknown job or parameter is reported"
 
-# The server takes a build, and its answer is lost.
+# The server accepts a build, but the response is lost.
 expect 3 run shop/api --param RUN=5 --param END=LOST
 assert_stderr 'the build may have started'
 expect 0 run shop/api --param RUN=6 --param END=LOST --once RUN
-[ "$(asked 'RUN=6')" = 2 ] || fail "asked $(asked 'RUN=6') times"
-proved "an answer that is lost starts no second build where --once names what makes it this one"
+[ "$(request_count 'RUN=6')" = 2 ] || fail "requested $(request_count 'RUN=6') times"
+proved "with --once, a lost response does not start a second build"
 
-# A signal ends the build as well, wherever it is.
-signalled() {
+# cancel_by_signal RUN PATTERN: starts a build, and sends SIGTERM once the server has a request that matches PATTERN.
+cancel_by_signal() {
   "${RUN[@]}" shop/api --param "RUN=$1" --follow --cancel-on-signal --out log >ended 2>err &
   local pid=$! status=0
   within 20 grep -q "$2" state/asked
@@ -74,12 +76,12 @@ signalled() {
   wait "$pid" || status=$?
   [ "$status" = 1 ] || fail "status $status: $(cat err)"
 }
-signalled 7 queue/item/107/
-signalled 8 api/8/logText
+cancel_by_signal 7 queue/item/107/
+cancel_by_signal 8 api/8/logText
 jq -es '.[0].result == "aborted"' ended >/dev/null || fail "$(cat ended)"
-proved "a signal ends the build, in the queue or at work"
+proved "a signal cancels the build, whether queued or running"
 
-wait "$UP" || fail "Hudson does not start: $(tail -n 3 hudson.err)"
+wait "$HUDSON_START_PID" || fail "Hudson does not start: $(tail -n 3 hudson.err)"
 HUDSON=$(cat "$WORK/hudson/url")
 hudson_job lines 'for n in 1 2 3 4 5; do echo "$n: grün → €€€ $WHO"; sleep 0.7; done; printf "no line end"'
 expect 0 jenkins-run --url "$HUDSON" --job lines --param RUN=1 --param 'WHO=a & b "c"' --once RUN --every 300ms --timeout 5m --follow --out log
@@ -91,4 +93,4 @@ cmp "$ERR" log || fail "standard error has another log"
 hudson_job broken 'exit 4'
 expect 1 jenkins-run --url "$HUDSON" --job broken --param RUN=1 --once RUN --every 300ms --timeout 5m --follow --out log
 assert_records '.[0].result == "failure"'
-proved "a real Hudson: its log, byte for byte, with letters cut in the middle, and how its builds end"
+proved "a real Hudson's log arrives byte for byte, even with split UTF-8 characters, and its build results are reported"

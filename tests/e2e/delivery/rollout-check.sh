@@ -1,5 +1,6 @@
 #!/bin/bash
-# rollout-check beside a real API server and a registry: each way in which a kubelet names an image, and the chain from push to pod.
+# rollout-check against a real API server and registry: it recognizes every form of image ID that a kubelet reports, and
+# verifies the chain from push to running pod.
 # Weight: 0.5
 # Needs: need_registry, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
@@ -16,37 +17,38 @@ trap 'status=$?; [ -z "$KUBELET" ] || kill "$KUBELET" 2>/dev/null || true; regis
 cd "$WORK"
 registry_plain "$WORK"
 echo layer >file && tar -cf layer.tar file && LAYER=$(blob layer.tar)
-# pushed LABEL NOTE REPOSITORY: an image for two platforms; prints its digest.
-pushed() {
+# push_image LABEL NOTE REPOSITORY: pushes a two-platform image and prints its digest.
+push_image() {
   image "$1" "$2"
   img-push oci:layout "$PLAIN_REGISTRY/$3:1" >"$2.push" && jq -r .digest "$2.push"
 }
-DIGEST=$(pushed api api shop/api)
+DIGEST=$(push_image api api shop/api)
 jq -r '.manifests[0].digest' index >manifest.digest
 jq -r .config.digest "layout/blobs/sha256/$(cut -c8- manifest.digest)" >config.digest
-TWIN=$(pushed api twin shop/twin)
-OTHER=$(pushed other other shop/api)
+TWIN=$(push_image api twin shop/twin)
+OTHER=$(push_image other other shop/api)
 
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
 create_node w1 10.77.0.31
-# The node lives. Of its pods those of the queue are ready, unless their image has a typo, and go when they are asked to.
+# A fake kubelet. It renews the node's lease, marks pods of the app `queue` as ready unless their image tag is `typo`,
+# and completes their deletion.
 kubelet() {
   local pods pod path
   while :; do
     renew_node_lease w1
     pods=$(api GET '/api/v1/pods?labelSelector=app%3Dqueue' | jq -c --arg id "$PLAIN_REGISTRY/shop/api@$DIGEST" '.items[]
       | (.spec.containers[0].image | endswith(":typo")) as $typo
-      | def told: map({name, image: "x", restartCount: 0} + if $typo
+      | def statuses: map({name, image: "x", restartCount: 0} + if $typo
           then {ready: false, imageID: "", state: {waiting: {reason: "ImagePullBackOff", message: "not found"}}}
           else {ready: true, imageID: $id, state: {running: {}}} end);
-        {path: "/api/v1/namespaces/default/pods/\(.metadata.name)", goes: (.metadata.deletionTimestamp != null),
+        {path: "/api/v1/namespaces/default/pods/\(.metadata.name)", deleting: (.metadata.deletionTimestamp != null),
          metadata: {uid: .metadata.uid}, status: {phase: "Running", conditions: [{type: "Ready", status: (if $typo then "False" else "True" end)}],
-           containerStatuses: (.spec.containers | told), initContainerStatuses: (.spec.initContainers | told)}}')
+           containerStatuses: (.spec.containers | statuses), initContainerStatuses: (.spec.initContainers | statuses)}}')
     while read -r pod; do
       path=$(jq -r .path <<<"$pod")
       case $pod in
-        *'"goes":true'*) api DELETE "$path" '{"gracePeriodSeconds":0}' ;;
+        *'"deleting":true'*) api DELETE "$path" '{"gracePeriodSeconds":0}' ;;
         *) api PATCH "$path/status" "$(jq -c '{metadata, status}' <<<"$pod")" ;;
       esac >/dev/null
     done <<<"$pods"
@@ -58,78 +60,78 @@ KUBELET=$!
 export KUBECONFIG=$API_DIR/super-admin.conf
 kubectl create deployment api --image "$PLAIN_REGISTRY/shop/api:1" --replicas 2 >/dev/null
 pods() { kubectl get pods --selector app=api --output json | jq -r '.items[] | select(.metadata.deletionTimestamp | not).metadata.name'; }
-are() { [ "$(pods | wc -l)" = "$1" ]; }
-within 30 are 2
-# kubelets_say JSON: of the container of each pod.
-kubelets_say() {
+pod_count_is() { [ "$(pods | wc -l)" = "$1" ]; }
+within 30 pod_count_is 2
+# set_container_status JSON: sets the container status of every pod of the deployment.
+set_container_status() {
   local pod
   for pod in $(pods); do
     api PATCH "/api/v1/namespaces/default/pods/$pod/status" "{\"status\":{\"containerStatuses\":[$(jq -nc "{name: \"api\", image: \"x\", restartCount: 0} + $1")]}}" >/dev/null
   done
 }
-runs() { kubelets_say "{ready: true, imageID: \"$1\", state: {running: {}}}"; }
+set_running_image() { set_container_status "{ready: true, imageID: \"$1\", state: {running: {}}}"; }
 check() { rollout-check --kubeconfig "$KUBECONFIG" --deployment "${DEPLOYMENT:-api}" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@${WANTED:-$DIGEST}" "$@"; }
 
 expect 3 check --timeout 5s
 assert_records 'last | .error == "timeout" and .running == false and .pass == false'
 assert_stderr 'of 2 new pods are ready'
-kubelets_say '{ready: false, imageID: "", state: {waiting: {reason: "ImagePullBackOff", message: "no such host"}}}'
+set_container_status '{ready: false, imageID: "", state: {waiting: {reason: "ImagePullBackOff", message: "no such host"}}}'
 expect 1 check
 assert_records 'last.error == "stuck" and .[0].why == "ImagePullBackOff"'
 assert_stderr 'ImagePullBackOff: no such host'
-proved "an image that cannot be pulled is a no at once, with the reason"
+proved "an image that cannot be pulled fails at once, with the reason"
 
 mark_pods_running app=api
-# As recorded of a kubelet with containerd (tests/fixtures/image-ids.json): by the index, and for one platform; without a name,
-# where an image was imported; and by the name of another one with the same config.
+# Image IDs as recorded from a kubelet with containerd (tests/fixtures/image-ids.json): the index digest, a platform's
+# manifest digest, the bare config digest of an imported image, and another image with the same config.
 for id in "$PLAIN_REGISTRY/shop/api@$DIGEST" "$PLAIN_REGISTRY/shop/api@$(cat manifest.digest)" "$(cat config.digest)" "$PLAIN_REGISTRY/shop/twin@$TWIN"; do
-  runs "$id"
+  set_running_image "$id"
   expect 0 check
   assert_records 'length == 3 and last.running and last.pass and last.pushed == null'
 done
-# The other way round: one platform is asked for, and the node tells the index.
-runs "$PLAIN_REGISTRY/shop/api@$DIGEST"
+# The reverse case: the caller gives a platform's digest, and the node reports the index digest.
+set_running_image "$PLAIN_REGISTRY/shop/api@$DIGEST"
 WANTED=$(cat manifest.digest) expect 0 check
-runs "$PLAIN_REGISTRY/shop/api@$OTHER"
+set_running_image "$PLAIN_REGISTRY/shop/api@$OTHER"
 expect 1 check
 assert_records 'last.error == "other_image" and ([.[] | select(.record == "running-image").pass] == [false, false])'
-(sleep 2 && runs "$PLAIN_REGISTRY/shop/api@$DIGEST") &
+(sleep 2 && set_running_image "$PLAIN_REGISTRY/shop/api@$DIGEST") &
 expect 0 check --wait 5m
 wait $!
 DEPLOYMENT=apii expect 1 check --wait 1s
 assert_records 'last.error == "not_found"'
-proved "a pod runs what was pushed, whatever its digest is called there; another image is told"
+proved "the pushed image is recognized under every form of image ID, and another image is reported"
 
-# Sets count in words of their own.
-set_of() {
+# DaemonSets and StatefulSets report their progress in other status fields than Deployments.
+queue_workload() {
   jq -n --arg kind "$1" --arg image "$2" '{apiVersion: "apps/v1", $kind, metadata: {name: "queue"}, spec: {selector: {matchLabels: {app: "queue"}},
     template: {metadata: {labels: {app: "queue"}}, spec: {initContainers: [{name: "migrate", $image}], containers: [{name: "queue", $image}, {name: "proxy", image: "registry.lan/proxy:1"}]}}}}
     | if $kind == "StatefulSet" then .spec += {replicas: 2, serviceName: "queue"} else . end'
 }
 check_set() { rollout-check --kubeconfig "$KUBECONFIG" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@$DIGEST" "$@"; }
-set_of DaemonSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
+queue_workload DaemonSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 0 check_set --daemonset queue
 assert_records 'map(.container // .unjudged) == ["migrate", "queue", ["proxy"]]'
 expect 1 check_set --statefulset queue
 assert_stderr 'there is something else of this name: --daemonset queue'
 kubectl delete daemonset queue >/dev/null
-set_of StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
+queue_workload StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 0 check_set --statefulset queue
 assert_records 'length == 5 and last.pass and last.unjudged == ["proxy"]'
-proved "a daemon set and a stateful set are judged alike, with what runs before the others; who runs something else is named"
+proved "DaemonSets and StatefulSets are checked too, including init containers; containers with other images are listed"
 
 # kubernetes#67250: a set that waits for a broken pod does not replace it by a good one.
-set_of StatefulSet "$PLAIN_REGISTRY/shop/api:typo" | kubectl apply -f - >/dev/null
+queue_workload StatefulSet "$PLAIN_REGISTRY/shop/api:typo" | kubectl apply -f - >/dev/null
 expect 1 check_set --statefulset queue
 assert_records 'last.error == "stuck"'
-set_of StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
+queue_workload StatefulSet "$PLAIN_REGISTRY/shop/api:1" | kubectl apply -f - >/dev/null
 expect 1 check_set --statefulset queue
 assert_stderr 'stays until you delete it'
 kubectl delete pod queue-1 >/dev/null
 expect 0 check_set --statefulset queue
-proved "an old pod that keeps a stateful set waiting is a no at once, with its name"
+proved "an old pod that blocks a StatefulSet fails the check at once, and is named"
 
-# A rollout as Argo Rollouts defines and reports it; its controller is not there.
+# An Argo Rollouts resource. No controller runs, so the test writes its status.
 kubectl delete statefulset queue >/dev/null
 kubectl apply -f - >/dev/null <<'END'
 apiVersion: apiextensions.k8s.io/v1
@@ -142,39 +144,39 @@ spec:
   versions:
     - {name: v1alpha1, served: true, storage: true, subresources: {status: {}}, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
 END
-set_of Deployment "$PLAIN_REGISTRY/shop/api:1" |
+queue_workload Deployment "$PLAIN_REGISTRY/shop/api:1" |
   jq '.apiVersion = "argoproj.io/v1alpha1" | .kind = "Rollout" | .spec += {replicas: 2, strategy: {canary: {}}}' >rollout.json
 within 20 kubectl apply -f rollout.json >/dev/null
 for pod in 1 2; do
   jq --arg name "queue-5d4c-$pod" '{apiVersion: "v1", kind: "Pod", metadata: {$name, labels: {app: "queue", "rollouts-pod-template-hash": "5d4c"}}, spec: .spec.template.spec}' rollout.json | kubectl apply -f - >/dev/null
 done
-phase() {
+set_rollout_phase() {
   api PATCH /apis/argoproj.io/v1alpha1/namespaces/default/rollouts/queue/status "{\"status\": {\"observedGeneration\": \"1\", \"currentPodHash\": \"5d4c\", \"replicas\": 2,
     \"updatedReplicas\": 2, \"availableReplicas\": 2, \"phase\": \"$1\", \"message\": \"$2\"}}" >/dev/null
 }
-phase Paused CanaryPauseStep
+set_rollout_phase Paused CanaryPauseStep
 expect 3 check_set --rollout queue --timeout 5s
 assert_stderr 'it is paused: CanaryPauseStep'
-phase Healthy ''
+set_rollout_phase Healthy ''
 expect 0 check_set --rollout queue
 assert_records 'length == 5 and last.pass'
-phase Degraded 'RolloutAborted: aborted by the analysis'
+set_rollout_phase Degraded 'RolloutAborted: aborted by the analysis'
 expect 1 check_set --rollout queue
 assert_stderr 'aborted by the analysis'
-proved "a rollout of Argo Rollouts is where its controller says"
+proved "the result for an Argo Rollout follows the phase that its controller reports"
 
-runs "$PLAIN_REGISTRY/shop/api@$DIGEST"
+set_running_image "$PLAIN_REGISTRY/shop/api@$DIGEST"
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out key 2>/dev/null
 img-sign sign --key key --plain-http "$PLAIN_REGISTRY" "$PLAIN_REGISTRY/shop/api@$DIGEST" >signature
 echo 'version: 1' >policy
-# scanned DIGEST: what scan-gate says of a scan that found nothing.
-scanned() {
+# clean_verdict DIGEST: prints scan-gate's verdict for a scan without findings.
+clean_verdict() {
   echo "{\"record\":\"coverage\",\"target\":\"api\",\"digest\":\"$1\",\"sets\":[],\"unread\":[],\"findings\":0,\"error\":null}" | scan-gate policy
 }
-scanned "$DIGEST" >verdict
+clean_verdict "$DIGEST" >verdict
 expect 0 check api.push verdict signature
 assert_records 'last | .pushed and .scanned and .signed and .running and .pass'
-scanned "$(cat manifest.digest)" >half
+clean_verdict "$(cat manifest.digest)" >half
 expect 1 check api.push half signature
 assert_records 'last | .scanned == false and .signed and .error == "not_scanned" and .running == null'
 expect 1 check api.push verdict
@@ -183,4 +185,4 @@ assert_stderr 'no record says that it is signed'
 expect 1 check other.push verdict signature
 assert_records 'last.error == "not_pushed"'
 expect 2 check policy
-proved "pushed = scanned = signed = running, or the link that is missing"
+proved "the pushed, scanned, signed and running digests must match, and a missing link is reported"

@@ -1,8 +1,8 @@
 # Weight: 0.75
 # Needs: need_registry, need_go_oracle constraints ., need_olareg
 # shellcheck shell=bash
-# tag-watch on real registries: Masterminds/semver chooses the same versions; what runs is not left
-# without a reason, and one image in trouble does not stop the others.
+# tag-watch against real registries: it selects the same versions as Masterminds/semver, keeps the current tag unless a
+# better one exists, and continues when one image fails.
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry htpasswd jq python3 curl
@@ -10,52 +10,52 @@ trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 registry_plain "$WORK"
-tagged() { python3 "$ROOT/tests/oracles/tagged.py" "$PLAIN_REGISTRY" "$1"; }
+push_tags() { python3 "$ROOT/tests/oracles/tagged.py" "$PLAIN_REGISTRY" "$1"; }
 api=$PLAIN_REGISTRY/shop/api
-# chosen WORD…: the tag that should run.
-chosen() { expect 0 tag-watch "$@" && jq -r .selected "$OUT"; }
+# selected_tag ARG…: prints the tag that tag-watch selects.
+selected_tag() { expect 0 tag-watch "$@" && jq -r .selected "$OUT"; }
 
-# Versions and constraints by the dice; SEED throws them again.
+# Random versions and constraints. Set SEED to reproduce a run.
 SEED=${SEED:-$RANDOM}
 echo "SEED=$SEED"
 python3 - "$SEED" <<'END'
 import random, sys
-dice = random.Random(int(sys.argv[1]))
-number = lambda: dice.choice([0, 0, 1, 1, 2, 3, 10])
-early = lambda: dice.choice(["", "", "", "-0", "-alpha", "-rc.1", "-rc.2", "-rc.10", "-1"])
-versions = {f"{number()}.{number()}.{number()}{early()}": dice.choice(["", "v"]) for _ in range(250)}
+rng = random.Random(int(sys.argv[1]))
+number = lambda: rng.choice([0, 0, 1, 1, 2, 3, 10])
+prerelease = lambda: rng.choice(["", "", "", "-0", "-alpha", "-rc.1", "-rc.2", "-rc.10", "-1"])
+versions = {f"{number()}.{number()}.{number()}{prerelease()}": rng.choice(["", "v"]) for _ in range(250)}
 open("tags", "w").write("".join(f"{v}{version}\n" for version, v in versions.items()))
 def version():
-    parts = [str(number()) for _ in range(dice.choice([1, 2, 3, 3]))]
-    parts += [dice.choice("xX*")] * dice.choice([0, 0, 3 - len(parts)])
-    return dice.choice(["", "", "v"]) + ".".join(parts) + (early() if dice.random() < 0.3 else "")
+    parts = [str(number()) for _ in range(rng.choice([1, 2, 3, 3]))]
+    parts += [rng.choice("xX*")] * rng.choice([0, 0, 3 - len(parts)])
+    return rng.choice(["", "", "v"]) + ".".join(parts) + (prerelease() if rng.random() < 0.3 else "")
 def term():
-    return dice.choice(["", "=", "!=", ">", "<", ">=", "=>", "<=", "=<", "~", "~>", "^"]) + dice.choice(["", " "]) + version()
-# Theirs takes `1 - 2` only where nothing but a comma is before it.
-first = lambda: f"{version()} - {version()}" if dice.random() < 0.2 else term()
+    return rng.choice(["", "=", "!=", ">", "<", ">=", "=>", "<=", "=<", "~", "~>", "^"]) + rng.choice(["", " "]) + version()
+# Masterminds/semver accepts `1 - 2` only at the start of a group or after a comma.
+first = lambda: f"{version()} - {version()}" if rng.random() < 0.2 else term()
 def group():
-    return dice.choice([" ", ", ", ","]).join([first(), *(term() for _ in range(dice.choice([0, 0, 1, 2])))])
+    return rng.choice([" ", ", ", ","]).join([first(), *(term() for _ in range(rng.choice([0, 0, 1, 2])))])
 def constraint():
-    return dice.choice(["", "pre "]) + " || ".join(group() for _ in range(dice.choice([1, 1, 2])))
+    return rng.choice(["", "pre "]) + " || ".join(group() for _ in range(rng.choice([1, 1, 2])))
 open("constraints", "w").write("".join(constraint() + "\n" for _ in range(50)))
 END
-sed 's/$/ 2026-01-31T12:00:00Z linux\/amd64/' tags | tagged shop/many
+sed 's/$/ 2026-01-31T12:00:00Z linux\/amd64/' tags | push_tags shop/many
 if need_go_oracle constraints .; then
-  "$ORACLES/constraints" tags <constraints >theirs
+  "$ORACLES/constraints" tags <constraints >expected
   while read -r -u 3 line; do
-    words=(--constraint "${line#pre }")
-    [ "$line" = "${line#pre }" ] || words+=(--prereleases)
-    tag-watch "${words[@]}" "$PLAIN_REGISTRY/shop/many" >one 2>err && jq -r .selected one || { [ $? = 2 ] && echo '!'; } || echo '-'
-  done 3<constraints >ours
-  paste constraints theirs ours | awk -F'\t' '$2 != $3' >wrong
-  [ ! -s wrong ] || fail "SEED=$SEED: constraint, theirs, ours: $(head -5 wrong)"
-  [ "$(sort -u theirs | wc -l)" -gt 10 ] || fail "the constraints tell nothing"
+    args=(--constraint "${line#pre }")
+    [ "$line" = "${line#pre }" ] || args+=(--prereleases)
+    tag-watch "${args[@]}" "$PLAIN_REGISTRY/shop/many" >one 2>err && jq -r .selected one || { [ $? = 2 ] && echo '!'; } || echo '-'
+  done 3<constraints >actual
+  paste constraints expected actual | awk -F'\t' '$2 != $3' >wrong
+  [ ! -s wrong ] || fail "SEED=$SEED: constraint, expected, actual: $(head -5 wrong)"
+  [ "$(sort -u expected | wc -l)" -gt 10 ] || fail "the constraints select too few distinct versions"
 else
   note_missing_oracle Masterminds/semver
 fi
 proved "Masterminds/semver chooses the same of $(wc -l <tags) versions by $(wc -l <constraints) constraints"
 
-tagged shop/api <<'END'
+push_tags shop/api <<'END'
 1.20 2026-01-01T00:00:00Z linux/amd64 linux/arm64
 1.20.0 2026-01-01T00:00:00Z linux/amd64 linux/arm64
 1.21.0 2026-01-05T00:00:00Z linux/amd64
@@ -66,58 +66,58 @@ main-9f-99 2026-01-02T00:00:00.5Z linux/amd64
 main-0a-100 2026-01-03T01:00:00+01:00 linux/amd64
 latest 2026-01-04T00:00:00Z linux/amd64
 END
-[ "$(chosen "$api:latest")" = 1.21.0 ] || fail "latest is left for a version"
+[ "$(selected_tag "$api:latest")" = 1.21.0 ] || fail "latest was not replaced by the highest version"
 assert_records '.[0] | .changed and (.digest | startswith("sha256:")) and .candidates + ([.skipped[]] | add) == 9'
-[ "$(chosen --constraint '<1.21' "$api:1.20")" = 1.20 ] || fail "1.20 becomes 1.20.0, and 1.20 again"
-[ "$(chosen --constraint '<1.21' "$api")" = 1.20.0 ] || fail "the tag that says less was chosen"
-[ "$(chosen --require-platform linux/arm64 "$api")" = 1.20.0 ] || fail "nothing there for the platform"
-[ "$(chosen --prereleases "$api")" = 1.22.0-rc9 ] || fail "not by SemVer"
+[ "$(selected_tag --constraint '<1.21' "$api:1.20")" = 1.20 ] || fail "1.20 was replaced by an equal version"
+[ "$(selected_tag --constraint '<1.21' "$api")" = 1.20.0 ] || fail "the less specific tag was chosen"
+[ "$(selected_tag --require-platform linux/arm64 "$api")" = 1.20.0 ] || fail "the selected tag lacks the platform"
+[ "$(selected_tag --prereleases "$api")" = 1.22.0-rc9 ] || fail "not by SemVer"
 assert_stderr 'newer than 1.22.0-rc10'
 main=(--allow '^main-' --extract '(\d+)$')
-[ "$(chosen --strategy numeric "${main[@]}" "$api")" = main-0a-100 ] || fail "99 is not more than 100"
-[ "$(chosen --strategy newest --ignore '20*' "$api")" = 1.22.0-rc10 ] || fail "not the newest"
-echo 'repeated 2026-01-07T00:00:00Z linux/arm64' | tagged shop/api
+[ "$(selected_tag --strategy numeric "${main[@]}" "$api")" = main-0a-100 ] || fail "99 is not more than 100"
+[ "$(selected_tag --strategy newest --ignore '20*' "$api")" = 1.22.0-rc10 ] || fail "not the newest"
+echo 'repeated 2026-01-07T00:00:00Z linux/arm64' | push_tags shop/api
 expect 0 tag-watch --strategy newest --ignore '20*' "$api"
 assert_stderr 'have the same creation time'
-[ "$(chosen --strategy lexical --allow '^main' "$api")" = main-9f-99 ] || fail "not the last of the alphabet"
-proved "each strategy takes its own best tag"
+[ "$(selected_tag --strategy lexical --allow '^main' "$api")" = main-9f-99 ] || fail "not the last of the alphabet"
+proved "each strategy selects its own best tag"
 
-# Whoever runs a hotfix that no rule allows keeps it.
+# A running hotfix that the constraint does not allow is not downgraded.
 expect 1 tag-watch --constraint '<1.21' "$api:1.21.0"
 assert_records '.[0] | .selected == "1.21.0" and .error == "older" and (.changed | not)'
 assert_stderr --allow-downgrade
 expect 1 tag-watch --strategy newest --allow '^main' "$api:1.21.0"
 assert_records '.[0].error == "older"'
-[ "$(chosen --allow-downgrade --constraint '<1.21' "$api:1.21.0")" = 1.20.0 ] || fail "it may be older"
+[ "$(selected_tag --allow-downgrade --constraint '<1.21' "$api:1.21.0")" = 1.20.0 ] || fail "--allow-downgrade did not downgrade"
 expect 1 tag-watch --constraint '>2' "$api:1.20.0"
 assert_records '.[0] | .selected == "1.20.0" and .error == "no_match"'
 expect 1 tag-watch --strategy newest --max-inspect 3 "$api:1.20.0"
 assert_records '.[0].error == "too_many"'
-proved "what runs stays where nothing better is known"
+proved "the current tag is kept if no better one is found"
 
-# A collector of garbage that took too much leaves the tag behind.
-chosen "$api" >/dev/null
+# Simulate a registry garbage collection that deleted a manifest but left its tag.
+selected_tag "$api" >/dev/null
 hex=$(jq -r '.digest | ltrimstr("sha256:")' "$OUT")
 rm -r "open/docker/registry/v2/repositories/shop/api/_manifests/revisions/sha256/$hex"
-[ "$(chosen "$api")" = 1.20.0 ] || fail "an image that is gone was chosen"
+[ "$(selected_tag "$api")" = 1.20.0 ] || fail "an image that is gone was chosen"
 assert_records '.[0].skipped.gone == 1'
 proved "a tag without an image is not chosen"
 
-# The state remembers what was told, and what images say of themselves.
+# The state file stores the tags already reported, and caches image metadata.
 expect 1 tag-watch --check --state state "$api"
 expect 0 tag-watch --check --state state "$api"
 assert_records '.[0].current == "1.20.0"'
-echo '1.30.0 2026-02-01T00:00:00Z linux/amd64' | tagged shop/api
+echo '1.30.0 2026-02-01T00:00:00Z linux/amd64' | push_tags shop/api
 expect 1 tag-watch --check --state state "$api"
 watch=(--strategy digest --check --state digests "$api:latest")
 expect 1 tag-watch "${watch[@]}"
 expect 0 tag-watch "${watch[@]}"
-echo 'latest 2026-02-02T00:00:00Z linux/amd64' | tagged shop/api
+echo 'latest 2026-02-02T00:00:00Z linux/amd64' | push_tags shop/api
 expect 1 tag-watch "${watch[@]}"
 assert_records '.[0] | .selected == "latest" and .current != .digest'
-proved "what is new is told once"
+proved "a new tag or digest is reported once"
 
-# A registry that asks to wait for an hour is asked once, whatever is wanted of it.
+# A registry that sends Retry-After: 3600 gets one request, however many of its images are watched.
 port=$(free_port)
 python3 - "$port" >asked <<'END' &
 import http.server, sys
@@ -136,23 +136,23 @@ registry_wait "http://127.0.0.1:$port/v2/"
 : >asked
 expect 1 tag-watch --timeout 20m "127.0.0.1:$port/a:1.0.0" "$PLAIN_REGISTRY/none:1.0.0" "127.0.0.1:$port/b:1.0.0" "$api:1.20.0"
 assert_records 'map(.selected) == ["1.0.0", "1.0.0", "1.0.0", "1.30.0"] and map(.error) == ["remote", "not_found", "remote", null]'
-[ "$(grep -c tags "$WORK/asked")" = 1 ] || fail "it was asked again: $(cat asked)"
+[ "$(grep -c tags "$WORK/asked")" = 1 ] || fail "the registry was queried again: $(cat asked)"
 expect 3 tag-watch --timeout 20m "127.0.0.1:$port/a:1.0.0"
 assert_stderr 429
-proved "an image in trouble does not stop the others, and a busy registry is left alone"
+proved "a failing image does not stop the others, and a rate-limited registry is not queried again"
 
 registry_up "$WORK"
 secure=(tag-watch --auth-file config.json "$REGISTRY/none:1.0.0")
-for nobody in /dev/null ""; do
-  env ${nobody:+SSL_CERT_FILE=$nobody SSL_CERT_DIR=$WORK/none} "${secure[@]}" >"$OUT" 2>"$ERR" && fail "a stranger is believed"
+for ca_file in /dev/null ""; do
+  env ${ca_file:+SSL_CERT_FILE=$ca_file SSL_CERT_DIR=$WORK/none} "${secure[@]}" >"$OUT" 2>"$ERR" && fail "an unknown CA was trusted"
   assert_stderr certificate
 done
 SSL_CERT_FILE=ca.crt expect 1 "${secure[@]}"
 assert_records '.[0].error == "not_found"'
 SSL_CERT_FILE=/dev/null SSL_CERT_DIR=$WORK/none expect 0 tag-watch "$api:1.0.0"
-proved "the machine's authorities are believed, and no others; plain HTTP needs none"
+proved "only the system's CAs are trusted; plain HTTP needs none"
 
-# 5,000 tags in pages, behind a token.
+# A registry with token authentication that returns 5,000 tags in pages.
 if need_olareg; then
   mkdir -p modern/shop/api/blobs/sha256
   python3 - modern/shop/api <<'END'
@@ -170,11 +170,11 @@ json.dump({"schemaVersion": 2, "manifests": tags}, open(f"{folder}/index.json", 
 json.dump({"imageLayoutVersion": "1.0.0"}, open(f"{folder}/oci-layout", "w"))
 END
   registry_modern "$WORK"
-  [ "$(chosen --auth-file config.json "$MODERN_REGISTRY/shop/api:1.9.0")" = 1.4999.0 ] || fail "not the last of 5,000"
+  [ "$(selected_tag --auth-file config.json "$MODERN_REGISTRY/shop/api:1.9.0")" = 1.4999.0 ] || fail "not the last of 5,000"
   assert_records '.[0].candidates == 5000'
   expect 2 tag-watch "$MODERN_REGISTRY/shop/api:1.9.0"
   assert_stderr --login
-  proved "5,000 tags come in pages, to who has a password"
+  proved "5,000 tags are read in pages, and only with credentials"
 else
   note_missing_oracle olareg
 fi
