@@ -1,5 +1,5 @@
 #!/bin/bash
-# img-label keeps the laws of changing commands, in a layout and in an archive.
+# img-label passes the conformance suite for mutating commands, on an OCI layout and on an archive.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 

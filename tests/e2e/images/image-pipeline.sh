@@ -1,6 +1,6 @@
 #!/bin/bash
-# A recipe goes through the whole pipeline into a real registry, and an image
-# with a known fault does not get there.
+# scripts/image-pipeline builds, scans, pushes and signs an image in a real registry, and does not push an image with a
+# known vulnerability.
 # Weight: 0.75
 # Needs: root, need_registry
 # Suite: smoke
@@ -18,7 +18,7 @@ access=(--auth-file "$WORK/config.json" --ca-file "$WORK/ca.crt")
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$WORK/key.pem"
 openssl pkey -in "$WORK/key.pem" -pubout -out "$WORK/key.pub"
 
-# What is known of Debian 12's OpenSSL, and who may pass.
+# An advisory for Debian 12's OpenSSL, and a policy that allows no high, critical or unrated finding.
 mkdir -p "$WORK/feed"
 cat >"$WORK/feed/CVE-2024-0727.json" <<'END'
 {"id":"DEBIAN-CVE-2024-0727","upstream":["CVE-2024-0727"],"aliases":["CVE-2024-0727"],"published":"2024-01-26T09:15:00Z","modified":"2026-12-01T00:00:00Z",
@@ -39,7 +39,7 @@ expect 1 pipeline
 assert_records 'any(.record == "verdict" and .pass == false and .violations[0].check == "CVE-2024-0727")'
 assert_records 'all(.record != "push")'
 [ "$(status_of shop/api/manifests/1.4)" = 404 ] || fail "the registry has an image that did not pass"
-proved "an image with a known fault does not reach the registry"
+proved "an image with a known vulnerability does not reach the registry"
 
 debian_recipe "$WORK/context" 3.0.13-1~deb12u1
 expect 0 pipeline
@@ -48,12 +48,12 @@ assert_records 'any(.record == "signature" and .valid)'
 [ "$(skopeo_do "$WORK" inspect --format '{{.Digest}}' "docker://$reference")" = "$digest" ] || fail "skopeo sees another image than $digest"
 [ "$(skopeo_do "$WORK" inspect --format '{{index .Labels "org.opencontainers.image.version"}}' "docker://$reference")" = 1.4 ] || fail "the label is missing"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/shop/api@$digest"
-proved "a sound one does, with its label, and signed"
+proved "a fixed image is pushed with its label, and signed"
 
-# The list of packages says all a scan needs.
+# The SBOM contains everything that a scan needs.
 expect 0 img-scan --db "$WORK/vulns.db" "${access[@]}" "$reference"
 cp "$OUT" "$WORK/direct"
 img-sbom "${access[@]}" "$reference" >"$WORK/packages"
 expect 0 img-scan --db "$WORK/vulns.db" --sbom "$WORK/packages"
-cmp "$OUT" "$WORK/direct" || fail "the image and its list of packages give different findings"
-proved "the image in the registry and its list of packages give the same findings"
+cmp "$OUT" "$WORK/direct" || fail "the image and its SBOM give different findings"
+proved "the image in the registry and its SBOM give the same findings"

@@ -1,8 +1,8 @@
 # Weight: 0.75
 # Needs: root, need_registry, need_docker, need_buildkit
 # shellcheck shell=bash
-# buildah builds for us: what our record says is what skopeo reads and a registry
-# shows; the same again gives the same digest; what is cut off leaves nothing.
+# img-build with real buildah, Docker and BuildKit: its record has the digest that skopeo and a registry see, a rebuild
+# gives the same digest, and an interrupted build leaves nothing behind.
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires buildah skopeo docker-registry jq busybox
@@ -13,14 +13,14 @@ cd "$WORK"
 store_up "$WORK"
 mkdir ctx
 cp "$(command -v busybox)" ctx/busybox
-# recipe WORD…: a Dockerfile with these steps after what every one needs.
-recipe() {
+# write_dockerfile STEP…: writes a Dockerfile with a busybox shell, followed by these steps.
+write_dockerfile() {
   printf 'FROM scratch\nCOPY busybox /bin/sh\nENV PATH=/bin\n' >ctx/Dockerfile
   printf '%s\n' "$@" >>ctx/Dockerfile
 }
 printf 'hunter2' >token
 
-recipe 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
+write_dockerfile 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
 expect 0 img-build --source-date-epoch 1700000000 --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -t localhost/app:1 -o oci:made/app:1 ctx
 assert_stderr 'STEP'
 assert_records '.[0] | .record == "image" and .reproducible == null and .tags == ["1"] and .platform == "linux/amd64" and (.layers | length) >= 2'
@@ -35,65 +35,65 @@ done
 registry_plain "$WORK"
 expect 0 img-push oci:made/app:1 "$PLAIN_REGISTRY/app:1"
 assert_records ".[0].digest == \"$digest\""
-proved "a label, a time, a secret that leaves no trace, and one digest everywhere"
+proved "the label and timestamp are set, the secret leaves no trace, and the digest is the same everywhere"
 
-recipe 'RUN mkdir /d && echo same > /d/f'
+write_dockerfile 'RUN mkdir /d && echo same > /d/f'
 expect 0 img-build --source-date-epoch 1700000000 --verify-reproducible -o oci-archive:same.tar:1 ctx
 assert_records '.[0].reproducible == true'
 skopeo_do "$WORK" inspect --raw oci-archive:same.tar:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another archive"
-recipe 'RUN echo same > /same' 'RUN cat /proc/sys/kernel/random/uuid > /other'
+write_dockerfile 'RUN echo same > /same' 'RUN cat /proc/sys/kernel/random/uuid > /other'
 expect 1 img-build --source-date-epoch 1700000000 --verify-reproducible -o oci:other:1 ctx
 assert_records '.[0].reproducible == false'
 assert_stderr 'not reproducible: .*random/uuid'
 ! grep -q 'not reproducible: .*same' "$ERR" || fail "a step that is reproducible is blamed"
-proved "two builds without a cache and with one time are the same image; where they are not, the step is named"
+proved "two uncached builds with the same timestamp are identical; otherwise the differing step is reported"
 
 if command -v dockerd >/dev/null && docker_up "$WORK"; then
-  recipe 'RUN echo built by another > /who'
+  write_dockerfile 'RUN echo built by another > /who'
   expect 0 img-build --driver docker --label a=b=c -t app:1 -o oci:engine:1 ctx -- --network none
   assert_records '.[0] | .digest != null and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:engine:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
   skopeo_do "$WORK" inspect --config oci:engine:1 | jq -e '.config.Labels.a == "b=c"' >/dev/null || fail "the label is missing"
   docker image inspect app:1 >/dev/null || fail "the engine did not keep it under its name"
   docker_down "$WORK"
-  proved "Docker's engine builds for us as well"
+  proved "the Docker driver builds the image"
 else
   note_missing_oracle "Docker's engine ($(tail -2 docker.log))"
 fi
 
-# The sleep has a length nobody else sleeps.
+# The unusual duration identifies the sleep process of this test's builds.
 sleepers() { pgrep -f 'sleep 98765'; }
 if need_buildkit; then
   buildkit_up "$WORK" || fail "BuildKit does not start: $(tail -2 buildkit.log)"
   PATH=$PATH:$ORACLES/buildkit
-  kit=(img-build --driver buildkit --source-date-epoch 1700000000)
-  recipe 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
-  expect 0 "${kit[@]}" --verify-reproducible --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -o oci:kit:1 ctx
+  buildkit_build=(img-build --driver buildkit --source-date-epoch 1700000000)
+  write_dockerfile 'ARG VERSION' 'RUN --mount=type=secret,id=token sh -c "sha256sum /run/secrets/token > /seen; echo $VERSION > /version"'
+  expect 0 "${buildkit_build[@]}" --verify-reproducible --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -o oci:kit:1 ctx
   assert_records '.[0] | .reproducible and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:kit:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
   skopeo_do "$WORK" inspect --config oci:kit:1 | jq -e '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
-  recipe 'RUN cat /proc/sys/kernel/random/uuid > /other'
-  expect 1 "${kit[@]}" --verify-reproducible -o oci:kit:2 ctx
+  write_dockerfile 'RUN cat /proc/sys/kernel/random/uuid > /other'
+  expect 1 "${buildkit_build[@]}" --verify-reproducible -o oci:kit:2 ctx
   assert_stderr 'not reproducible: .*random/uuid'
-  recipe 'RUN echo the log && false'
-  expect 2 "${kit[@]}" -o oci:broken:1 ctx
+  write_dockerfile 'RUN echo the log && false'
+  expect 2 "${buildkit_build[@]}" -o oci:broken:1 ctx
   assert_stderr 'the log'
-  recipe 'RUN sleep 98765'
-  "${kit[@]}" -o oci:late:1 ctx >/dev/null 2>late.log &
+  write_dockerfile 'RUN sleep 98765'
+  "${buildkit_build[@]}" -o oci:late:1 ctx >/dev/null 2>late.log &
   pid=$!
   within 30 sleepers
   kill "$pid"
-  ! wait "$pid" || fail "a build that was cut off is a build"
+  ! wait "$pid" || fail "an interrupted build succeeded"
   within 10 eval '! sleepers'
   buildkit_down "$WORK"
-  expect 3 "${kit[@]}" -o oci:broken:1 ctx
+  expect 3 "${buildkit_build[@]}" -o oci:broken:1 ctx
   assert_stderr 'the service of buildctl does not answer'
-  proved "BuildKit's daemon builds for us as well, twice the same; it stops when we do, and is missed when it is gone"
+  proved "the BuildKit driver builds reproducibly, cancels the build on SIGTERM, and reports a missing daemon"
 else
   note_missing_oracle BuildKit
 fi
 
-recipe 'RUN echo the log && false'
+write_dockerfile 'RUN echo the log && false'
 expect 2 img-build -o oci:broken:1 ctx
 assert_stderr 'the log'
 [ ! -e broken ] || fail "a build that failed left a layout"
@@ -101,9 +101,9 @@ expect 2 img-build --verify-reproducible -o oci:x:1 ctx
 assert_stderr 'hint: --source-date-epoch'
 PATH=${BAREPLANE_BIN:?}:/nowhere expect 3 img-build --driver buildkit -o oci:x:1 ctx
 assert_stderr 'hint: install buildctl'
-proved "a build that fails is 2, a builder that is missing 3"
+proved "a failed build gives status 2, and a missing builder status 3"
 
-recipe 'RUN echo asleep && sleep 98765'
+write_dockerfile 'RUN echo asleep && sleep 98765'
 img-build -o oci:late:1 ctx >/dev/null 2>late.log &
 pid=$!
 within 60 sleepers
@@ -116,4 +116,4 @@ within 10 eval '! sleepers'
 expect 3 img-build --timeout 3s -o oci:late:1 ctx
 assert_stderr 'timeout reached'
 within 10 eval '! sleepers'
-proved "on a signal, or when the time is up, the builder ends with all it has started"
+proved "on a signal or a timeout, the builder and all its child processes are stopped"

@@ -1,8 +1,7 @@
 # Weight: 0.75
 # Needs: need_registry, need_olareg, need_cosign
 # shellcheck shell=bash
-# Signatures that cosign, openssl and we agree on, in a registry
-# that keeps no list of what refers to an image, and in one that does.
+# img-sign's signatures interoperate with cosign and openssl, in real registries with and without the referrers API.
 . "$(dirname "$0")/../lib.sh"
 uses oracles registry
 requires docker-registry skopeo openssl jq
@@ -21,9 +20,9 @@ fi
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out plain.key 2>/dev/null
 openssl pkey -in plain.key -pubout -out plain.pub
 need_cosign || note_missing_oracle cosign
-# In signatures as registries keep them, without Sigstore's services.
+# Runs cosign with the legacy signature format, without Sigstore's services.
 cosign() { "$COSIGN" "$1" --new-bundle-format=false --key "${@:2}" >>cosign.log 2>&1; }
-# The same as cosign 3 does by itself.
+# Runs cosign with the default bundle format of cosign 3.
 cosign3() { "$COSIGN" "$1" --key "${@:2}" >>cosign.log 2>&1; }
 cosign_verify() { cosign verify "$1" --insecure-ignore-tlog "${@:2}"; }
 [ ! -x "$COSIGN" ] || "$COSIGN" generate-key-pair 2>>cosign.log
@@ -41,7 +40,7 @@ for registry in "${registries[@]}"; do
   assert_records ".[0].signature_digest == \"$first\""
   expect 0 img-sign verify --key plain.pub "$image"
 
-  # What was signed, read by others: by the published format, with openssl alone.
+  # Verify the signature independently, with openssl and the published signature format.
   skopeo_do "$WORK" copy -q --src-tls-verify=false "docker://$registry/team/app:${digest/:/-}.sig" "dir:signature-$registry"
   layer=$(jq -c '.layers[0]' "signature-$registry/manifest.json")
   payload=signature-$registry/$(jq -r '.digest[7:]' <<<"$layer")
@@ -53,7 +52,7 @@ for registry in "${registries[@]}"; do
 
   if [ -x "$COSIGN" ]; then
     cosign_verify plain.pub "$image" || fail "cosign does not verify our signature: $(tail -3 cosign.log)"
-    cosign_verify plain.pub --experimental-oci11 "$image" || fail "cosign does not find it by what refers to the image: $(tail -3 cosign.log)"
+    cosign_verify plain.pub --experimental-oci11 "$image" || fail "cosign does not find it through the referrers API: $(tail -3 cosign.log)"
     ! cosign_verify cosign.pub "$image" || fail "cosign verifies a key that signed nothing"
     expect 1 img-sign verify --key cosign.pub "$image"
     assert_records '.[0] | .valid == false and .error == "invalid"'
@@ -70,14 +69,14 @@ for registry in "${registries[@]}"; do
     expect 0 img-sign verify --key cosign.pub "$registry/team/bundled@$digest"
     expect 1 img-sign verify --key plain.pub "$registry/team/bundled@$digest"
     assert_records '.[0].error == "invalid"'
-    proved "bundles of cosign 3, both ways ($registry)"
+    proved "cosign 3 bundles verify in both directions ($registry)"
 
     expect 0 img-push "$ROOT/tests/fixtures/examples/images/app" "$registry/team/theirs:1"
     cosign sign cosign.key --use-signing-config=false --tlog-upload=false --yes "$registry/team/theirs@$digest" || fail "cosign does not sign: $(tail -3 cosign.log)"
     expect 0 img-sign verify --key cosign.pub "$registry/team/theirs@$digest"
     expect 0 img-sign sign --key plain.key "$registry/team/theirs@$digest"
     cosign_verify cosign.pub "$registry/team/theirs@$digest" || fail "our signature replaced cosign's: $(tail -3 cosign.log)"
-    proved "we verify what cosign signed, and sign beside it ($registry)"
+    proved "img-sign verifies cosign's signature, and adds its own without replacing it ($registry)"
   fi
 done
 
@@ -85,9 +84,9 @@ COSIGN_PASSWORD=wrong expect 2 img-sign sign --key "$ROOT/tools/images/img-sign/
 assert_stderr 'wrong password'
 expect 2 img-sign sign --key plain.key "$PLAIN_REGISTRY/team/app@sha256:$(printf '%064d' 0)"
 assert_stderr 'no image'
-# A signature of another image, put where this one's belongs.
+# Copy a valid signature to the signature tag of another digest.
 hex=$(printf other | sha256sum | cut -c1-64)
 skopeo_do "$WORK" copy -q --src-tls-verify=false --dest-tls-verify=false "docker://$PLAIN_REGISTRY/team/app:${digest/:/-}.sig" "docker://$PLAIN_REGISTRY/team/app:sha256-$hex.sig"
 expect 1 img-sign verify --key plain.pub "$PLAIN_REGISTRY/team/app@sha256:$hex"
 assert_records '.[0].error == "invalid"'
-proved "wrong passwords, missing images, borrowed signatures"
+proved "a wrong password, a missing image and another image's signature are rejected"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Malware and the ratings of distributions reach scan-gate, in every way in which feeds write them.
+# Malware flags and distributions' severity ratings reach scan-gate, in every notation that the feeds use.
 # Weight: 0.5
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
@@ -20,8 +20,8 @@ scan() {
   expect 0 img-scan --db db --at 2026-06-02T00:00:00Z --sbom sbom.json
   cp "$OUT" scan
 }
-# rated PURL SEVERITY…: the severities of the package's findings, by their IDs.
-rated() {
+# assert_severities PURL SEVERITY…: the package's findings, sorted by ID, have these severities.
+assert_severities() {
   scan "$1"
   assert_records "map(select(.record == \"finding\")) | sort_by(.check) | map(.severity) | join(\" \") == \"${*:2}\""
 }
@@ -61,29 +61,29 @@ printf '[01 Jun 2026] DSA-1-1 announced - security update\n\t{CVE-2026-5}\n\t[bo
 expect 0 vulndb-build -o db --osv feed.ndjson --debian-tracker tracker.json --dsa list --as-of 2026-06-01
 
 for name in by-{id,alias,cwe,title,origin,category,other-feed}; do
-  rated "pkg:npm/$name@1.0.0" critical
+  assert_severities "pkg:npm/$name@1.0.0" critical
   assert_records ".[0] | .malware and .fix == \"remove $name\""
   gate 1 'max: {critical: 0, high: 0}\nonly_fixed: true'
 done
-rated pkg:npm/victim@1.0.0 low
+assert_severities pkg:npm/victim@1.0.0 low
 gate 0 'max: {critical: 0, high: 0}'
-proved "malware is critical and fails without a fix; a victim of malicious input is no malware"
+proved "malware is critical and fails the gate even without a fix; a package vulnerable to malicious input is not malware"
 
-rated "$(rpm almalinux almalinux-9.4 alma)" high low critical
+assert_severities "$(rpm almalinux almalinux-9.4 alma)" high low critical
 gate 1 'max: {high: 0}'
-rated "$(rpm rocky rocky-9.4 rocky)" medium
+assert_severities "$(rpm rocky rocky-9.4 rocky)" medium
 gate 0 'max: {high: 0}'
-rated "$(rpm redhat rhel-9.4 rhel)" high
-rated "$(rpm suse sles-15.6 suse)" high
-rated "$(rpm mageia mageia-9 mageia)" critical
-rated "$(deb ubuntu-24.04 ubuntu)" high low critical
-rated "$(deb debian-12 debian)" high low
-rated "$(deb debian-12 tracked)" high
-rated "$(deb debian-12 announced)" medium
-rated pkg:npm/scored@1.0.0 high high high high
-proved "a distribution's rating counts wherever it is, and so does every kind of CVSS vector"
+assert_severities "$(rpm redhat rhel-9.4 rhel)" high
+assert_severities "$(rpm suse sles-15.6 suse)" high
+assert_severities "$(rpm mageia mageia-9 mageia)" critical
+assert_severities "$(deb ubuntu-24.04 ubuntu)" high low critical
+assert_severities "$(deb debian-12 debian)" high low
+assert_severities "$(deb debian-12 tracked)" high
+assert_severities "$(deb debian-12 announced)" medium
+assert_severities pkg:npm/scored@1.0.0 high high high high
+proved "a distribution's rating is read from every field that feeds use, and from every kind of CVSS vector"
 
-rated pkg:npm/unrated@1.0.0 unknown
+assert_severities pkg:npm/unrated@1.0.0 unknown
 gate 0 'max: {critical: 0, high: 0}'
 assert_stderr "unknown severity, to which no limit of the policy applies: 1"
 gate 0 'max: {critical: 0, unknown: 1}'
@@ -93,10 +93,10 @@ proved "an unknown severity does not pass a limit silently"
 
 # Written by a release that knew neither malware nor the titles of errata.
 cp "$ROOT/tests/fixtures/examples/unrated.db" db
-rated pkg:npm/by-id@1.0.0 critical
-rated pkg:npm/by-alias@1.0.0 critical
-rated "$(rpm almalinux almalinux-9.4 alma)" high
-proved "a database of an earlier release has enough to recognise both"
+assert_severities pkg:npm/by-id@1.0.0 critical
+assert_severities pkg:npm/by-alias@1.0.0 critical
+assert_severities "$(rpm almalinux almalinux-9.4 alma)" high
+proved "malware and errata ratings are also recognized in a database of an earlier release"
 
 echo 'cveID,vendorProject' >kev.csv
 : >epss.csv

@@ -1,5 +1,6 @@
 #!/bin/bash
-# vulndb-build on a folder laid out as GitHub's advisory database: the same bytes in any order and from a zip; a broken feed or a full disk leaves the database that was there.
+# vulndb-build on a directory with the layout of GitHub's advisory database: the output does not depend on file order, a
+# zip gives the same entries, and a broken feed or a full disk keeps the previous database.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 requires python3
@@ -33,18 +34,18 @@ PY
 vulndb-build -o one.db --ghsa ghsa=one >one.json 2>"$ERR"
 grep -q '2000 entries = 2000 in the database + 0 left out + 0 rejected' "$ERR" || fail "counts: $(cat "$ERR")"
 vulndb-build -o two.db --ghsa ghsa=two >/dev/null 2>&1
-cmp one.db two.db || fail "another order, other bytes"
+cmp one.db two.db || fail "the output depends on file order"
 proved "the same entries make the same file, whatever order the disk has them in"
 
 vulndb-build -o zip.db --osv ghsa=all.zip >zip.json 2>/dev/null
 [ "$(grep -o '"by_ecosystem":{[^}]*}' one.json)" = "$(grep -o '"by_ecosystem":{[^}]*}' zip.json)" ] || fail "the zip holds something else"
-proved "a zip of them holds the same"
+proved "a zip of the entries gives the same counts"
 
 cp one.db kept.db
 echo '{"id":' >two/advisories/broken.json
 status=0
 vulndb-build -o one.db --ghsa ghsa=two >"$OUT" 2>"$ERR" || status=$?
-[ "$status" = 2 ] || fail "a broken entry answers $status"
+[ "$status" = 2 ] || fail "a broken entry gives status $status"
 cmp one.db kept.db || fail "a broken entry touched the database"
 proved "a broken entry ends the run before anything is written"
 
@@ -63,6 +64,6 @@ trap 'status=$?; umount "$WORK/small"; end_test $status' EXIT
 echo old >small/v.db
 status=0
 vulndb-build -o small/v.db --ghsa ghsa=one >"$OUT" 2>"$ERR" || status=$?
-[ "$status" = 3 ] || fail "a full disk answers $status"
+[ "$status" = 3 ] || fail "a full disk gives status $status"
 [ "$(cat small/*)" = old ] || fail "a full disk left something behind: $(ls -la small)"
-proved "a full disk leaves the database that was there, and nothing else"
+proved "a full disk keeps the previous database and leaves no temporary file"
