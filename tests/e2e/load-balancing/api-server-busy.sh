@@ -6,9 +6,9 @@
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 node=$(vip_holder)
-# How often this balancer has taken a server out.
-downs() { echo '@1 show stat -1 4 -1' | on "$node" socat - "$MASTER" | awk -F, '/^apiservers/ {n += $23} END {print n + 0}'; }
-# The kernel goes on accepting connections; the handshakes of TLS wait.
+# Prints how often this balancer has marked a server down.
+down_count() { echo '@1 show stat -1 4 -1' | on "$node" socat - "$MASTER" | awk -F, '/^apiservers/ {n += $23} END {print n + 0}'; }
+# Pauses the API servers. The kernel still accepts connections, but TLS handshakes stall.
 stall() {
   local server pids
   read -ra pids < <(for server in cp1 cp2 cp3; do processes "$server" haproxy; done | xargs)
@@ -17,16 +17,16 @@ stall() {
   kill -CONT "${pids[@]}"
 }
 
-before=$(downs)
-# Checks come once a second: one of these begins shortly before a check does.
+before=$(down_count)
+# Health checks run once a second, so one of these stalls starts shortly before a check.
 for _ in $(seq 8); do
   stall 0.5
   sleep 0.7
 done
-[ "$(downs)" = "$before" ] || fail "$(($(downs) - before)) times a server was taken out, and its connections were cut"
+[ "$(down_count)" = "$before" ] || fail "$(($(down_count) - before)) times a server was taken out, and its connections were cut"
 proved "eight stalls of half a second took no server out"
 
 stall 5
-within 10 eval '[ "$(downs)" -gt "$before" ]'
+within 10 eval '[ "$(down_count)" -gt "$before" ]'
 proved "a server that hangs for five seconds is taken out"
 heal_lab

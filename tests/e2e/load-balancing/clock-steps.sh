@@ -1,6 +1,6 @@
 #!/bin/bash
-# The clock jumps by an hour, forth and back, under the watcher: nothing
-# happens. Namespaces cannot shift the wall clock, so libfaketime does.
+# `ha-vipcheck --watch` is unaffected when the wall clock jumps forward or back by hours. Namespaces cannot shift the
+# wall clock, so the test uses libfaketime.
 # Weight: 0.5
 # Needs: root, need_lab, need faketime=faketime
 # Shares: lab
@@ -15,11 +15,11 @@ LD_PRELOAD=$library FAKETIME_TIMESTAMP_FILE=$WORK/clock FAKETIME_NO_CACHE=1 FAKE
   on lb1 ha-vipcheck --watch --interval 100ms --timeout 10s --rise 2 --fall 2 --track-file /run/bareplane/stepped.track \
   --url https://127.0.0.1:6443/readyz --cacert "$CA" --server-name kubernetes >"$watcher" 2>"$ERR" &
 pid=$!
-# What runs in the background here is its way there.
+# $pid is only the wrapper that enters the node, so the watcher is stopped by its command line.
 end_watcher() { on lb1 pkill -f stepped.track || true; }
 trap 'status=$?; end_watcher; end_test $status' EXIT
-value() { on lb1 cat /run/bareplane/stepped.track; }
-is_good() { [ "$(value)" = 0 ]; }
+track_value() { on lb1 cat /run/bareplane/stepped.track; }
+is_good() { [ "$(track_value)" = 0 ]; }
 within 5 is_good
 lines=$(wc -l <"$watcher")
 
@@ -27,14 +27,14 @@ for step in +7200 +3600 +0 +3600; do
   echo "$step" >"$WORK/clock"
   for _ in 1 2 3 4 5; do
     sleep 0.1
-    is_good || fail "a step of $step s made the track file say $(value)"
+    is_good || fail "a step of $step s made the track file say $(track_value)"
   done
-  touched=$(on lb1 stat -c %y /run/bareplane/stepped.track)
-  beats() { [ "$(on lb1 stat -c %y /run/bareplane/stepped.track)" != "$touched" ]; }
-  within 5 beats
+  modified_at=$(on lb1 stat -c %y /run/bareplane/stepped.track)
+  heartbeat_advanced() { [ "$(on lb1 stat -c %y /run/bareplane/stepped.track)" != "$modified_at" ]; }
+  within 5 heartbeat_advanced
 done
-[ "$(wc -l <"$watcher")" = "$lines" ] || fail "a step was taken for a change: $(tail -1 "$watcher")"
-proved "steps of an hour, forth and back: no change, and the heartbeat goes on"
+[ "$(wc -l <"$watcher")" = "$lines" ] || fail "a clock step caused a state change: $(tail -1 "$watcher")"
+proved "clock steps in both directions cause no state change, and the heartbeat continues"
 
 end_watcher
 wait "$pid" || true

@@ -1,5 +1,5 @@
 #!/bin/bash
-# lb-apply and vip-status release keep the laws of changing commands, with the real haproxy and keepalived.
+# lb-apply and `vip-status release` pass the conformance suite for mutating commands, with real haproxy and keepalived.
 # Weight: 0.75
 # Needs: root, need haproxy=haproxy keepalived=keepalived ip=iproute2
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# lb-stats keeps the laws of changing commands, and lb-apply leaves no haproxy running with an old file.
+# With real haproxy, lb-stats passes the conformance suite for mutating commands, and lb-apply never leaves haproxy
+# running with an outdated configuration.
 # Weight: 0.5
 # Needs: need haproxy=haproxy
 . "$(dirname "$0")/../lib.sh"
@@ -8,7 +9,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 export HAPROXY_SOCKET=$WORK/admin.sock
 
-# config NAME: with a server of this name that tracks one in maintenance.
+# config NAME: prints a configuration in which the server NAME tracks a server in maintenance.
 config() {
   cat <<END
 global
@@ -28,7 +29,7 @@ backend api
   server watched 127.0.0.1:5 check disabled
 END
 }
-record() {
+file_record() {
   config "$1" >wanted
   jq -nc --rawfile content wanted --arg sha256 "$(sha256sum wanted | cut -c1-64)" \
     '{record: "file", node: null, path: "/haproxy.cfg", mode: "0644", sha256: $sha256, content: $content}'
@@ -49,15 +50,15 @@ proved "a server that tracks one in maintenance is not called ready"
 daemon=(--root root --haproxy-master "$WORK/master.sock" --verify-timeout 1m)
 is_older() { lb-stats --master master.sock workers | jq -es 'all(.uptime_s > 2)' >/dev/null; }
 within 60 is_older
-record second >second.json
+file_record second >second.json
 expect 0 lb-apply apply --root root second.json
 expect 0 lb-apply apply "${daemon[@]}" second.json
 serves second || fail "haproxy still runs with the file from before the apply without a reload"
 expect 0 lb-apply apply "${daemon[@]}" second.json
-[ ! -s "$OUT" ] || fail "haproxy was reloaded for nothing"
+[ ! -s "$OUT" ] || fail "haproxy was reloaded needlessly"
 proved "a file that was installed without a reload takes effect with the next apply"
 
-record third >third.json
+file_record third >third.json
 expect 0 lb-apply apply "${daemon[@]}" third.json
 expect 137 strace -qq -f --output=/dev/null --trace=connect --inject=connect:signal=KILL lb-apply undo "${daemon[@]}"
 { grep -q 'server second' root/haproxy.cfg && serves third; } || fail "undo was not killed between the files and the reload"

@@ -1,12 +1,12 @@
 #!/bin/bash
-# The disk under /etc/haproxy is full: lb-apply changes nothing at all.
+# If the disk under /etc/haproxy is full, lb-apply changes no file.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply
 spare=$(other_balancer "$(vip_holder)")
-# One file system of 64 kB for both, filled but for one page.
+# Mount a 64 kB file system on /etc/haproxy and fill it.
 on "$spare" sh -ec 'cp -a /etc/haproxy /run/haproxy.kept
   mount -t tmpfs -o size=64k small /etc/haproxy
   cp -a /run/haproxy.kept/. /etc/haproxy/
@@ -23,7 +23,7 @@ proved "a full disk is status 3, and every file is as it was"
 
 on "$spare" rm /etc/haproxy/ballast
 expect 0 on "$spare" lb-apply apply --haproxy-master "$MASTER" --keepalived-pid /run/keepalived.pid <"$WORK/new"
-proved "with room again, the same command succeeds"
+proved "with free space, the same command succeeds"
 expect 0 on "$spare" lb-apply undo --haproxy-master "$MASTER" --keepalived-pid /run/keepalived.pid
 [ "$(sums)" = "$before" ] || fail "undo did not restore"
 proved "undo restores it byte for byte"

@@ -1,6 +1,5 @@
 #!/bin/bash
-# The better balancer returns: without preemption the address stays, with it
-# the address goes back, and one holder is left either way.
+# When the higher-priority balancer returns, the VIP moves back only with preemption. Either way it has one holder.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -13,8 +12,8 @@ within 5 vip_held_by lb2
 lab heal lb1
 lab settle
 sleep 1
-vip_held_by lb2 || fail "the address went back"
-proved "without preemption a returning lb1 leaves the address on lb2"
+vip_held_by lb2 || fail "the VIP went back"
+proved "without preemption a returning lb1 leaves the VIP on lb2"
 
 cp "$STATE/platform.yaml" "$WORK/before.yaml"
 sed -i 's/^load_balancing: {/&preempt: true, /' "$STATE/platform.yaml"
@@ -22,7 +21,7 @@ expect 0 reapply lb2
 expect 0 reapply lb1
 within 10 vip_held_by lb1
 lab settle || fail "unsettled with preemption"
-proved "preempt: true, applied to both: lb1 took the address back"
+proved "preempt: true, applied to both: lb1 took the VIP back"
 
 lab break keepalived-stopped lb1
 within 5 vip_held_by lb2

@@ -1,6 +1,5 @@
 #!/bin/bash
-# Configurations that are cut short, by a broken pipe or a kill: lb-apply
-# refuses what does not validate, and repairs what an earlier run left.
+# lb-apply rejects truncated configurations and input streams, and repairs the state that a killed run left.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -11,7 +10,7 @@ sums() { on "$spare" sha256sum /etc/haproxy/haproxy.cfg /etc/keepalived/keepaliv
 before=$(sums)
 lb-render "$STATE/platform.yaml" --node "$spare" --json >"$WORK/good"
 
-# cut FILE: the records, with that file's content ending in the middle and a sum that agrees.
+# cut_short FILE: prints the records with the content of FILE truncated and its checksum updated to match.
 cut_short() {
   local content
   content=$(jq -r --arg file "$1" 'select(.record == "file" and (.path | endswith($file))).content | .[: length * 3 / 4 | floor]' "$WORK/good")
@@ -33,16 +32,16 @@ expect 3 install <"$WORK/cut"
 [ "$(sums)" = "$before" ] || fail "a cut stream was installed"
 jq -c 'if .record == "file" then .content += "# more\n" else . end' "$WORK/good" >"$WORK/cut"
 expect 2 install <"$WORK/cut"
-[ "$(sums)" = "$before" ] || fail "content that is not its sum was installed"
-proved "a cut stream and a wrong sum are refused"
+[ "$(sums)" = "$before" ] || fail "content with a wrong checksum was installed"
+proved "a truncated stream and a wrong checksum are rejected"
 
-# Killed at different moments, each file is the old or the new one, whole. They take turns:
-# where one run came through, the next has something to change all the same.
+# After a kill at any moment, each file must be entirely old or entirely new. The runs alternate between the two
+# configurations, so that a run has work to do even if the previous one finished.
 sed 's/^load_balancing: {/&health_port: 8405, /' "$STATE/platform.yaml" | lb-render --node "$spare" --json >"$WORK/new"
 sum_of() { jq -r --arg path "$2" 'select(.record == "file" and .path == $path).sha256' "$1"; }
-wish=new
+desired=new
 for delay in 0.002 0.005 0.01 0.02 0.03 0.04 0.05 0.06 0.08 0.1 0.15 0.2; do
-  install <"$WORK/$wish" >/dev/null 2>&1 &
+  install <"$WORK/$desired" >/dev/null 2>&1 &
   sleep $delay
   signal "$spare" lb-apply KILL
   wait $! || true
@@ -51,7 +50,7 @@ for delay in 0.002 0.005 0.01 0.02 0.03 0.04 0.05 0.06 0.08 0.1 0.15 0.2; do
     [ "$sum" = "$(sum_of "$WORK/good" $path)" ] || [ "$sum" = "$(sum_of "$WORK/new" $path)" ] ||
       fail "$path is neither the old nor the new one after a kill at $delay s"
   done
-  if [ $wish = new ]; then wish=good; else wish=new; fi
+  if [ $desired = new ]; then desired=good; else desired=new; fi
 done
 proved "killed at twelve moments, every file is the old or the new one"
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# haproxy hangs (SIGSTOP): its ports still accept, nothing answers.
+# The VIP fails over when haproxy hangs (SIGSTOP): its ports still accept connections, but nothing responds.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -10,12 +10,12 @@ first=$(vip_holder) second=$(other_balancer "$first")
 lab break haproxy-hung "$first"
 within 10 vip_held_by "$second"
 within 5 probe_vip
-proved "the address moved from $first to $second, and the API answers"
+proved "the VIP moved from $first to $second, and the API answers"
 
 expect 1 vipcheck_on "$first" --timeout 300ms
 assert_records '.[0] | .ok == false and any(.checks[]; .error == "timeout")'
-proved "ha-vipcheck on $first gives up when its time is over, and says no"
+proved "ha-vipcheck on $first fails with a timeout"
 
 heal_lab
-vip_held_by "$second" || fail "the address went back to $first"
-proved "$first answers again and leaves the address on $second"
+vip_held_by "$second" || fail "the VIP went back to $first"
+proved "$first answers again and leaves the VIP on $second"

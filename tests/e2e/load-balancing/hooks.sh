@@ -1,6 +1,5 @@
 #!/bin/bash
-# keepalived calls us: it follows the file that ha-vipcheck writes, runs
-# ha-vipcheck as a script, and tells ha-notify what happens.
+# Real keepalived follows ha-vipcheck's track file, runs ha-vipcheck as a script, and reports transitions to ha-notify.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -34,7 +33,7 @@ proved "ha-notify: every event begins where the one before ended"
 expect 0 on lb1 ha-vipcheck --track-age "$TRACK" --max-age 3s
 proved "the dead-man check finds the track file fresh"
 
-# The script form.
+# Switch the check mode from a track file to a script.
 cp "$STATE/platform.yaml" "$WORK/before.yaml"
 sed -i 's/check: {mode: track-file}/check: {mode: script, interval_ms: 1000}/' "$STATE/platform.yaml"
 from=$(lines lb2)
@@ -47,7 +46,7 @@ within 5 script_ran
 first=$(vip_holder) second=$(other_balancer "$first")
 lab break haproxy-killed "$first"
 within 8 vip_held_by "$second"
-proved "with check mode script, keepalived ran ha-vipcheck, and the address moved"
+proved "with check mode script, keepalived ran ha-vipcheck, and the VIP moved"
 
 heal_lab
 cp "$WORK/before.yaml" "$STATE/platform.yaml"

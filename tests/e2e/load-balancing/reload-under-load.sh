@@ -1,6 +1,5 @@
 #!/bin/bash
-# haproxy reloads, by lb-apply, under a hundred new connections a second: none
-# fails.
+# No request fails while lb-apply reloads haproxy under 100 new connections per second.
 # Weight: all
 # Needs: root, need_lab
 # Shares: lab
@@ -19,6 +18,6 @@ expect 0 ip netns exec "$LAB-cl" ha-drill run custom --target "https://$VIP4:644
   --rate 100 --deadline 1s --duration 5s --at 1500ms --runs 1 --inject "$WORK/change new" --heal "$WORK/change old"
 assert_records 'map(select(.record == "drill-run"))[0] | .failed == 0 and .requests >= 400'
 proved "$(jq -s 'map(select(.record == "drill-run"))[0].requests' "$OUT") requests, none failed"
-[ "$(vip_holder)" = "$node" ] || fail "the reload moved the address"
-proved "the address stayed on $node"
+[ "$(vip_holder)" = "$node" ] || fail "the reload moved the VIP"
+proved "the VIP stayed on $node"
 heal_lab

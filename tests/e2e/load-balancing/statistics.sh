@@ -1,5 +1,5 @@
 #!/bin/bash
-# lb-stats on a balancer that serves: assertions, drain and ready, workers.
+# lb-stats against a running haproxy: assertions, drain and ready, and the list of workers.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -27,7 +27,7 @@ assert_records 'map(select(.server == "cp1"))[0].status == "drain"'
 expect 0 on_lb1 ready apiservers/cp1 --socket "$STATS"
 expect 0 on_lb1 show --socket "$STATS"
 assert_records 'map(select(.server == "cp1"))[0].status == "up"'
-proved "drained, drained already, ready again"
+proved "drain works and is idempotent, and ready restores the server"
 
 expect 0 on_lb1 workers --master "$MASTER"
 assert_records 'map(select(.record == "lb-worker")) | length >= 1'

@@ -1,6 +1,6 @@
 #!/bin/bash
-# A change is applied once, taken back on request, and takes itself back if
-# nobody confirms it.
+# On a lab balancer, lb-apply applies a change once, undoes it on request, and rolls it back if it is not confirmed in
+# time or fails verification.
 # Weight: 0.5
 # Needs: root, need_lab
 # Shares: lab
@@ -19,7 +19,7 @@ expect 0 on "$spare" lb-apply apply "${daemons[@]}" <"$WORK/new"
 assert_records 'map(select(.record == "step")) | all(.ok) and any(.step == "reload") and any(.step == "verify")'
 [ "$(sum)" != "$before" ] || fail "apply changed nothing"
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" <"$WORK/new"
-[ ! -s "$OUT" ] || fail "the second apply said something"
+[ ! -s "$OUT" ] || fail "the second apply printed records"
 proved "planned, applied, and the second apply had nothing to do"
 
 expect 0 on "$spare" lb-apply undo "${daemons[@]}"
@@ -32,24 +32,24 @@ expect 1 on "$spare" lb-apply undo "${daemons[@]}"
 assert_records 'any(.error == "changed-since")'
 on "$spare" sed -i '$d' /etc/haproxy/haproxy.cfg
 expect 0 on "$spare" lb-apply undo "${daemons[@]}"
-proved "undo refuses where somebody else changed the file since"
+proved "undo refuses a file that was changed after the apply"
 
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 2s <"$WORK/new"
-# The files may be back before they are looked at.
+# Check the records instead of the files, because the rollback may already have happened.
 assert_records 'any(.record == "change")'
 restored() { [ "$(sum)" = "$before" ]; }
 within 10 restored
 within 15 not_running "$spare" lb-apply
-proved "not confirmed, the change was taken back by itself"
+proved "an unconfirmed change was rolled back automatically"
 
 expect 0 on "$spare" lb-apply apply "${daemons[@]}" --confirm-within 10s <"$WORK/new"
 expect 0 on "$spare" lb-apply confirm
 sleep 11
 [ "$(sum)" != "$before" ] || fail "a confirmed change was taken back"
-proved "confirmed, it stayed"
+proved "a confirmed change stayed"
 expect 0 on "$spare" lb-apply undo "${daemons[@]}"
 
-# Valid for haproxy, dead for clients: only the verification can see it.
+# haproxy accepts this configuration, but its backends are unreachable. Only the verification step can detect that.
 lb-render "$STATE/platform.yaml" --node "$spare" --json | jq -r 'select(.record == "file" and (.path | endswith("haproxy.cfg"))).content' |
   sed -E 's/:6443( |$)/:6444\1/' >"$WORK/dead.cfg"
 jq -c --rawfile content "$WORK/dead.cfg" --arg sum "$(sha256sum <"$WORK/dead.cfg" | cut -d' ' -f1)" \
@@ -57,5 +57,5 @@ jq -c --rawfile content "$WORK/dead.cfg" --arg sum "$(sha256sum <"$WORK/dead.cfg
 expect 1 on "$spare" lb-apply apply "${daemons[@]}" --verify-timeout 5s <"$WORK/dead"
 assert_records 'any(.error == "rolled-back")'
 [ "$(sum)" = "$before" ] || fail "not rolled back"
-proved "a configuration without a living backend was rolled back"
+proved "a configuration without a reachable backend was rolled back"
 heal_lab
