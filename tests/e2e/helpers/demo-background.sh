@@ -1,11 +1,12 @@
 #!/bin/bash
-# The demo's jobs can be ended, and clean up, when a script has started it in the background, where SIGINT is ignored.
+# The demo's jobs can be stopped, and clean up, when a script starts the demo in the background, where SIGINT is
+# ignored.
 # Weight: 0.25
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 cd "$WORK"
 
-# Like a chapter: it runs until a signal arrives, and cleans up in a trap.
+# Imitates a demo chapter: runs until a signal arrives, and cleans up in a trap.
 cat >chapter <<'END'
 trap 'sleep 0.5; touch cleaned' EXIT
 trap 'exit 130' INT TERM

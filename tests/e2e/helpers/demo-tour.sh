@@ -1,5 +1,6 @@
 #!/bin/bash
-# The short tour, started in the background as a script would: each part shows its result, and the page has all of them.
+# Runs the short demo tour in the background, as a script would. Each part prints its result, and the HTML page shows
+# all of them.
 # Weight: 2
 # Needs: root, need_lab, need_registry, need git=git
 . "$(dirname "$0")/../lib.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# A bare Debian with nothing but our packages does what Getting started shows; removed, they leave nothing.
-# They also become an image, by our own commands.
+# On a minimal Debian with only Bareplane's packages, the examples of Getting started work, and removal leaves no files.
+# Bareplane's own commands also turn the packages into a signed image.
 # Weight: 1
 # Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree
 . "$(dirname "$0")/../lib.sh"
@@ -9,31 +9,31 @@
 uses oracles registry images
 need_registry || skip "no registry, buildah or skopeo"
 requires dpkg-shlibdeps lintian objdump
-trap 'ended=$?; registry_down "$WORK"; unmount_trees; end_test $ended' EXIT
+trap 'ended=$?; registry_down "$WORK"; unmount_trees; end_test $status' EXIT
 TREE=$(tree host)
 
 mkdir "$WORK/packages" "$TREE/packages"
-# Packing takes longer than all else, and proves nothing.
+# Compression would dominate the run time, and is not under test.
 DPKG_DEB_COMPRESSOR_TYPE=none expect 0 "$ROOT/scripts/deb" "$WORK/packages"
 mount --bind "$WORK/packages" "$TREE/packages"
-proved "packages are made"
+proved "the packages build"
 expect 0 lintian --allow-root --suppress-tags uses-no-compression-for-control-tarball,uses-no-compression-for-data-tarball "$WORK"/packages/bareplane-ha_*
 [ ! -s "$OUT" ] || fail "lintian: $(cat "$OUT")"
-proved "lintian has nothing to say"
+proved "lintian reports no problems"
 
-# All but apt's and dpkg's own notes.
-everything() {
+# Lists every file in the tree except the state, logs and caches of apt and dpkg.
+list_files() {
   find "$TREE" -regextype egrep -regex "$TREE/(packages|var/(log|cache|lib/(apt|dpkg)))" -prune -o \( -type d -printf '%p %m %U:%G\n' -o -printf '%p %y %m %U:%G %s %l\n' \) | LC_ALL=C sort
 }
 apt() { expect 0 in_tree "$TREE" env DEBIAN_FRONTEND=noninteractive apt-get -y --no-install-recommends "$@"; }
-everything >"$WORK/before"
+list_files >"$WORK/before"
 apt install "/$(cd "$TREE" && echo packages/bareplane-ha_*)"
 expect 0 in_tree "$TREE" lb-render --node lb1 <"$ROOT/tests/fixtures/examples/platform.yaml"
 assert_records 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.content | contains("=/usr/bin/ha-vipcheck")))'
-proved "a balancer has what it needs, and finds it"
+proved "bareplane-ha alone runs lb-render, and the rendered unit uses the installed path"
 
 apt install "/$(cd "$TREE" && echo packages/bareplane_*)"
-# The examples of Getting started: each prompt, and what it prints.
+# Extract the examples of Getting started: each command and its expected output.
 awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/docs/getting-started.md" >"$WORK/readme"
 [ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "Getting started has no examples"
 sed -n 's/^\$ //p' "$WORK/readme" | expect 0 in_tree "$TREE" bash -c 'cp -r /usr/share/bareplane/examples /tmp/bareplane && cd /tmp/bareplane &&
@@ -46,18 +46,18 @@ assert_stderr "cluster-up takes a platform document"
 echo '{"record":"page-part","title":"Orders"}{"n":1}' | expect 0 in_tree "$TREE" stream-page Shop
 grep -q '<title>Shop' "$OUT" || fail "stream-page makes no page"
 expect 0 systemd-analyze verify --root="$TREE" --man=no bareplane-logs.service bareplane-bmc.timer
-proved "flows and units find their parts"
+proved "the installed scripts and systemd units find their commands"
 
 apt remove bareplane bareplane-ha
-everything >"$WORK/after"
-diff "$WORK/before" "$WORK/after" >&2 || fail "something is left, or gone"
-proved "removed, the packages leave nothing"
+list_files >"$WORK/after"
+diff "$WORK/before" "$WORK/after" >&2 || fail "files were left behind or lost"
+proved "removing the packages leaves no files"
 
 PATH=$BAREPLANE_BIN:$PATH
 registry_up "$WORK"
 store_up "$WORK"
 access=(--auth-file "$WORK/config.json" --ca-file "$WORK/ca.crt")
-# A Debian to stand on, without what is large and nobody here wants; and the smaller package alone.
+# Build a Debian base image without its large, unneeded files, and add only the smaller package.
 mkdir "$WORK/base" "$WORK/small"
 mv "$WORK"/packages/bareplane-ha_* "$WORK/small"
 tar -C "$DEBIAN" --exclude=./usr/share/{doc,locale,man} --exclude=./usr/bin/{containerd,ctr,etcd}* --exclude=./usr/sbin/runc --exclude=./usr/lib/python3* \
@@ -73,6 +73,6 @@ PACKAGES=$WORK/small BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" --d
   --reports "$WORK/reports" "$REGISTRY/bareplane:1" -- "${access[@]}"
 assert_records 'any(.record == "verdict" and .pass)'
 digest=$(jq -r 'select(.record == "push").digest' "$OUT")
-jq -es 'any(.name == "bareplane-ha")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the list of the image's packages lacks ours"
+jq -es 'any(.name == "bareplane-ha")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the image's SBOM lacks bareplane-ha"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/bareplane@$digest"
-proved "an image of them is listed, scanned, pushed and signed"
+proved "an image with the package gets an SBOM, and is scanned, pushed and signed"

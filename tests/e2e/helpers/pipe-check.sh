@@ -1,5 +1,5 @@
 #!/bin/bash
-# What our own scripts and recipes pipe from command to command fits, and bash agrees on what is a script.
+# pipe-check accepts the pipelines in the repository's scripts and recipes, and agrees with `bash -n` on syntax errors.
 # Weight: 1
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
@@ -10,25 +10,25 @@ cd "$ROOT"
 mapfile -t scripts < <(grep -rlE --exclude='*.y*ml' --exclude='*.groovy' '^#!/bin/(ba)?sh' scripts tests/{demo,labs} tests/e2e/*/*.sh)
 expect 0 pipe-check "${scripts[@]}"
 assert_records 'all(.status != "fail" and .status != "unknown")'
-proved "${#scripts[@]} scripts fit"
+proved "${#scripts[@]} scripts pass pipe-check"
 
-# The recipes, as somebody copies them from the page.
+# Extract the recipes from the man page, as a reader would copy them.
 for name in orders feeds gate balancer; do
   sed -n "/^\.\\\\\" recipe: $name\$/,/^\.fi\$/p" man/bareplane-recipes.7 |
     sed '1,/^\.nf$/d; /^\.fi$/d; s/\\-/-/g; s/\\e/\\/g; s/\\&//g; s/\\(aq/'\''/g' >"$WORK/$name"
   [ -s "$WORK/$name" ] || fail "no recipe $name"
 done
 expect 0 pipe-check "$WORK"/{orders,feeds,gate,balancer}
-proved "the recipes fit"
+proved "the recipes pass pipe-check"
 
-# A script that was cut off anywhere is refused by both, or read by both.
+# bash and pipe-check must both accept, or both reject, each truncated copy of a script.
 script=scripts/cluster-up
 lines=$(wc -l <"$script")
 for ((n = 30; n < lines; n += 7)); do
   head -n "$n" "$script" >"$WORK/part"
-  ours=0 bashs=0
-  bash -n "$WORK/part" 2>/dev/null || bashs=1
-  pipe-check "$WORK/part" >"$OUT" || ours=1
-  [ "$ours" = "$bashs" ] || fail "bash says $bashs of the first $n lines of $script, pipe-check $ours"
+  pipe_check_failed=0 bash_failed=0
+  bash -n "$WORK/part" 2>/dev/null || bash_failed=1
+  pipe-check "$WORK/part" >"$OUT" || pipe_check_failed=1
+  [ "$pipe_check_failed" = "$bash_failed" ] || fail "first $n lines of $script: bash status $bash_failed, pipe-check status $pipe_check_failed"
 done
-proved "bash reads what pipe-check reads"
+proved "bash and pipe-check agree on truncated scripts"
