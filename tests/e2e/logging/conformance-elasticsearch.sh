@@ -1,5 +1,6 @@
 #!/bin/bash
-# With a real Elasticsearch, es-setup keeps the laws of changing commands, and efk-ship stores each event once.
+# Against a real Elasticsearch, es-setup passes the plan/apply/undo conformance checks, and efk-ship stores each event
+# once.
 # Weight: 1
 # Needs: need_elasticsearch
 # Shares: elastic

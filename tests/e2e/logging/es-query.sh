@@ -1,5 +1,6 @@
 #!/bin/bash
-# es-query --expect when its time ends in the middle of a question.
+# es-query --expect reports the right status when its timeout expires during a request. Uses a stand-in that stops
+# responding.
 # Weight: 0.5
 . "$(dirname "$0")/../lib.sh"
 requires python3
@@ -11,8 +12,8 @@ within 20 is_listening "$port"
 
 expect 1 es-query --url "http://127.0.0.1:$port" --index brief --expect 8 --timeout 9s
 assert_stderr "found 7 documents, expected"
-proved "a last question that is cut short leaves the number that was found: status 1"
+proved "if only the last request times out, the previous count is reported with status 1"
 
 expect 3 es-query --url "http://127.0.0.1:$port" --index long --expect 8 --timeout 21s --attempt 1m
 assert_stderr "no answer in time"
-proved "a server that has been silent for long is status 3"
+proved "a server that has not responded for long gives status 3"

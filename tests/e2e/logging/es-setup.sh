@@ -1,5 +1,6 @@
 #!/bin/bash
-# es-setup beside a real Elasticsearch: events of all sorts go in behind its templates, and its own code reads the lifecycles.
+# es-setup against a real Elasticsearch: its templates accept irregular events, and Elasticsearch's own classes parse
+# its lifecycle policies. A proxy stands in for the lifecycle API.
 # Weight: 0.75
 # Needs: need javac=default-jdk-headless, need_elasticsearch
 # Shares: elastic
@@ -43,9 +44,9 @@ assert_records 'length == 5 and all(.status == "pass")'
 for name in web orders; do curl -sS "http://127.0.0.1:$port/_ilm/policy/bareplane-$name" | jq ".[] | {policy}" >"$name.json"; done
 home=$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION
 java -cp "$home/lib/*:$home/modules/x-pack-core/*" "$ROOT/tests/oracles/Lifecycles.java" web.json orders.json >"$OUT" 2>"$ERR" || fail "Elasticsearch cannot read a lifecycle"
-proved "templates and lifecycles come and go, a second apply changes nothing, and Elasticsearch can read them"
+proved "templates and lifecycle policies are created and undone, a second apply changes nothing, and Elasticsearch parses the policies"
 
-# What breaks an index without a template: one name with many types, more names than fields there may be, long words.
+# These events break an index without a template: one field with many types, more fields than the limit, and huge terms.
 python3 - >rows <<'END'
 import json
 for n in range(3000):
@@ -55,24 +56,24 @@ for n in range(3000):
                       "app": {"odd": odd, f"name{n}": n, "ms": n}, "kubernetes": {"labels": labels}}))
 END
 ship() { efk-ship --user ship --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "$ELASTIC" "$@"; }
-found() {
+wait_for_hits() {
   es-query --user admin --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "$ELASTIC" --index "$1" --expect "$2" --timeout 20s "$3"
 }
 expect 0 ship --index logs-web-shop rows
 expect 0 ship --index logs-orders-shop rows
-expect 0 found logs-web-shop 3000 'message:order'
-expect 0 found logs-web-shop 1 'app.name7:7'
-expect 0 found logs-web-shop 3000 'kubernetes.labels.app:b'
-expect 0 found logs-orders-shop 1000 'app.ms:>=2000'
-elastic_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "what programs log makes fields"
+expect 0 wait_for_hits logs-web-shop 3000 'message:order'
+expect 0 wait_for_hits logs-web-shop 1 'app.name7:7'
+expect 0 wait_for_hits logs-web-shop 3000 'kubernetes.labels.app:b'
+expect 0 wait_for_hits logs-orders-shop 1000 'app.ms:>=2000'
+elastic_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "application fields are added to the mapping"
 elastic_do GET /_data_stream >/dev/null 2>&1 || elastic_do GET /logs-web-shop | jq -e 'keys[0] | startswith(".ds-logs-web-shop-")' >/dev/null || fail "it is no data stream"
-proved "3,000 events with other names, types and lengths each are all taken and found"
+proved "3,000 events with varying field names, types and lengths are all indexed and found"
 
 proxy() {
   curl -sSf -u "admin:$PASSWORD" -X "$1" "http://127.0.0.1:$port$2" ${3:+-H 'content-type: application/json' --data "$3"}
 }
-# failing JSON: the checks that fail, each with its target.
-failing() { assert_records "map(select(.status == \"fail\") | \"\\(.check) \\(.target)\") == $1"; }
+# assert_failed_checks JSON: asserts the list of failed checks, each with its target.
+assert_failed_checks() { assert_records "map(select(.status == \"fail\") | \"\\(.check) \\(.target)\") == $1"; }
 expect 0 setup check logs.yaml
 sed 's/keep: 30d/rollover: {age: 1d}/' logs.yaml >for-ever.yaml
 expect 1 setup check for-ever.yaml
@@ -81,13 +82,13 @@ proxy GET /_ilm/policy/bareplane-web >"$OUT"
 assert_records '.[0][].policy.phases | keys == ["hot"]'
 expect 0 setup undo --journal undo
 expect 0 setup check logs.yaml
-proved "without keep the delete phase goes, and undo brings it back"
+proved "removing keep removes the delete phase, and undo restores it"
 
 sed '/orders:/s/replicas: 0/shards: 2/; s/, client: ip//' logs.yaml >later.yaml
 expect 1 setup apply --journal undo later.yaml
-failing '["index-settings logs-orders-shop", "index-settings logs-orders-shop", "index-mapping logs-orders-shop"]'
+assert_failed_checks '["index-settings logs-orders-shop", "index-settings logs-orders-shop", "index-mapping logs-orders-shop"]'
 assert_stderr "1 fixed, 3 need you"
-# The findings' own requests remove them.
+# Each finding's fix is a request that resolves it.
 jq -r 'select(.record == "finding").fix' "$OUT" | sort -u >fixes
 while read -r -u 3 method path body; do proxy "$method" "$path" "$body" >/dev/null; done 3<fixes
 expect 0 setup check later.yaml
@@ -96,7 +97,7 @@ proved "indexes with the old shards, replicas and field types are findings until
 
 proxy PUT /_index_template/vendor '{"index_patterns": ["logs-w*"], "priority": 900, "data_stream": {}}' >/dev/null
 expect 1 setup apply --journal undo logs.yaml
-failing '["priority _index_template/bareplane-web"]'
+assert_failed_checks '["priority _index_template/bareplane-web"]'
 proxy POST /logs-web-shop/_rollover >/dev/null
 proxy DELETE /_index_template/vendor >/dev/null
 expect 1 setup check logs.yaml
@@ -105,23 +106,23 @@ proxy PUT /logs-web-shop/_settings '{"index.lifecycle.name": "bareplane-web"}' >
 proxy PUT /logs-web-shop/_settings '{"index.number_of_replicas": 0}' >/dev/null
 proxy POST /logs-web-shop/_rollover >/dev/null
 expect 0 setup check logs.yaml
-proved "another template that wins is a finding, and so is the index that it left without a policy"
+proved "a template with higher priority is a finding, and so is the index that it left without a policy"
 
 proxy PUT /logs-early >/dev/null
 printf 'version: 1\nstreams:\n  early: {names: [logs-early*]}\n' >early.yaml
 expect 1 setup apply --journal undo early.yaml
-failing '["data-stream logs-early*"]'
+assert_failed_checks '["data-stream logs-early*"]'
 assert_records 'map(select(.check == "left-over") | "\(.status) \(.target)") | sort == ["warn _index_template/bareplane-orders", "warn _index_template/bareplane-web"]'
 expect 0 setup undo --journal undo
 printf 'version: 1\nstreams:\n  web: {names: [logs-blog-*], keep: 1d}\n' >blog.yaml
 expect 1 setup apply --journal undo blog.yaml
-failing '["made _ilm/policy/bareplane-web", "made _index_template/bareplane-web", "index-policy logs-web-shop"]'
+assert_failed_checks '["made _ilm/policy/bareplane-web", "made _index_template/bareplane-web", "index-policy logs-web-shop"]'
 expect 0 setup check logs.yaml
-proved "a plain index is a finding, and another document cannot shorten the life of this one's logs"
+proved "a plain index is a finding, and another document cannot shorten this one's retention"
 
 sed -i 's/keep: 30d/keep: 7d/; s/  orders: .*/  orders:/' logs.yaml
 expect 1 setup check logs.yaml
 assert_records 'map(select(.status == "fail").target) == ["_index_template/bareplane-orders", "_ilm/policy/bareplane-web"]'
 expect 2 setup apply --journal undo logs.yaml
 assert_stderr "in use by a data stream"
-proved "what differs is told, and a template that data streams live by stays"
+proved "drift is reported, and a template that a data stream uses is not deleted"

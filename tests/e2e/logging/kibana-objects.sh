@@ -1,5 +1,6 @@
 #!/bin/bash
-# kibana-objects beside stand-ins of Kibana and OpenSearch Dashboards; what its charts ask is asked of a real Elasticsearch.
+# kibana-objects against stand-ins for Kibana and OpenSearch Dashboards. The queries of the shipped dashboard run on a
+# real Elasticsearch.
 # Weight: 0.75
 # Needs: need_elasticsearch
 # Shares: elastic
@@ -11,11 +12,11 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; kill $(jobs -p) 2>/dev/null || true; elastic_down "$WORK"; end_test $status' EXIT
 export PASSWORD=elastic-secret
-# It takes a while; the stand-ins need nobody.
-(if elastic_shared "$WORK"; then touch ready; else touch away; fi) >elastic.said 2>&1 &
+# Elasticsearch starts slowly and the stand-ins do not need it, so start it in the background.
+(if elastic_shared "$WORK"; then touch ready; else touch away; fi) >elastic-start.log 2>&1 &
 
-# stand_in kibana|osd [FAULT=VALUE…]: $URL is where it is.
-stand_in() {
+# start_stand_in kibana|osd [FAULT=VALUE…]: starts a stand-in server. Sets URL.
+start_stand_in() {
   local port
   port=$(free_port)
   python3 "$ROOT/tests/oracles/kibana.py" "$port" "$@" >>stand-in.log 2>&1 &
@@ -25,10 +26,10 @@ stand_in() {
 objects() {
   local verb=$1
   shift
-  kibana-objects "$verb" --url "$URL" --user "${AS:-admin}" --password env:PASSWORD "$@"
+  kibana-objects "$verb" --url "$URL" --user "${LOGIN_USER:-admin}" --password env:PASSWORD "$@"
 }
-# by_hand TYPE/ID JSON: somebody changes attributes there.
-by_hand() {
+# edit_manually TYPE/ID JSON: changes an object's attributes on the server, as a user would.
+edit_manually() {
   curl -sSf -o answer -u "admin:$PASSWORD" -H 'kbn-xsrf: x' -H 'osd-xsrf: x' -X PUT --data "{\"attributes\": $2}" "$URL/api/saved_objects/$1"
 }
 cat >shop <<'END'
@@ -49,7 +50,7 @@ END
 
 for kind in kibana osd; do
   cp shop shop.yaml
-  stand_in $kind migrating=2
+  start_stand_in $kind migrating=2
   expect 1 objects plan shop.yaml
   assert_records 'map("\(.action) \(.target)") == ["create index-pattern/bareplane.shop.logs", "create search/bareplane.shop.errors",
     "create visualization/bareplane.shop.overview.requests", "create visualization/bareplane.shop.overview.events-by-level",
@@ -68,10 +69,10 @@ for kind in kibana osd; do
   sed 's/title: Errors, query/columns: [log.level], title: Errors, query/' shop.yaml >more.yaml
   expect 1 objects plan more.yaml
   assert_records 'map(.target) == ["search/bareplane.shop.errors"] and (.[0].diff | test("\\+ +\"log.level\""))'
-  proved "$kind: objects come and go, a second apply changes nothing, and a change is shown line by line"
+  proved "$kind: objects are created and undone, a second apply changes nothing, and a change is shown as a diff"
 
-  by_hand visualization/bareplane.shop.overview.traffic '{"title": "Mine"}'
-  by_hand index-pattern/bareplane.shop.logs '{"fieldFormatMap": "{}"}'
+  edit_manually visualization/bareplane.shop.overview.traffic '{"title": "Mine"}'
+  edit_manually index-pattern/bareplane.shop.logs '{"fieldFormatMap": "{}"}'
   expect 1 objects check shop.yaml
   assert_records 'map(select(.status == "fail")) | length == 1 and (.[0].current | test("changed since")) and (.[0].fix | test("--overwrite"))'
   sed -i 's/query: "log.level:error"/query: "log.level:warn"/; s/logs-\*/logs-shop-*/; /Events by level/d' shop.yaml
@@ -92,31 +93,31 @@ for kind in kibana osd; do
   expect 1 objects check shop.yaml
   assert_stderr "no longer has visualization/bareplane.shop.overview.events-by-level"
   expect 0 objects apply --overwrite --prune --journal $kind.undo shop.yaml
-  proved "$kind: what somebody changed by hand stays until it is said, and comes back"
+  proved "$kind: a manual edit is kept unless --overwrite is given, and undo restores it"
 
   expect 0 objects export Shop
   cp "$OUT" $kind.ndjson
-  by_hand dashboard/bareplane.shop.overview '{"title": "Shop"}'
+  edit_manually dashboard/bareplane.shop.overview '{"title": "Shop"}'
   expect 0 objects export Shop
   cmp -s "$OUT" $kind.ndjson || fail "an export changes by itself"
   expect 1 objects export Nothing
   assert_stderr "no dashboard .Nothing."
-  proved "$kind: an export differs only when somebody changed something"
+  proved "$kind: an export is stable while the objects are unchanged"
 done
 
 cp shop shop.yaml
-stand_in kibana taken=bareplane.shop.errors
+start_stand_in kibana taken=bareplane.shop.errors
 expect 1 objects apply --journal taken shop.yaml
 assert_records 'map(select(.record == "finding")) | map("\(.target) \(.current)") == ["search/bareplane.shop.errors conflict"]'
-stand_in kibana
+start_stand_in kibana
 expect 0 objects apply --journal ops --space ops shop.yaml
 expect 0 objects apply --journal first shop.yaml
 expect 0 objects check --space ops shop.yaml
 expect 0 objects export --space ops
 assert_records 'all(.id | endswith("@ops"))'
-# What is refused while another way is open keeps all others from being written.
+# The server rejects one of the objects for an unknown attribute.
 jq -c 'if .type == "search" then .references = [] | .attributes.wrong = 1 else . end' kibana.ndjson >wrong.ndjson
-stand_in kibana
+start_stand_in kibana
 expect 1 objects apply --journal wrong wrong.ndjson
 assert_records 'map(select(.record == "finding").current) | length == 1 and (.[0] | test("unknown: .*attributes.wrong"))'
 echo '{"type": "lens", "id": "l", "attributes": {"title": "L"}}' >lens.ndjson
@@ -125,24 +126,24 @@ expect 1 objects apply --journal lens --space other lens.ndjson
 assert_records 'length == 1 and (.[0].current | test("another space"))'
 expect 1 objects export --space other
 [ ! -s "$OUT" ] || fail "a copy is left"
-proved "what a server refuses is a record each, and spaces have objects of their own"
+proved "each object that the server rejects is a finding, and each space has its own objects"
 
-# From one server to another, again and again, until somebody changes something there.
-stand_in kibana
+# Copy exported objects to another server repeatedly, until a user edits one there.
+start_stand_in kibana
 expect 0 objects apply --journal taken lens.ndjson
 sed 's/"L"/"M"/' lens.ndjson >lens2.ndjson
 expect 0 objects apply --journal taken lens2.ndjson
 assert_records 'map(.action) == ["update"]'
 expect 0 objects check lens2.ndjson
-by_hand lens/l '{"state": {"color": "blue"}}'
+edit_manually lens/l '{"state": {"color": "blue"}}'
 expect 1 objects apply --journal taken lens.ndjson
 assert_records 'map(.current) == ["it was changed since kibana-objects wrote it"]'
 jq -c 'select(.type != "index-pattern")' kibana.ndjson >part.ndjson
 expect 2 objects apply part.ndjson
 assert_stderr "refers to index-pattern/bareplane.shop.logs, which does not exist"
-proved "a file of objects is kept as a document is, and nothing is sent that leads nowhere"
+proved "exported objects are managed like a document, and a dangling reference is refused before anything is sent"
 
-stand_in osd
+start_stand_in osd
 expect 2 objects apply --journal new kibana.ndjson
 assert_stderr "the objects are from version 8.8.0, but the server is 2.19.0"
 jq -c 'del(.coreMigrationVersion)' kibana.ndjson >sly.ndjson
@@ -153,16 +154,16 @@ expect 1 objects apply --journal new lens.ndjson
 assert_records 'map(.current) == ["unsupported_type"]'
 expect 2 kibana-objects check --url "$URL" shop.yaml
 assert_stderr "answered 401"
-AS=reader expect 2 objects apply --journal reader shop.yaml
+LOGIN_USER=reader expect 2 objects apply --journal reader shop.yaml
 assert_stderr "answered 403: .*Unable to bulk_create"
-stand_in kibana migrating=99
+start_stand_in kibana migrating=99
 expect 3 objects check --tries 2 shop.yaml
 assert_stderr "not ready yet"
-proved "a newer format, somebody who may not, and a server that is not ready are told apart"
+proved "a newer format, a missing permission and a server that is not ready give distinct errors"
 
-# The dashboard that is shipped, by events as they come.
+# Run the shipped dashboard's queries on events from the real pipeline.
 within 240 test -e ready -o -e away
-[ -e ready ] || fail "Elasticsearch does not come up: $(tail -3 elastic.said)"
+[ -e ready ] || fail "Elasticsearch does not come up: $(tail -3 elastic-start.log)"
 ELASTIC=https://127.0.0.1:$(cat elastic/port)
 port=$(free_port)
 python3 "$ROOT/tests/oracles/lifecycles.py" "$port" "$ELASTIC" elastic/tls/ca.crt &
@@ -189,7 +190,7 @@ python3 "$ROOT/tests/oracles/panels.py" shipped.ndjson >panels
 while read -r panel; do
   title=$(jq -r .title <<<"$panel")
   for field in $(jq -r '.fields[]' <<<"$panel"); do
-    # host.name comes with syslog, and from machines without pods.
+    # Only syslog events and hosts without pods have host.name.
     [ "$field" = host.name ] || elastic_do GET "/logs-web-shop/_field_caps?fields=$field" | jq -e --arg field "$field" '.fields | has($field)' >/dev/null ||
       fail "$title: there is no field $field"
   done
@@ -199,11 +200,12 @@ done <panels >"$OUT"
 assert_records 'map({(.title): .hits}) | add == {"Events": 1000, "Errors": 250, "Requests": 500, "Requests that failed": 100, "Events by level": 1000,
   "Requests by status": 500, "Pods that log most": 1000, "What fails": 100}'
 assert_records 'all(.buckets == [] or .buckets[0] > 0)'
-# How the objects of a document are found again, in a text as servers keep descriptions.
+# kibana-objects finds a document's objects by a token in their descriptions. Check that search on a text field, which
+# is how the servers map descriptions.
 elastic_do PUT /descriptions '{"mappings": {"properties": {"description": {"type": "text"}}}}' >/dev/null
 jq -c 'select(.attributes.description) | {create: {}}, {description: .attributes.description}' shipped.ndjson >described
 curl -sSf --cacert elastic/tls/ca.crt -u "admin:$PASSWORD" -H 'content-type: application/x-ndjson' --data-binary @described "$ELASTIC/descriptions/_bulk?refresh=true" >answer
 token=$(jq -r 'select(.type == "dashboard").attributes.description | capture("\\(logs (?<token>[0-9a-f]{8}) ").token' shipped.ndjson)
 [ "$(elastic_do POST /descriptions/_count "{\"query\": {\"simple_query_string\": {\"query\": \"$token\", \"fields\": [\"*\"], \"lenient\": true}}}" | jq .count)" = "$(($(wc -l <described) / 2))" ] ||
   fail "objects are not found by $token"
-proved "each panel of the shipped dashboard finds what it should in a real Elasticsearch"
+proved "each panel of the shipped dashboard gets the expected hits from a real Elasticsearch"

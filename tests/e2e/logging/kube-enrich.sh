@@ -1,10 +1,11 @@
 #!/bin/bash
-# kube-enrich beside a real API server: logs of pods get node, labels and deployment; without the server none of them waits.
+# kube-enrich adds the node, labels and deployment from a real API server to pod logs, and does not block when the
+# server is down.
 # Weight: 0.5
 # Needs: root, need_kubernetes, need etcd=etcd-server
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects
-can_namespace || skip "pods' files need a mount of their own"
+can_namespace || skip "the service account files need a mount namespace"
 need_kubernetes || skip "Kubernetes is missing"
 need etcd=etcd-server jq=jq curl=curl openssl=openssl || skip "etcd is missing"
 PATH=$BAREPLANE_BIN:$PATH
@@ -15,23 +16,23 @@ control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come
 api_certificate
 create_node w1 10.77.0.31
 workload Deployment default web 2 '{"app":"web","tier":"front"}'
-pods() { [ "$(api GET /api/v1/namespaces/default/pods | jq '.items | length')" = 2 ]; }
-wait_for 30 pods || fail "the controllers make no pods"
+has_two_pods() { [ "$(api GET /api/v1/namespaces/default/pods | jq '.items | length')" = 2 ]; }
+wait_for 30 has_two_pods || fail "the controllers make no pods"
 mark_pods_running
 
-# logged POD UID: a line, where the kubelet has it.
-logged() {
+# write_log_line POD UID: appends a line to the pod's log, in the kubelet's directory layout.
+write_log_line() {
   mkdir -p "pods/default_$1_$2/c"
   echo '2026-01-31T12:00:00.123456789Z stdout F {"msg":"order","ms":7}' >>"pods/default_$1_$2/c/0.log"
 }
-while read -r name uid; do logged "$name" "$uid"; done < <(api GET /api/v1/namespaces/default/pods | jq -r '.items[].metadata | "\(.name) \(.uid)"')
+while read -r name uid; do write_log_line "$name" "$uid"; done < <(api GET /api/v1/namespaces/default/pods | jq -r '.items[].metadata | "\(.name) \(.uid)"')
 events() { log-tail --until end "$WORK/pods/*/*/*.log" | log-parse; }
 events >some
 echo '{"message":"of no pod"}' >>some
 enrich() { kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state known "$@"; }
-WHOLE='map(select(."kubernetes.deployment.name" == "web" and ."kubernetes.node.name" == "w1" and ."kubernetes.labels".tier == "front" and .app.ms == 7)) | length == 2'
+BOTH_ENRICHED='map(select(."kubernetes.deployment.name" == "web" and ."kubernetes.node.name" == "w1" and ."kubernetes.labels".tier == "front" and .app.ms == 7)) | length == 2'
 expect 0 enrich --node w1 -v some
-assert_records "length == 3 and ($WHOLE)"
+assert_records "length == 3 and ($BOTH_ENRICHED)"
 assert_records '.[2] == {message: "of no pod"}'
 assert_stderr '2 events of known pods, 0 of unknown pods'
 { cat some && head -c 17M /dev/zero | tr '\0' x; } >long
@@ -46,7 +47,7 @@ rm known
 expect 0 enrich --labels app,teir some
 assert_stderr 'no pod has the label teir'
 assert_records '.[0]."kubernetes.labels" == {app: "web"}'
-proved "events say whose they are; names that match nothing are told"
+proved "events get their pod's metadata, and a node or label that matches nothing is reported"
 
 expect 0 enrich --labels tier some
 assert_records '.[0]."kubernetes.labels" == {tier: "front"}'
@@ -54,13 +55,13 @@ proved "a state that was saved with other --labels is refreshed"
 
 KUBECONFIG_FILE=$API_DIR/super-admin.conf POD_UID=$(jq -rs '.[0]."kubernetes.pod.uid"' some) conformance kube-enrich
 
-# As a pod asks, by its service account.
+# Run as in a pod, with a service account.
 role='{"metadata":{"name":"logs"},"rules":[{"apiGroups":[""],"resources":["pods"],"verbs":["list"]}]}'
 api POST /apis/rbac.authorization.k8s.io/v1/clusterroles "$role" >/dev/null
 mkdir account && cp "$API_DIR/pki/ca.crt" account/
 api POST /api/v1/namespaces/default/serviceaccounts/default/token '{"spec":{}}' | jq -r .status.token >account/token
 in_a_pod() {
-  # shellcheck disable=SC2016 # for the shell there
+  # shellcheck disable=SC2016 # expanded by the inner shell
   KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=$API_PORT unshare --mount "$BASH" -c '
     mount -t tmpfs none /run && mkdir -p /run/secrets/kubernetes.io && cp -r account /run/secrets/kubernetes.io/serviceaccount && exec kube-enrich some'
 }
@@ -69,17 +70,17 @@ assert_stderr 'forbidden'
 assert_records 'length == 3'
 api POST /apis/rbac.authorization.k8s.io/v1/clusterrolebindings '{"metadata":{"name":"logs"},"roleRef":{"apiGroup":"rbac.authorization.k8s.io","kind":"ClusterRole","name":"logs"},
   "subjects":[{"kind":"ServiceAccount","name":"default","namespace":"default"}]}' >/dev/null
-allowed() { in_a_pod >"$OUT" 2>"$ERR" && assert_records "$WHOLE"; }
-within 20 allowed
-proved "a pod is let in by its service account, once that may list pods"
+enriches_in_pod() { in_a_pod >"$OUT" 2>"$ERR" && assert_records "$BOTH_ENRICHED"; }
+within 20 enriches_in_pod
+proved "in a pod, the service account works once it may list pods"
 
 rm known
 expect 0 enrich some
 control_plane_kill "$API_DIR" kube-apiserver
-logged new 00000000-0000-4000-8000-000000000000
+write_log_line new 00000000-0000-4000-8000-000000000000
 events >"$WORK/later"
 jq '.asked = 0' known >older && mv older known
 expect 0 enrich --wait 1s later
-assert_records "length == 3 and ($WHOLE)"
+assert_records "length == 3 and ($BOTH_ENRICHED)"
 assert_stderr 'asking https://'
-proved "without the server what was known is added, and nothing is lost"
+proved "without the server, cached metadata is added and no event is lost"

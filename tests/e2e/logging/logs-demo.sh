@@ -1,5 +1,5 @@
 #!/bin/bash
-# The demo of logging: a log that rotates, by the script a service runs, while each command is killed.
+# The logging demo: scripts/logs-up ships a rotating log to a real Elasticsearch while each command is killed.
 # Weight: 1
 # Needs: need_elasticsearch
 . "$(dirname "$0")/../lib.sh"
