@@ -1,5 +1,5 @@
 #!/bin/bash
-# ipmi-metrics delivers each log entry of a real simulator once, also after a failed output.
+# ipmi-metrics delivers each event log entry of OpenIPMI's simulator once, even after its output failed.
 # Weight: 0.5
 # Needs: need ipmitool=ipmitool ipmi_sim=openipmi
 . "$(dirname "$0")/../lib.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# zbx-sync keeps the laws of changing commands with the real API of Zabbix 6.0 and 7.0, and handles what
-# it cannot change or restore.
+# zbx-sync passes the plan/apply/undo conformance checks against the real API of Zabbix 6.0 and 7.0, and reports
+# settings that it cannot change or restore.
 # Weight: 1
 # Needs: need_zabbix
 # shellcheck disable=SC2016 # Zabbix's macros
@@ -12,7 +12,7 @@ export ZABBIX_6=$WORK/6.0 ZABBIX_7=$WORK/7.0 PASSWORD=$ZABBIX_PASSWORD
 trap 'status=$?; zabbix_down "$ZABBIX_6"; zabbix_down "$ZABBIX_7"; end_test $status' EXIT
 cd "$WORK" && chmod a+x .
 
-# The API needs no server.
+# The API needs only the database and the web frontend, not the Zabbix server.
 for version in 6.0 7.0; do
   mkdir "$version" && zabbix_port >"$version/port"
   { zabbix_database "$WORK/$version" "$version" && zabbix_ui "$WORK/$version" "$version"; } || fail "Zabbix $version does not come up"
@@ -21,12 +21,12 @@ done
 api() { zabbix_do "$zabbix" "$@"; }
 sync() { zbx-sync "$1" --url "$(cat "$zabbix/url")" --user Admin --password env:PASSWORD "${@:2}"; }
 apply() { sync apply --journal journal --reach snmp "$@"; }
-# hosts NAME…
+# hosts NAME…: prints a host record for each name.
 hosts() {
   jq -nc '$ARGS.positional[] | {cluster: "lab", name: ., roles: [], ip: "10.1.0.1", labels: (if . == "db1" then {rack: "r3"} else {} end),
     kubernetes: "1.35.0", ssh: {port: 22}}' --args "$@"
 }
-# edit HOST FIELDS
+# edit HOST FIELDS: updates a host through the API, as a user would.
 edit() { api host.update "$(api host.get "{\"filter\": {\"host\": \"$1\"}}" | jq -c ".[0] | {hostid} + $2")" >/dev/null; }
 secret() { zabbix_sql "$zabbix" "SELECT value FROM hostmacro WHERE macro = '{\$BMC}'"; }
 

@@ -1,5 +1,6 @@
 #!/bin/bash
-# What commands answer, in a real Zabbix: certificates, a balancer and etcd; alarms that come and go.
+# monitor-check sends the results of commands (certificates, a balancer, etcd) to a real Zabbix, which raises and
+# resolves alarms.
 # Weight: 0.5
 # Needs: need_zabbix
 . "$(dirname "$0")/../lib.sh"
@@ -17,21 +18,21 @@ zabbix_do "$WORK/zabbix" host.create "{\"host\": \"shop\", \"groups\": [{\"group
 check() { "$ROOT/scripts/monitor-check" --server "127.0.0.1:$(cat zabbix/port)" --host shop --state state "$@"; }
 # certificate DAYS
 certificate() { openssl req -x509 -newkey rsa:2048 -nodes -days "$1" -subj /CN=shop -keyout pki/tls.key -out pki/tls.crt 2>/dev/null; }
-# alarms: of what severity, by whom, and what they say.
+# Prints each open problem: severity, name and operational data.
 alarms() {
   zabbix_do "$WORK/zabbix" problem.get '{"output": ["name", "severity", "opdata"]}' |
     jq -r 'sort_by(.name)[] | "\(.severity) \(.name): \(.opdata)"'
 }
-alarmed() {
+alarms_match() {
   alarms >"$OUT"
   [[ $(cat "$OUT") =~ ^$1$ ]]
 }
 
-# again PATTERN ARGUMENT…: one more run, as cron starts them; what is alarmed then. (An alarm is made with
-# the first answer of its check, and may miss that one.)
-again() {
+# rerun_and_match PATTERN ARGUMENT…: runs the check again, as cron would, and matches the alarms against PATTERN. The
+# trigger is created with a check's first result, and may miss that result.
+rerun_and_match() {
   check "${@:2}" >/dev/null 2>&1 || true
-  alarmed "$1"
+  alarms_match "$1"
 }
 
 mkdir pki && certificate 400
@@ -39,25 +40,25 @@ expect 0 check -- cert-expiry scan pki
 assert_records '.[0].record == "certificate"'
 expect 3 check --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
 assert_stderr 'lb-stats: asking none.sock: no such file'
-within 30 again '4 balancer finds something critical: lb-stats: asking none.sock: no such file.*' \
+within 30 rerun_and_match '4 balancer finds something critical: lb-stats: asking none.sock: no such file.*' \
   --name balancer -- lb-stats --socket none.sock --assert 'up(apiservers) >= 2'
-proved "a command that learns nothing raises an alarm with its message, one that is content raises none"
+proved "a command that cannot get a result raises an alarm with its message, and a passing one raises none"
 
 certificate 5
 expect 1 check -- cert-expiry scan pki
 expect 3 check -- etcd-check check --endpoints http://127.0.0.1:1
-within 30 again $'4 balancer.*\n. cert-expiry finds something.*: expiry of pki/tls.crt: .*\n4 etcd-check finds something critical: .*' \
+within 30 rerun_and_match $'4 balancer.*\n. cert-expiry finds something.*: expiry of pki/tls.crt: .*\n4 etcd-check finds something critical: .*' \
   -- etcd-check check --endpoints http://127.0.0.1:1
 certificate 400
 expect 0 check -- cert-expiry scan pki
 expect 0 check --name balancer -- true
-within 30 alarmed $'4 etcd-check[^\n]*'
-# The worst is told first, and what it should be.
+within 30 alarms_match $'4 etcd-check[^\n]*'
+# The alarm shows the worst finding first, with the expected value.
 cluster=(cluster-verify run --objects "$ROOT/tests/fixtures/examples/cluster.json" --checks addresses "$ROOT/tests/fixtures/examples/platform.yaml")
-within 30 again $'. cluster-verify finds something.*: node-address of w1: 10.77.0.131 .wanted: 10.77.0.31.\n4 etcd-check[^\n]*' -- "${cluster[@]}"
+within 30 rerun_and_match $'. cluster-verify finds something.*: node-address of w1: 10.77.0.131 .wanted: 10.77.0.31.\n4 etcd-check[^\n]*' -- "${cluster[@]}"
 items() { zabbix_do "$WORK/zabbix" item.get '{"host": "shop", "output": ["name", "lastvalue"], "sortfield": "name"}' | jq -r 'map("\(.name): \(.lastvalue[:9])") | join(", ")'; }
 [ "$(items)" = "Check balancer: ok, Check cert-expiry: ok, Check cluster-verify: critical:, Check etcd-check: critical:" ] || fail "Zabbix has: $(items)"
-proved "alarms end with what raised them; all checks are on one page"
+proved "alarms resolve with their cause, and all checks are items of one host"
 
 expect 3 check --server 127.0.0.1:1 --name late -- true
 expect 0 check --name late -- true
@@ -66,8 +67,8 @@ proved "a new check whose first run reached no server waits for its discovery in
 expect 2 check
 assert_stderr "the command is missing"
 expect 2 check --name 'a/b' -- true
-# Of a check that is new Zabbix learns in a minute.
+# Zabbix takes a minute to discover a new check. Mark this one as discovered to skip the wait.
 mkdir -p state/checks/nobody && touch state/checks/nobody/true
 expect 1 check --host nobody -- true
 assert_stderr 'nobody'
-proved "a host that Zabbix does not know is told"
+proved "a host that Zabbix does not know is reported"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# The dashboard for Grafana: a real Prometheus has an answer to each of its questions, from what three commands write.
+# A real Prometheus returns data for each query of the Grafana dashboard, from the output of redfish-metrics and
+# snmp-metrics.
 # Weight: 0.5
 # Needs: need prometheus=prometheus, need ipmitool=ipmitool ipmi_sim=openipmi, need_net_snmp
 . "$(dirname "$0")/../lib.sh"
@@ -27,30 +28,30 @@ done)
 END
 within 20 snmpget -v2c -c public -r0 "$agent" 1.3.6.1.2.1.1.3.0
 within 20 is_listening "$bmc"
-# An answer that lacks something shows in a panel too.
+# An incomplete scrape also shows up in a panel.
 redfish-metrics --user root --password env:BMC --target "web1=http://127.0.0.1:$bmc" --out www/redfish.prom
 snmp-metrics --target "web2=$agent" --out www/snmp.prom
-# An older one, with fans and voltages.
+# An older BMC, with fans and voltages.
 cp -r "$ROOT/tests/fixtures/examples/bmc" web3
 chassis=web3/redfish/v1/Chassis/1
 jq '.Power = {"@odata.id": "/redfish/v1/Chassis/1/Power"}' $chassis/index.json >with && mv with $chassis/index.json
 mkdir $chassis/Power
 echo '{"Voltages": [{"MemberId": "0", "Name": "12V", "ReadingVolts": 12.1, "Status": {"State": "Enabled"}}]}' >$chassis/Power/index.json
 redfish-metrics --replay web3 --out www/old.prom
-jq -r '.panels[].targets[].expr' "$ROOT/scripts/monitor-grafana.json" >asked
-grep -oh 'bareplane_[a-z_]*' asked | sort -u >names
-while read -r name; do grep -qh "^${name}{" www/*.prom || fail "no command tells $name"; done <names
-proved "$(wc -l <names) names of the dashboard are what commands write"
+jq -r '.panels[].targets[].expr' "$ROOT/scripts/monitor-grafana.json" >queries
+grep -oh 'bareplane_[a-z_]*' queries | sort -u >names
+while read -r name; do grep -qh "^${name}{" www/*.prom || fail "no command writes $name"; done <names
+proved "the commands write all $(wc -l <names) metrics that the dashboard uses"
 
 background prometheus prometheus --config.file=prometheus.yaml --storage.tsdb.path=tsdb --web.listen-address="127.0.0.1:$port"
-# ask QUESTION: as Grafana does, which fills in its variables.
-ask() { curl -sS "http://127.0.0.1:$port/api/v1/query" --data-urlencode "query=$(sed 's/$target/.*/g; s/$__rate_interval/1m/g' <<<"$1")"; }
-answered() { ask "$1" | jq -e '.status == "success" and (.data.result | length > 0)'; }
-while read -r question; do
-  case $question in
-    # What lists troubles has to be understood; there may be none.
-    *' > 0' | *' == 0') within 20 answered "${question% [>=]* 0}" && ask "$question" | jq -e '.status == "success"' >/dev/null ;;
-    *) within 20 answered "$question" ;;
-  esac || fail "Prometheus has no answer: $question"
-done <asked
-proved "Prometheus answers $(wc -l <asked) panels"
+# query PROMQL: runs the query with Grafana's variables filled in.
+query() { curl -sS "http://127.0.0.1:$port/api/v1/query" --data-urlencode "query=$(sed 's/$target/.*/g; s/$__rate_interval/1m/g' <<<"$1")"; }
+has_results() { query "$1" | jq -e '.status == "success" and (.data.result | length > 0)'; }
+while read -r promql; do
+  case $promql in
+    # A query that lists problems must be valid, but may return nothing.
+    *' > 0' | *' == 0') within 20 has_results "${promql% [>=]* 0}" && query "$promql" | jq -e '.status == "success"' >/dev/null ;;
+    *) within 20 has_results "$promql" ;;
+  esac || fail "Prometheus has no answer: $promql"
+done <queries
+proved "Prometheus answers $(wc -l <queries) panels"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# snmp-metrics beside net-snmp's agent and machines that others recorded: every value of a walk as snmpbulkwalk
-# has it, what profiles make of them, users by every algorithm, and why somebody is not let in.
+# snmp-metrics against net-snmp's agent and snmpsim's recordings of real devices. Covers walks (compared with
+# snmpbulkwalk), profiles, every SNMPv3 algorithm, and authentication errors.
 # Weight: 0.5
 # Needs: need_net_snmp, need_snmpsim
 # Suite: smoke
@@ -12,9 +12,9 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; { kill $(jobs -p); wait; } 2>/dev/null || true; end_test $status' EXIT
 export MIBS='' SNMP_PERSISTENT_DIR=$WORK/agent AUTH=authpass123 PRIVACY=privpass123 WRONG=authpass124
-neighbour() { python3 "$ROOT/tests/oracles/snmp.py" "$@"; }
-listens_to() { grep -q ":$(printf %04X "$1") " /proc/net/udp; }
-# background NAME COMMAND…: its words are in NAME.log.
+snmp_oracle() { python3 "$ROOT/tests/oracles/snmp.py" "$@"; }
+is_udp_listening() { grep -q ":$(printf %04X "$1") " /proc/net/udp; }
+# background NAME COMMAND…: starts the command with its output in NAME.log.
 background() { "${@:2}" >"$1.log" 2>&1 </dev/null & }
 
 agent=127.0.0.1:$(free_port)
@@ -39,18 +39,18 @@ END
 background snmpd snmpd -f -Lo -C -c snmpd.conf
 within 20 snmpget -v2c -c public -r0 "$agent" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
 
-ours() { snmp-metrics --target "$agent" "$@"; }
-uptime() { ours --walk 1.3.6.1.2.1.1.3.0 "$@"; }
-expect 0 ours
+scrape() { snmp-metrics --target "$agent" "$@"; }
+get_uptime() { scrape --walk 1.3.6.1.2.1.1.3.0 "$@"; }
+expect 0 scrape
 assert_records 'map(select(.name == "link_up" and .labels.id == "interfaces/port/lo" and .value == 1)) | length == 1'
 assert_records '.[-1] | .record == "scrape" and .complete'
 received=$(snmpget -v2c -c public -Oqv "$agent" 1.3.6.1.2.1.31.1.1.1.6.1)
-expect 0 ours --profile interfaces
+expect 0 scrape --profile interfaces
 assert_records "map(select(.name == \"interface_received_bytes\" and .labels.name == \"lo\"))[0].value >= $received"
-proved "a host tells what it has, and all of it"
+proved "a host's metrics are detected and scraped completely"
 
 while read -r -u 3 user auth privacy; do
-  expect 0 uptime --user "$user" --auth "$auth" --password env:AUTH --privacy "$privacy" --privacy-password env:PRIVACY
+  expect 0 get_uptime --user "$user" --auth "$auth" --password env:AUTH --privacy "$privacy" --privacy-password env:PRIVACY
   assert_records '.[0].type == "ticks" and .[0].value > 0'
 done 3<<'END'
 one md5 des
@@ -61,40 +61,40 @@ five sha384 aes128
 six sha512 aes256
 seven sha1 aes256
 END
-expect 0 uptime --user signs --password env:AUTH
-proved "users are let in by every algorithm"
+expect 0 get_uptime --user signs --password env:AUTH
+proved "SNMPv3 users authenticate with every algorithm"
 
-expect 2 uptime --user two --password env:WRONG --privacy-password env:PRIVACY
+expect 2 get_uptime --user two --password env:WRONG --privacy-password env:PRIVACY
 assert_records '.[-1].error == "auth"'
 assert_stderr "wrong password of two"
-expect 2 uptime --user two --password env:AUTH --privacy-password env:WRONG --attempt 300ms
+expect 2 get_uptime --user two --password env:AUTH --privacy-password env:WRONG --attempt 300ms
 assert_records '.[-1].error == "auth"'
 assert_stderr "check --privacy-password"
-expect 2 uptime --user nobody --password env:AUTH
+expect 2 get_uptime --user nobody --password env:AUTH
 assert_stderr "it has no user nobody"
-expect 2 uptime --user two --password env:AUTH
+expect 2 get_uptime --user two --password env:AUTH
 assert_records '.[-1].error == "forbidden"'
-expect 3 uptime --community env:WRONG --attempt 300ms
+expect 3 get_uptime --community env:WRONG --attempt 300ms
 assert_records '.[-1].error == "timeout"'
 assert_stderr "the community"
 expect 3 snmp-metrics --target "127.0.0.1:$(free_port)"
 assert_records '.[-1].error == "refused"'
-! grep -rE 'authpass|privpass' "$OUT" "$ERR" || fail "a secret is told"
-proved "who is not let in hears why"
+! grep -rE 'authpass|privpass' "$OUT" "$ERR" || fail "a secret was printed"
+proved "each authentication failure is reported with its cause"
 
-# Some recorded values change by themselves.
+# Drop the recorded values that snmpsim varies over time.
 mkdir data cache
 grep -v ':numeric|' "$SNMP_RECORDINGS/UPS/apc-8932.snmprec" >data/pdu.snmprec
 for machine in eaton-93e-80 eastpower-istars-swv053; do
   bzcat "$SNMP_RECORDINGS/UPS/$machine.snmprec.bz2" | grep -v ':numeric|' >"data/$machine.snmprec"
 done
-# A card that answers -1 for the minutes it does not know.
+# A UPS management card that returns -1 when the remaining minutes are unknown.
 sed 's/^\(1\.3\.6\.1\.2\.1\.33\.1\.2\.3\.0|2|\).*/\1-1/' data/eaton-93e-80.snmprec >data/card.snmprec
-# Servers, with what is odd about those that people have: drives without a thermometer, limits of -99, voltages in
-# thousandths, supplies whose state is a set of flags, and sensors of an empty socket.
+# Servers with the quirks of real ones: drives without a temperature sensor, limits of -99, millivolts, power supplies
+# whose state is a bit mask, and sensors of an empty socket.
 {
   while read -r oid value; do
-    # shellcheck disable=SC2015 # a number is one, or is not
+    # shellcheck disable=SC2015 # the first echo cannot fail
     [[ $value =~ ^-?[0-9]+$ ]] && echo "1.3.6.1.4.1.$oid|2|$value" || echo "1.3.6.1.4.1.$oid|4|$value"
   done <<'END'
 232.3.2.5.1.1.37.0.2 2
@@ -124,7 +124,7 @@ sed 's/^\(1\.3\.6\.1\.2\.1\.33\.1\.2\.3\.0|2|\).*/\1-1/' data/eaton-93e-80.snmpr
 674.10892.5.4.700.20.1.8.1.1 System Board Inlet Temp
 674.10892.5.4.700.20.1.10.1.1 470
 END
-  # A reading and its limits, as the BMC of Supermicro writes them.
+  # A reading and its limits, in the format of Supermicro's BMC.
   while read -r row reading low lower high higher name; do
     printf "1.3.6.1.4.1.21317.1.3.1.%s.$row|4|%s\n" 2 "$reading" 5 "$low" 6 "$lower" 8 "$high" 9 "$higher" 13 "$name"
   done <<'END'
@@ -141,11 +141,11 @@ recorded=127.0.0.1:$(free_port)
 background snmpsim "$SNMPSIM" --data-dir=data --cache-dir=cache \
   --agent-udpv4-endpoint="$recorded"
 within 60 snmpget -v2c -c pdu -r0 "$recorded" 1.3.6.1.2.1.1.3.0 >/dev/null 2>&1
-while read -r -u 3 machine below; do
-  MACHINE=$machine expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --walk "$below" --timeout 10m
+while read -r -u 3 machine subtree; do
+  MACHINE=$machine expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --walk "$subtree" --timeout 10m
   cp "$OUT" ours
-  snmpbulkwalk -t 10 -v2c -c "$machine" -On -Ot -Oe -Ox "$recorded" "$below" >theirs
-  neighbour same ours theirs || fail "$machine tells snmpbulkwalk something else"
+  snmpbulkwalk -t 10 -v2c -c "$machine" -On -Ot -Oe -Ox "$recorded" "$subtree" >theirs
+  snmp_oracle same ours theirs || fail "$machine: the walk differs from snmpbulkwalk"
 done 3<<'END'
 pdu 1.3.6.1.4.1.318.1.1.26
 eaton-93e-80 1.3.6.1
@@ -162,59 +162,59 @@ assert_records 'map(select(.labels.id == "ups/battery") | {(.name): .value}) | a
 MACHINE=card expect 0 snmp-metrics --target "$recorded" --community env:MACHINE --profile ups
 assert_records 'map(select(.name == "battery_runtime_seconds")) | length == 1 and .[0].value == null'
 MACHINE=servers expect 0 snmp-metrics --target "$recorded" --community env:MACHINE
-value() { assert_records "map(select(.name == \"$1\" and .labels.id == \"$2\"))[0] | $3"; }
-value part_health hpe/system '.value == 1 and .health == "warning"'
-value fan_speed_rpm hpe/fan/0.1 '.value == null and .state == "absent"'
-value temperature_celsius hpe/temperature/0.15 '.value == 36 and .limits == null and .labels.context == "backplane"'
-value power_watts hpe/power_meter/1 '.value == 314 and .labels.name == "power meter 1"'
-value drive_failure_predicted hpe/drive/0.2 '.value == 1 and .labels.name == "Port 1I Box 1 Bay 2"'
-value temperature_celsius hpe/drive/0.2 '.value == null'
-value temperature_celsius dell/temperature/1.1 '.value == 25 and .limits.upper_critical == 47 and .labels.name == "System Board Inlet Temp"'
-value part_health dell/power_supply/1.1 '.value == 0 and .labels.name == "PS1 Status"'
-value voltage_volts dell/power_input/1.31 '.value == 236'
-value temperature_celsius supermicro/temperature/1 '.value == 38 and .limits.upper_critical == 90'
-value temperature_celsius supermicro/temperature/2 '.value == null and .state == "absent"'
-value fan_speed_rpm supermicro/fan/21 '.value == 0 and .limits.lower_critical == 300'
-value fan_speed_rpm supermicro/fan/22 '.state == "absent"'
+assert_metric() { assert_records "map(select(.name == \"$1\" and .labels.id == \"$2\"))[0] | $3"; }
+assert_metric part_health hpe/system '.value == 1 and .health == "warning"'
+assert_metric fan_speed_rpm hpe/fan/0.1 '.value == null and .state == "absent"'
+assert_metric temperature_celsius hpe/temperature/0.15 '.value == 36 and .limits == null and .labels.context == "backplane"'
+assert_metric power_watts hpe/power_meter/1 '.value == 314 and .labels.name == "power meter 1"'
+assert_metric drive_failure_predicted hpe/drive/0.2 '.value == 1 and .labels.name == "Port 1I Box 1 Bay 2"'
+assert_metric temperature_celsius hpe/drive/0.2 '.value == null'
+assert_metric temperature_celsius dell/temperature/1.1 '.value == 25 and .limits.upper_critical == 47 and .labels.name == "System Board Inlet Temp"'
+assert_metric part_health dell/power_supply/1.1 '.value == 0 and .labels.name == "PS1 Status"'
+assert_metric voltage_volts dell/power_input/1.31 '.value == 236'
+assert_metric temperature_celsius supermicro/temperature/1 '.value == 38 and .limits.upper_critical == 90'
+assert_metric temperature_celsius supermicro/temperature/2 '.value == null and .state == "absent"'
+assert_metric fan_speed_rpm supermicro/fan/21 '.value == 0 and .limits.lower_critical == 300'
+assert_metric fan_speed_rpm supermicro/fan/22 '.state == "absent"'
 assert_records 'map(select(.name == "voltage_volts" and (.labels.id | startswith("supermicro"))) | [.labels.name, .value]) == [["Vcpu2", null], ["1.05V PCH", 1.059]]'
-expect 1 ours --profile ups
+expect 1 scrape --profile ups
 assert_records '.[-1].missed | length > 0 and all(.error == "absent")'
 expect 1 snmp-metrics --target "$agent" --target "127.0.0.1:$(free_port)"
 assert_records 'map(select(.record == "scrape") | .complete) | sort == [false, true]'
-proved "profiles say what the values mean, and what is missing"
+proved "profiles turn values into named metrics, and report missing ones"
 
 narrow=$(free_port) circle=$(free_port)
-background relay neighbour relay "$narrow" "${recorded#*:}" 300
-background circle neighbour circle "$circle"
-within 20 listens_to "$narrow"
-within 20 listens_to "$circle"
+background relay snmp_oracle relay "$narrow" "${recorded#*:}" 300
+background circle snmp_oracle circle "$circle"
+within 20 is_udp_listening "$narrow"
+within 20 is_udp_listening "$circle"
 MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --walk 1.3.6.1.2.1.33 --attempt 500ms
 cp "$OUT" ours
 snmpbulkwalk -v2c -c eaton-93e-80 -On -Ot -Oe -Ox "$recorded" 1.3.6.1.2.1.33 >theirs
-neighbour same ours theirs || fail "large answers get lost, and values with them"
+snmp_oracle same ours theirs || fail "values were lost with the large responses"
 MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$narrow" --community env:MACHINE --profile ups --attempt 500ms
 expect 2 snmp-metrics --target "127.0.0.1:$circle" --walk 1.3.6.1
 assert_records '.[-1].error == "loop"'
-proved "a walk asks for less where large answers get lost, and ends where it goes in circles; answers may come from another address"
+proved "a walk requests fewer values when large responses are lost, and stops at an OID loop; responses may come from another address"
 
 simple=$(free_port)
-background old neighbour old "$simple" "${recorded#*:}"
-within 20 listens_to "$simple"
-for way in '' --v1; do
-  # shellcheck disable=SC2086 # a word, or none
-  MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$simple" --community env:MACHINE $way --walk 1.3.6.1.2.1.33 --attempt 500ms
-  neighbour same "$OUT" theirs || fail "old machines tell something else"
+background old snmp_oracle old "$simple" "${recorded#*:}"
+within 20 is_udp_listening "$simple"
+for version_flag in '' --v1; do
+  # shellcheck disable=SC2086 # one option or none
+  MACHINE=eaton-93e-80 expect 0 snmp-metrics --target "127.0.0.1:$simple" --community env:MACHINE $version_flag --walk 1.3.6.1.2.1.33 --attempt 500ms
+  snmp_oracle same "$OUT" theirs || fail "the walk of an old agent differs"
 done
-proved "machines that know no question for many values, or only SNMP v1, tell the same"
+proved "agents without GetBulk, or with only SNMPv1, give the same values"
 
 WRONG=wrong snmp-metrics --target "$agent" --community env:WRONG --tries 100 --timeout 1h >"$OUT" 2>"$ERR" &
-patient=$!
-# Two sockets are for signals.
-has_sockets() { [ "$(readlink "/proc/$patient"/fd/* | grep -c socket)" -ge 3 ]; }
+scraper_pid=$!
+# Signal handling uses two sockets, so the third is the SNMP socket.
+has_sockets() { [ "$(readlink "/proc/$scraper_pid"/fd/* | grep -c socket)" -ge 3 ]; }
 within 10 has_sockets
-kill -TERM "$patient"
+kill -TERM "$scraper_pid"
 status=0
-wait "$patient" || status=$?
+wait "$scraper_pid" || status=$?
 [ "$status" = 3 ] || fail "status $status after SIGTERM"
 assert_records '.[-1].error == "interrupted"'
-proved "a signal ends it, and the record says so"
+proved "SIGTERM stops the scrape, and the record reports the interruption"
