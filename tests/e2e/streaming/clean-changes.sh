@@ -1,6 +1,6 @@
 #!/bin/bash
-# Captured changes of PostgreSQL pass cleaning rules and Kafka without a secret in clear or a lost delete; steps
-# that need plain rows refuse them.
+# Change records from a real PostgreSQL pass through record-clean and a real Kafka without leaking a secret or losing a
+# delete. Steps that need plain rows refuse them.
 # Weight: 1
 # Needs: need_postgres, need_kafka, need_redis
 # Shares: kafka
@@ -21,7 +21,7 @@ echo 'the key of this test' >key
 sql "CREATE TABLE patients(insurance text PRIMARY KEY, phone text, ward text, notes text, seen timestamptz DEFAULT now());
   ALTER TABLE patients ALTER notes SET STORAGE EXTERNAL; CREATE PUBLICATION patients FOR TABLE patients;
   INSERT INTO patients VALUES ('secret-a', 'secret-11', 'east', repeat('n', 9000)), ('secret-b', 'secret-22', 'west', 'short')"
-# document PHONE: the name under which the rules mask that column.
+# document PHONE_COLUMN: writes the pipeline, with a mask rule for this column name.
 document() {
   cat >pipeline.yaml <<END
 version: 1
@@ -52,7 +52,7 @@ assert_stderr "mask: the rows have no field mobile"
 [ -z "$(read_topic patients)" ] || fail "rows were written although a mask matched nothing"
 document phone
 expect 0 capture
-proved "a mask of a column that is not there stops the run, and its rows come again"
+proved "a mask on a missing column stops the run, and the next run delivers the same rows"
 
 sql "UPDATE patients SET phone = 'secret-33' WHERE ward = 'east'"
 sql "UPDATE patients SET ward = 'private' WHERE ward = 'west'"
@@ -85,22 +85,22 @@ proved "the key of a message is cleaned with its row, and rejected changes have 
 
 jq -c .value cleaned >changes
 sql "CREATE TABLE copy(patient text, phone text, ward text, history text, seen timestamptz)"
-refuses() {
+assert_refused() {
   expect 2 "$@"
   assert_stderr "change record"
 }
 windows=(stream-agg --window tumbling:1h --watermark 1h --agg n=count --reject rejected)
-refuses "${windows[@]}" --time seen changes
-refuses "${windows[@]}" --time ts --key ward --envelope cleaned
-refuses "${windows[@]}" --time after.seen --key ward changes
-refuses stream-agg --window tumbling:1h --watermark 1h --agg n=count --time after.seen --key ward --brokers "$KAFKA" \
+assert_refused "${windows[@]}" --time seen changes
+assert_refused "${windows[@]}" --time ts --key ward --envelope cleaned
+assert_refused "${windows[@]}" --time after.seen --key ward changes
+assert_refused stream-agg --window tumbling:1h --watermark 1h --agg n=count --time after.seen --key ward --brokers "$KAFKA" \
   --from topic:patients --to topic:raw --group wards --until end
-refuses lake-sink --url file:lake --partition ward --reject rejected --in changes
-refuses warehouse-load apply --url "$url" --table copy --reject rejected --in changes
-refuses nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --reject rejected --in cleaned
-refuses spark-render --pipeline pipeline.yaml --step wards
+assert_refused lake-sink --url file:lake --partition ward --reject rejected --in changes
+assert_refused warehouse-load apply --url "$url" --table copy --reject rejected --in changes
+assert_refused nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --reject rejected --in cleaned
+assert_refused spark-render --pipeline pipeline.yaml --step wards
 expect 0 "${windows[@]}" --time after.seen --key op changes
 assert_records '[.[].n] | add == 5'
 expect 0 lake-sink --url file:lake --partition op --in changes
 assert_records '[.[].rows] | add == 8'
-proved "steps that look for columns refuse change records; those that name the envelope take them"
+proved "steps that expect plain columns refuse change records; steps that name the envelope's fields accept them"

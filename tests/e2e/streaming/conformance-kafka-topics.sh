@@ -1,5 +1,5 @@
 #!/bin/bash
-# kafka-topics keeps the laws of changing commands with real brokers.
+# kafka-topics passes the plan/apply/undo conformance checks against real Kafka brokers.
 # Weight: 1
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# kafka-relay, lake-sink and nosql-put keep the law of scheduled commands, with a real Kafka and Redis.
+# kafka-relay, lake-sink and nosql-put deliver each item once across scheduled runs, against a real Kafka and Redis.
 # Weight: 1
 # Needs: need_kafka, need_redis, need_duckdb
 # Shares: kafka

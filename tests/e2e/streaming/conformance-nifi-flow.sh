@@ -1,5 +1,5 @@
 #!/bin/bash
-# nifi-flow keeps the laws of changing commands with a real NiFi.
+# nifi-flow passes the plan/apply/undo conformance checks against a real NiFi.
 # Weight: 1.25
 # Needs: need_nifi
 . "$(dirname "$0")/../lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# db-extract and warehouse-load keep the laws of scheduled and changing commands, with a real PostgreSQL.
+# db-extract and warehouse-load pass the conformance checks for scheduled runs and for plan/apply, against a real
+# PostgreSQL.
 # Weight: 1
 # Needs: need_postgres
 . "$(dirname "$0")/../lib.sh"
@@ -9,7 +10,7 @@ trap 'status=$?; postgres_down "$WORK/pg"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 POSTGRES_PORT=$(cat "$WORK/pg/port")
 export POSTGRES_PORT
-# Debian's psql is a Perl script that starts this one.
+# Use the psql binary directly. Debian's psql is a Perl wrapper around it.
 PATH=$(postgres_bin):$PATH
 
 conformance db-extract warehouse-load

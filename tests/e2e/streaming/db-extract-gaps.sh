@@ -1,5 +1,6 @@
 #!/bin/bash
-# No row is lost or doubled in silence: equal rows and rows of one time come out once each, and a log that leaves out changes is refused or told.
+# db-extract never silently loses or duplicates a row of a real SQLite, PostgreSQL or MariaDB. Identical rows and rows
+# with equal timestamps each come once, and a change log with gaps is refused or reported.
 # Weight: 0.5
 # Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
@@ -7,7 +8,7 @@ uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/my" --binlog-ignore-db=hidden
 PG=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
@@ -16,50 +17,50 @@ pg() { postgres_do pg -At -c "$1"; }
 my() { mariadb_do my shop -N -e "$1"; }
 lite() { sqlite3 a.db "$1"; }
 
-# Three databases, a table with a key that does not grow and one without any, and no overlap.
+# On each database, without --overlap: one table whose key is not monotonic, and one without a key.
 for kind in lite pg my; do
   case $kind in lite) url=sqlite:a.db ;; pg) url=$PG ;; my) url=$MY ;; esac
   $kind "CREATE TABLE tills(till varchar(9) NOT NULL PRIMARY KEY, amount int, at timestamp NOT NULL)"
   $kind "CREATE TABLE sums(amount int, at timestamp NOT NULL)"
   $kind "INSERT INTO tills VALUES ('north', 1, '2026-02-01 09:00:00'), ('west', 2, '2026-02-01 09:00:01')"
   $kind "INSERT INTO sums VALUES (4, '2026-02-01 09:00:00'), (4, '2026-02-01 09:00:01'), (4, '2026-02-01 09:00:01')"
-  newer() { expect 0 db-extract --url "$url" --table "$1" --columns amount --mode incremental --cursor at --batch 1 --state "$kind.$1"; }
-  newer tills
+  extract_new_rows() { expect 0 db-extract --url "$url" --table "$1" --columns amount --mode incremental --cursor at --batch 1 --state "$kind.$1"; }
+  extract_new_rows tills
   assert_records 'map(.amount) == [1, 2]'
-  newer sums
+  extract_new_rows sums
   assert_records 'map(.amount) == [4, 4, 4]'
   $kind "INSERT INTO tills VALUES ('east', 7, '2026-02-01 09:00:01')"
   $kind "INSERT INTO sums VALUES (4, '2026-02-01 09:00:01')"
-  newer tills
+  extract_new_rows tills
   assert_records 'map(.amount) == [7]'
-  newer sums
+  extract_new_rows sums
   assert_records 'map(.amount) == [4]'
-  newer tills
+  extract_new_rows tills
   assert_records '. == []'
-  newer sums
+  extract_new_rows sums
   assert_records '. == []'
 done
-proved "rows that come later with the last row's time are given, equal ones too, and none twice"
+proved "later rows with the last row's timestamp are delivered, including identical ones, and none twice"
 
 MY_CDC=(--url "$MY" --mode cdc --server-id 7 --until now)
 follow() { timeout 60 db-extract "${MY_CDC[@]}" --table "$1" --state "$1.state" --out "$1.rows" "${@:2}"; }
-refuses() {
+assert_refused() {
   expect 2 follow "$1"
   assert_stderr "$2"
-  [ ! -e "$1.state" ] || fail "a state of nothing"
+  [ ! -e "$1.state" ] || fail "a refused run saved a state"
 }
 mariadb_do my -e "CREATE DATABASE hidden; CREATE TABLE hidden.t(id int PRIMARY KEY)"
-refuses hidden.t "log_gaps: the server excludes the database hidden from its log"
+assert_refused hidden.t "log_gaps: the server excludes the database hidden from its log"
 my "CREATE TABLE makers(id int PRIMARY KEY); INSERT INTO makers VALUES (1);
   CREATE TABLE tools(id int PRIMARY KEY, maker int, FOREIGN KEY (maker) REFERENCES makers(id) ON DELETE SET NULL);
   CREATE VIEW seen AS SELECT * FROM tools; CREATE TABLE past(id int PRIMARY KEY) WITH SYSTEM VERSIONING"
-refuses tools "log_gaps: .*ON DELETE SET NULL"
-refuses seen "is a view"
-refuses past "is system-versioned"
+assert_refused tools "log_gaps: .*ON DELETE SET NULL"
+assert_refused seen "is a view"
+assert_refused past "is system-versioned"
 expect 0 follow tools --accept-gaps
 assert_stderr "ON DELETE SET NULL"
 expect 0 follow tools --accept-gaps
-[ ! -s "$ERR" ] || fail "told again of what was accepted"
+[ ! -s "$ERR" ] || fail "an accepted gap was reported again"
 cat >pipeline.yaml <<YAML
 version: 1
 name: shop
@@ -74,31 +75,31 @@ expect 2 timeout 60 db-extract --pipeline pipeline.yaml --step tools --state oth
 assert_stderr "log_gaps: .*ON DELETE SET NULL"
 proved "MariaDB: filters, cascades, views and versioned tables are refused before any row"
 
-# judged TABLE: its changes make of nothing what it is now.
-judged() {
+# assert_replay_matches TABLE: asserts that replaying the captured changes gives the table's current rows.
+assert_replay_matches() {
   expect 0 follow "$1"
   expect 0 db-extract --url "$MY" --table "$1" --out "$1.table"
   expect 0 python3 "$ROOT/tests/oracles/rows.py" replay "$1.rows" "$1.table"
 }
 my "CREATE TABLE carts(id int PRIMARY KEY, cart json, v int AS (id * 2) VIRTUAL, s int AS (id * 3) STORED);
   CREATE TABLE files(id int PRIMARY KEY, n int) ENGINE=MyISAM; INSERT INTO files VALUES (1, 1)"
-judged carts
-judged files
+assert_replay_matches carts
+assert_replay_matches files
 my "INSERT INTO carts(id, cart) VALUES (1, '{\"sum\": 10.50, \"of\": [12345678901234567890]}');
   START TRANSACTION; INSERT INTO carts(id) VALUES (2); CREATE TEMPORARY TABLE a(id int); ROLLBACK;
   START TRANSACTION; INSERT INTO carts(id) VALUES (3); SAVEPOINT half; INSERT INTO carts(id) VALUES (4); CREATE TEMPORARY TABLE b(id int);
   ROLLBACK TO half; INSERT INTO carts(id) VALUES (5); COMMIT; UPDATE files SET n = 2; START TRANSACTION; INSERT INTO files VALUES (2, 2); ROLLBACK"
-judged carts
-grep -q '"cart":{"sum": 10.50, "of": \[12345678901234567890\]}' carts.rows || fail "JSON is not what it was"
-judged files
-proved "MariaDB: what was rolled back does not come out, in whole or to a savepoint; JSON is JSON, digit by digit"
+assert_replay_matches carts
+grep -q '"cart":{"sum": 10.50, "of": \[12345678901234567890\]}' carts.rows || fail "the JSON value changed"
+assert_replay_matches files
+proved "MariaDB: full rollbacks and rollbacks to a savepoint produce no changes, and JSON keeps every digit"
 
 mariadb_do my shop --comments -e "/*! TRUNCATE carts */; INSERT INTO carts(id) VALUES (6); -- new
   # week
   TRUNCATE TABLE carts; INSERT INTO carts(id) VALUES (7)"
-judged carts
+assert_replay_matches carts
 my "DROP TABLE files; CREATE TABLE files(id int PRIMARY KEY, n int); INSERT INTO files VALUES (1, 5)"
-judged files
+assert_replay_matches files
 my "CREATE TABLE days(id int PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION mon VALUES LESS THAN (10), PARTITION tue VALUES LESS THAN (20)); INSERT INTO days VALUES (1), (11)"
 expect 0 follow days
 my "ALTER TABLE days DROP PARTITION mon"
@@ -108,14 +109,14 @@ assert_stderr "mon, a partition of days, .*was truncated or detached"
 my "CREATE TABLE next LIKE days; RENAME TABLE days TO old, next TO days"
 expect 2 follow days
 assert_stderr "schema_changed: days got rows of another table: RENAME TABLE"
-proved "MariaDB: a table that is emptied, made again or swapped, however that is said, is told"
+proved "MariaDB: a table that is truncated, recreated or swapped is reported, however the statement is written"
 
-judged files
+assert_replay_matches files
 sleep 1.1
 my "RESET MASTER; INSERT INTO carts(id) SELECT seq FROM seq_100_to_9000; INSERT INTO files SELECT seq, 1 FROM seq_2_to_9000; DELETE FROM files WHERE id > 2"
 expect 2 follow files
 assert_stderr "binlog_purged: "
-proved "MariaDB: a log that began anew under the old names is not gone on with"
+proved "MariaDB: a binlog that was reset and reuses the old file names is refused"
 
 pg_follow() {
   timeout 60 db-extract --url "$PG" --mode cdc --until now --table "$1" --slot "$1" --state "pg.$1.state" --out "pg.$1.rows" "${@:2}"
@@ -139,9 +140,9 @@ expect 0 pg_follow docs
 assert_stderr "text are then missing in .after., not null"
 pg "UPDATE docs SET n = 2"
 expect 0 pg_follow docs
-[ ! -s "$ERR" ] || fail "told again"
+[ ! -s "$ERR" ] || fail "the warning was repeated"
 jq -es 'map(.after | has("words")) | any | not' pg.docs.rows >/dev/null || fail "some rows have a column the others lack"
-proved "PostgreSQL: operations, rows, heirs and columns a publication leaves out are refused or named; long values not sent are told once"
+proved "PostgreSQL: operations, rows, child tables and columns that a publication omits are refused or reported; unsent TOAST values are reported once"
 
 pg "CREATE TABLE years(id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE y1 PARTITION OF years FOR VALUES FROM (0) TO (10);
   CREATE TABLE y2 PARTITION OF years FOR VALUES FROM (10) TO (20); INSERT INTO years VALUES (1), (11); CREATE PUBLICATION years FOR TABLE y1, y2;
@@ -158,12 +159,12 @@ expect 0 pg_follow years --publication root
 assert_stderr "public.y1, a partition of public.years, .*was truncated or detached"
 assert_stderr "public.y3 was attached to the table, and the rows it already had are not in the log"
 expect 0 pg_follow years --publication root
-[ ! -s "$ERR" ] || fail "told again"
-proved "PostgreSQL: partitions that leave or join with their rows are told by name, once"
+[ ! -s "$ERR" ] || fail "the warning was repeated"
+proved "PostgreSQL: detached and attached partitions are reported by name, once"
 
 pg "CREATE PUBLICATION everything FOR ALL TABLES; CREATE TABLE lists(id int PRIMARY KEY); INSERT INTO lists VALUES (1)"
 expect 0 pg_follow lists --publication everything
 pg "DROP TABLE lists; CREATE TABLE lists(id int PRIMARY KEY)"
 expect 2 pg_follow lists --publication everything
 assert_stderr "schema_changed: .*another table"
-proved "PostgreSQL: another table of the same name is not gone on with"
+proved "PostgreSQL: a recreated table of the same name is refused"

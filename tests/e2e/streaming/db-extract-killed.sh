@@ -1,5 +1,6 @@
 #!/bin/bash
-# db-extract is killed at random moments while the tables change: what its reader has, each row once, is the table.
+# db-extract is killed at random moments while tables of a real SQLite, PostgreSQL and MariaDB change. Its output still
+# matches the table, with each row once.
 # Weight: 0.75
 # Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
@@ -10,7 +11,7 @@ ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 ROWS=20000
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $status' EXIT
 
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/my" --innodb-flush-log-at-trx-commit=2
@@ -30,7 +31,7 @@ declare -A NOW=([sqlite]="strftime('%Y-%m-%d %H:%M:%f','now')" [postgres]='clock
 declare -A TIME=([sqlite]=text [postgres]=timestamptz [mariadb]='timestamp(6)')
 TEN="(SELECT 0 AS d UNION ALL SELECT 1 UNION ALL SELECT 2 UNION ALL SELECT 3 UNION ALL SELECT 4 UNION ALL SELECT 5 UNION ALL SELECT 6 UNION ALL SELECT 7 UNION ALL SELECT 8 UNION ALL SELECT 9)"
 
-# fill KIND TABLE: rows that have been there for a while.
+# fill KIND TABLE: creates the table with rows that are an hour old.
 fill() {
   local old
   case $1 in
@@ -44,7 +45,8 @@ fill() {
     CREATE INDEX ${2}_by_time ON $2(updated_at, id);"
 }
 
-# change KIND TABLE ROUND: rows come, change, and with a fourth word go; one transaction each.
+# change KIND TABLE ROUND [DELETE]: inserts and updates rows, and with a fourth argument also deletes some. Each
+# statement is its own transaction.
 change() {
   local kind=$1 table=$2 round=$3 first=$((100000 + 1000 * $3))
   sql "$kind" "INSERT INTO $table SELECT $first + a.d + 10 * b.d, 0.5, 'new', ${NOW[$kind]} FROM $TEN a, $TEN b"
@@ -53,104 +55,104 @@ change() {
   sql "$kind" "UPDATE $table SET note = 'late', updated_at = ${NOW[$kind]} WHERE id = $first"
 }
 
-# words KIND MODE TABLE: the command for it.
-words() {
-  WORDS=(--url "$(url "$1")" --table "$3" --mode "$2" --state "$3.state" --batch 200)
+# set_options KIND MODE TABLE: sets OPTIONS to db-extract's options for the table.
+set_options() {
+  OPTIONS=(--url "$(url "$1")" --table "$3" --mode "$2" --state "$3.state" --batch 200)
   case $2 in
-    incremental) WORDS+=(--cursor "updated_at,id" --overlap 5s) ;;
-    cdc) WORDS+=(--slot "$3" --server-id 9 --until now) ;;
+    incremental) OPTIONS+=(--cursor "updated_at,id" --overlap 5s) ;;
+    cdc) OPTIONS+=(--slot "$3" --server-id 9 --until now) ;;
   esac
 }
 
-# Keeps the rows of standard input in a file, and says how many: all that came, each time some come.
+# A consumer for --ack: appends its input rows to a file, and prints the total row count after each chunk.
 cat >keep.py <<'END'
 import json, os, sys
 path, state = sys.argv[1:]
-kept = json.load(open(state))["rows"] if os.path.exists(state) and os.path.getsize(state) else 0
-lines = open(path, "rb").read().splitlines(True)[:kept] if os.path.exists(path) else []
+saved_rows = json.load(open(state))["rows"] if os.path.exists(state) and os.path.getsize(state) else 0
+lines = open(path, "rb").read().splitlines(True)[:saved_rows] if os.path.exists(path) else []
 count, part = len(lines), b""
 with open(path, "wb", buffering=0) as file:
     file.write(b"".join(lines))
     while chunk := os.read(0, 65536):
-        whole, _, part = (part + chunk).rpartition(b"\n")
-        if not whole:
+        complete, _, part = (part + chunk).rpartition(b"\n")
+        if not complete:
             continue
-        file.write(whole + b"\n")
-        count += whole.count(b"\n") + 1
+        file.write(complete + b"\n")
+        count += complete.count(b"\n") + 1
         try:
             os.write(1, b"%d\n" % count)
         except BrokenPipeError:
             pass
 END
 
-# begin WAY TABLE: starts it; PID is it. What it gives goes to TABLE.rows:
-#   out      it writes the file itself
-#   append   the shell appends; what lies behind the state's bytes is cut first
-#   ack      a reader keeps it and acknowledges
-begin() {
+# start_extract OUTPUT_MODE TABLE: starts db-extract, and sets PID. The rows go to TABLE.rows:
+#   out      db-extract writes the file itself
+#   append   the shell appends, after truncating the file to the byte count in the state
+#   ack      keep.py stores the rows and acknowledges them
+start_extract() {
   local bytes=0
   case $1 in
-    out) db-extract "${WORDS[@]}" --out "$2.rows" >"$OUT" 2>"$ERR" & ;;
+    out) db-extract "${OPTIONS[@]}" --out "$2.rows" >"$OUT" 2>"$ERR" & ;;
     append)
       [ ! -s "$2.state" ] || bytes=$(jq .bytes "$2.state")
       touch "$2.rows"
       truncate -s "$bytes" "$2.rows"
-      db-extract "${WORDS[@]}" >>"$2.rows" 2>"$ERR" &
+      db-extract "${OPTIONS[@]}" >>"$2.rows" 2>"$ERR" &
       ;;
     ack)
       rm -f rows.fifo ack.fifo
       mkfifo rows.fifo ack.fifo
       python3 keep.py "$2.rows" "$2.state" <rows.fifo >ack.fifo &
       READER=$!
-      # In the reader's order, or each would wait for the other.
-      db-extract "${WORDS[@]}" --ack >rows.fifo <ack.fifo 2>"$ERR" &
+      # Open the FIFOs in the same order as the reader, or both would deadlock.
+      db-extract "${OPTIONS[@]}" --ack >rows.fifo <ack.fifo 2>"$ERR" &
       ;;
   esac
   PID=$!
 }
 
-finish() {
+wait_for_extract() {
   local status=0
   wait "$PID" 2>/dev/null || status=$?
   [ "$1" != ack ] || wait "$READER" 2>/dev/null || true
   return "$status"
 }
 
-# killed WAY KIND MODE: the whole story of one table.
-killed() {
-  local way=$1 kind=$2 mode=$3 table=t_$2_$3 round halfway=0 whole_ms started busy once
+# check_kills OUTPUT_MODE KIND MODE: kills db-extract repeatedly on one table, then checks its output.
+check_kills() {
+  local output_mode=$1 kind=$2 mode=$3 table=t_$2_$3 round kills=0 max_delay_ms started writer_pid once
   fill "$kind" "$table"
   [ "$kind $mode" != "postgres cdc" ] || sql postgres "CREATE PUBLICATION $table FOR TABLE $table"
-  words "$kind" "$mode" "$table"
-  # How long one run takes, of a state nobody needs.
+  set_options "$kind" "$mode" "$table"
+  # Time one full run, with a throwaway state.
   once=(--state once.state)
   [ "$mode" != cdc ] || once=()
   started=$(date +%s%3N)
   db-extract --url "$(url "$kind")" --table "$table" --batch 200 "${once[@]}" --out once.rows || fail "a snapshot of $table"
   rm -f once.state once.rows
-  whole_ms=$(($(date +%s%3N) - started))
-  # A snapshot is over once it is: so slow that all runs find something to do.
+  max_delay_ms=$(($(date +%s%3N) - started))
+  # A snapshot runs only once, so slow it down until every round has work left.
   if [ "$mode" = snapshot ]; then
-    WORDS+=(--rate $((ROWS * 5 / ROUNDS)))
-    whole_ms=300
+    OPTIONS+=(--rate $((ROWS * 5 / ROUNDS)))
+    max_delay_ms=300
   fi
   for round in $(seq "$ROUNDS"); do
-    busy=
+    writer_pid=
     if [ "$mode" != snapshot ]; then
       change "$kind" "$table" "$round" "$([ "$mode" != cdc ] || echo gone)" &
-      busy=$!
+      writer_pid=$!
     fi
-    begin "$way" "$table"
-    random_sleep "$whole_ms"
-    # If it was through before, the moments come sooner from now on.
-    if kill -KILL "$PID" 2>/dev/null; then halfway=$((halfway + 1)); else whole_ms=$((whole_ms / 2 + 1)); fi
-    finish "$way" || true
-    [ -z "$busy" ] || wait "$busy" || fail "changing $table"
+    start_extract "$output_mode" "$table"
+    random_sleep "$max_delay_ms"
+    # If the run finished before the kill, shorten the delay.
+    if kill -KILL "$PID" 2>/dev/null; then kills=$((kills + 1)); else max_delay_ms=$((max_delay_ms / 2 + 1)); fi
+    wait_for_extract "$output_mode" || true
+    [ -z "$writer_pid" ] || wait "$writer_pid" || fail "changing $table"
   done
-  [ "$halfway" -ge $((ROUNDS / 3)) ] || fail "only $halfway of $ROUNDS runs of $table were killed"
+  [ "$kills" -ge $((ROUNDS / 3)) ] || fail "only $kills of $ROUNDS runs of $table were killed"
   for _ in 1 2; do
-    begin "$way" "$table"
-    finish "$way" || fail "the last run of $table answers $?"
+    start_extract "$output_mode" "$table"
+    wait_for_extract "$output_mode" || fail "the last run of $table exited with $?"
   done
   expect 0 db-extract --url "$(url "$kind")" --table "$table" --out "$table.table"
   case $mode in
@@ -158,53 +160,53 @@ killed() {
     incremental) expect 0 python3 "$ROOT/tests/oracles/rows.py" latest "$table.rows" "$table.table" updated_at ;;
     cdc) expect 0 python3 "$ROOT/tests/oracles/rows.py" replay "$table.rows" "$table.table" ;;
   esac
-  [ "$mode" != snapshot ] || cmp "$table.rows" "$table.table" || fail "$table: rows stand in another order"
+  [ "$mode" != snapshot ] || cmp "$table.rows" "$table.table" || fail "$table: the row order differs"
   [ "$(jq .bytes "$table.state")" = "$(stat -c %s "$table.rows")" ] || fail "$table: the state's bytes are not the file's"
   [ "$(jq .rows "$table.state")" = "$(wc -l <"$table.rows")" ] || fail "$table: the state's rows are not the file's"
-  proved "$kind, $mode, reader by $way: killed $halfway times in $ROUNDS runs, $(cat "$OUT"), each once"
+  proved "$kind, $mode, reader by $output_mode: killed $kills times in $ROUNDS runs, $(cat "$OUT"), each once"
 }
 
 sqlite3 a.db 'PRAGMA journal_mode = wal' >/dev/null
-killed out sqlite snapshot
-killed append sqlite incremental
-killed ack postgres snapshot
-killed out postgres incremental
-killed ack postgres cdc
-killed append mariadb snapshot
-killed ack mariadb incremental
-killed out mariadb cdc
+check_kills out sqlite snapshot
+check_kills append sqlite incremental
+check_kills ack postgres snapshot
+check_kills out postgres incremental
+check_kills ack postgres cdc
+check_kills append mariadb snapshot
+check_kills ack mariadb incremental
+check_kills out mariadb cdc
 
-# A reader that takes rows and says nothing.
+# This reader never acknowledges a row.
 sqlite3 a.db "CREATE TABLE few(id INTEGER PRIMARY KEY); INSERT INTO few VALUES (1), (2)"
 mkfifo silent
 exec 7<>silent
 expect 3 timeout 120 db-extract --url sqlite:a.db --table few --state few.state --ack --timeout 5s <silent
 assert_stderr "deadline: .*0 of 2 rows are confirmed"
 exec 7>&-
-proved "a reader that acknowledges nothing is waited for until time is up"
+proved "db-extract times out if the reader acknowledges nothing"
 
-# A transaction that began first and commits last has an earlier time than rows that were given.
-late() { expect 0 db-extract --url "$PG" --table late --mode incremental --cursor updated_at --overlap "$1" --state "late.$1" --columns id; }
+# A transaction that starts first and commits last has an earlier timestamp than rows that were already delivered.
+extract_with_overlap() { expect 0 db-extract --url "$PG" --table late --mode incremental --cursor updated_at --overlap "$1" --state "late.$1" --columns id; }
 sql postgres "CREATE TABLE late(id int PRIMARY KEY, updated_at timestamptz NOT NULL DEFAULT clock_timestamp())"
 mkfifo open
 psql -X -q -h "$WORK/pg" -p "$(cat pg/port)" -U postgres postgres <open >/dev/null &
 PID=$!
 exec 7>open
 echo 'BEGIN; INSERT INTO late VALUES (1);' >&7
-begun() { [ "$(postgres_do "$WORK/pg" -Atc "SELECT count(*) FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND state = 'idle in transaction'")" = 1 ]; }
-within 10 begun
+has_open_transaction() { [ "$(postgres_do "$WORK/pg" -Atc "SELECT count(*) FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND state = 'idle in transaction'")" = 1 ]; }
+within 10 has_open_transaction
 sql postgres "INSERT INTO late VALUES (2)"
 for overlap in 0s 60s; do
-  late "$overlap"
+  extract_with_overlap "$overlap"
   assert_records '. == [{id: 2}]'
 done
 echo 'COMMIT;' >&7
 exec 7>&-
 wait "$PID"
-late 60s
+extract_with_overlap 60s
 assert_records '. == [{id: 1}]'
-late 60s
+extract_with_overlap 60s
 assert_records '. == []'
-late 0s
+extract_with_overlap 0s
 assert_records '. == []'
 proved "a transaction that commits late is found within the overlap, once; without one it is not"

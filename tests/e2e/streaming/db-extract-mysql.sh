@@ -1,5 +1,6 @@
 #!/bin/bash
-# MySQL itself: a snapshot, what is new by a cursor, and its log with its own transaction ids.
+# db-extract against a real MySQL (not MariaDB): snapshot, incremental mode, and the binlog with MySQL's GTIDs and
+# compressed transactions.
 # Weight: 0.75
 # Needs: need_databases, need_mysql
 . "$(dirname "$0")/../lib.sh"
@@ -7,8 +8,8 @@ uses oracles databases
 { need_databases && need_mysql; } || skip "MySQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; mariadb_down "$WORK/my"; end_test $ended' EXIT
-judge() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
+trap 'ended=$?; mariadb_down "$WORK/my"; end_test $status' EXIT
+compare_rows() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
 mysql_up "$WORK/my"
 sql() { mariadb_do my shop --default-character-set=utf8mb4 -e "$1"; }
 echo app-secret >password
@@ -26,26 +27,26 @@ grep -q '"amount":1.10,' "$OUT" || fail "a decimal lost its digits"
 assert_records '.[1] | .country == "ü漢😀" and .amount == null'
 proved "MySQL $(mariadb_do my -Ne 'SELECT version()'), a snapshot"
 
-newer() { extract --mode incremental --cursor updated_at,id --state cursor.state; }
-expect 0 newer
+extract_new_rows() { extract --mode incremental --cursor updated_at,id --state cursor.state; }
+expect 0 extract_new_rows
 assert_records 'length == 10'
 sql "UPDATE orders SET country = 'fr' WHERE id = 1"
-expect 0 newer
+expect 0 extract_new_rows
 assert_records 'map([.id, .country]) == [[1, "fr"]]'
-proved "what is new, by a cursor"
+proved "incremental mode delivers only new and changed rows"
 
-# packed FILE: how many of its transactions are compressed: zstd's magic number.
-packed() { LC_ALL=C grep -aoP '\x28\xb5\x2f\xfd' "$1" | wc -l; }
+# count_compressed FILE: counts the compressed transactions in a binlog file, by zstd's magic number.
+count_compressed() { LC_ALL=C grep -aoP '\x28\xb5\x2f\xfd' "$1" | wc -l; }
 follow() { extract --mode cdc --server-id 9 --state log.state --out changes --until now; }
 expect 0 follow
 sql "UPDATE orders SET amount = 2.50, bi = 1 WHERE id = 1; DELETE FROM orders WHERE id = 2; INSERT INTO orders(amount, country) VALUES (9.99, 'fr')"
 sql "START TRANSACTION; INSERT INTO orders(amount, st, tm) VALUES (1, 'y', '00:00:00.01'); UPDATE orders SET e = 'b'; COMMIT"
 expect 0 follow
 expect 0 extract
-cp "$OUT" ours
-judge replay changes ours
-jq -es 'map(select(.op != "r").src.tx) | all(test("^[0-9a-f]{32}:[0-9]+$")) and (unique | length) == 4' changes >/dev/null || fail "the transactions have other names"
-proved "its log makes of the first snapshot what the table is now, each change once, by four transactions"
+cp "$OUT" snapshot
+compare_rows replay changes snapshot
+jq -es 'map(select(.op != "r").src.tx) | all(test("^[0-9a-f]{32}:[0-9]+$")) and (unique | length) == 4' changes >/dev/null || fail "unexpected transaction IDs"
+proved "replaying the binlog's four transactions on the first snapshot gives the current table, each change once"
 
 large() { db-extract --url "mysql://app@127.0.0.1:$(cat my/port)/shop" --password file:password --table large --mode cdc --server-id 10 --state large.state --until now; }
 sql "CREATE TABLE large(id int PRIMARY KEY, t longtext); INSERT INTO large VALUES (1, repeat('x', 3000000))"
@@ -62,9 +63,9 @@ sql "INSERT INTO notes VALUES (1, JSON_OBJECT('d', CAST(12.50 AS DECIMAL(9,2)), 
   't', CAST('2026-01-02 03:04:05.678' AS DATETIME(3)), 'l', JSON_ARRAY(0.1, NULL, true, 'ü\"'))), (2, NULL), (3, '[]')"
 expect 0 notes --mode cdc --server-id 11 --state notes.state --out notes --until now
 expect 0 notes --out notes.now
-judge replay notes notes.now
+compare_rows replay notes notes.now
 grep -q '"d":12.50' notes || fail "a decimal within JSON lost its digits"
-proved "JSON of its log is what a snapshot has, decimals with every digit"
+proved "JSON from the binlog matches a snapshot, and decimals keep every digit"
 
 expect 0 follow
 cp log.state before.state
@@ -73,26 +74,26 @@ work="START TRANSACTION; INSERT INTO orders(amount, country) SELECT amount, coun
 sql "FLUSH BINARY LOGS"
 file=my/data/$(mariadb_do my -Ne 'SHOW BINARY LOG STATUS' | cut -f1)
 sql "SET binlog_transaction_compression = ON; $work; FLUSH BINARY LOGS"
-[ "$(packed "$file")" = 3 ] || fail "$(packed "$file") transactions were packed, not 3"
+[ "$(count_compressed "$file")" = 3 ] || fail "$(count_compressed "$file") transactions were packed, not 3"
 expect 0 follow
 cp changes whole
 
-# Killed behind the first one, with a part of the next one written.
+# Kill the run after the first transaction, and leave a partly written record behind.
 cp before.state log.state
 db-extract --url "mysql://app@127.0.0.1:$(cat my/port)/shop" --password file:password --table orders --mode cdc --server-id 9 \
   --state log.state --out changes --until now --batch 1 --rate 1 >"$OUT" 2>"$ERR" &
 pid=$!
-moved() { ! cmp -s before.state log.state; }
-within 20 moved
+state_has_advanced() { ! cmp -s before.state log.state; }
+within 20 state_has_advanced
 kill -KILL "$pid"
 wait "$pid" 2>/dev/null || true
-[ "$(wc -l <changes)" -lt "$(wc -l <whole)" ] || fail "it was through before it was killed"
+[ "$(wc -l <changes)" -lt "$(wc -l <whole)" ] || fail "the run finished before it was killed"
 printf '{"record":"row_change","op":"d"' >>changes
 expect 0 follow
-cmp whole changes || fail "killed in between, the changes are others"
+cmp whole changes || fail "the changes differ after a kill"
 expect 0 extract
-cp "$OUT" ours
-judge replay changes ours
+cp "$OUT" snapshot
+compare_rows replay changes snapshot
 proved "compressed transactions: each change once, by a run that is killed and the next"
 
 python3 - "$file" <<'END'
@@ -104,4 +105,4 @@ END
 cp before.state log.state
 expect 2 follow
 assert_stderr "a compressed transaction that does not unpack"
-proved "one that is broken ends the run, and is not passed over"
+proved "a corrupt compressed transaction ends the run, and is not skipped"

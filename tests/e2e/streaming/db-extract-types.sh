@@ -1,5 +1,6 @@
 #!/bin/bash
-# Every type of PostgreSQL and MariaDB comes out as the database itself writes it, by snapshot and by log alike.
+# db-extract prints every column type of a real PostgreSQL and MariaDB as the database itself does, both from a snapshot
+# and from the change log.
 # Weight: 0.75
 # Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
@@ -7,8 +8,8 @@ uses databases
 need_databases || skip "the databases are missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $ended' EXIT
-judge() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
+trap 'ended=$?; postgres_down "$WORK/pg"; mariadb_down "$WORK/my"; end_test $status' EXIT
+compare_rows() { expect 0 python3 "$ROOT/tests/oracles/rows.py" "$@"; }
 
 postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
@@ -34,23 +35,23 @@ INSERT INTO types(id, j, jb, by, u, m, ia, ta, na, ba, ip, r, o) VALUES
 CREATE PUBLICATION types FOR TABLE types;
 GRANT ALL ON types TO app;
 END
-# What row_to_json makes of it, with bytes as base64 and UTC as Z.
+# The expected rows come from row_to_json, with bytes as base64 and UTC as Z.
 postgres_do pg -Atc "SET TimeZone = UTC; SELECT row_to_json(x) FROM (SELECT id, n, a, f4, f8, b, t, c, ts,
   CASE WHEN isfinite(tz) THEN regexp_replace(to_json(tz)::text, '\+00:00', 'Z')::json ELSE to_json(tz) END AS tz, d, ti, iv,
-  j::jsonb AS j, jb, encode(by, 'base64') AS by, u, m, ia, ta, na, ba, ip, r, o FROM types ORDER BY id) x" >theirs
-PG_WORDS=(--url "$PG?sslrootcert=$WORK/pg/tls/ca.crt" --password file:password --table types)
-expect 0 db-extract "${PG_WORDS[@]}" --batch 3
-cp "$OUT" ours
-judge same ours theirs
-proved "PostgreSQL, a snapshot over TLS: what row_to_json says, digit by digit"
+  j::jsonb AS j, jb, encode(by, 'base64') AS by, u, m, ia, ta, na, ba, ip, r, o FROM types ORDER BY id) x" >expected
+PG_OPTIONS=(--url "$PG?sslrootcert=$WORK/pg/tls/ca.crt" --password file:password --table types)
+expect 0 db-extract "${PG_OPTIONS[@]}" --batch 3
+cp "$OUT" snapshot
+compare_rows same snapshot expected
+proved "PostgreSQL, a snapshot over TLS: matches row_to_json, digit by digit"
 
-pg_cdc() { db-extract "${PG_WORDS[@]}" --mode cdc --slot types --state pg.state --out pg.changes --until now; }
+pg_cdc() { db-extract "${PG_OPTIONS[@]}" --mode cdc --slot types --state pg.state --out pg.changes --until now; }
 expect 0 pg_cdc
 postgres_do pg -c "CREATE TABLE copy AS SELECT * FROM types; DELETE FROM types; INSERT INTO types SELECT * FROM copy; UPDATE types SET t = t || '!' WHERE id < 13"
 expect 0 pg_cdc
-expect 0 db-extract "${PG_WORDS[@]}"
-cp "$OUT" ours
-judge replay pg.changes ours
+expect 0 db-extract "${PG_OPTIONS[@]}"
+cp "$OUT" snapshot
+compare_rows replay pg.changes snapshot
 jq -es 'map(select(.op == "d")) | length > 0 and all(.after == null and (.before | keys) == ["id"])' pg.changes >/dev/null ||
   fail "a delete has more than the key"
 proved "PostgreSQL, its log: the same values as a snapshot"
@@ -61,7 +62,7 @@ expect 2 db-extract --url "$PG?sslmode=verify-full" --password file:password --t
 assert_stderr "tls: .*UnknownIssuer"
 expect 2 db-extract --url "${PG/127.0.0.1/localhost}?sslrootcert=$WORK/pg/tls/ca.crt" --password file:password --table types
 assert_stderr "tls: .*not valid for name"
-proved "a wrong password, an unknown authority, another name: told apart, status 2"
+proved "a wrong password, an unknown CA and a wrong host name give distinct errors, with status 2"
 
 mariadb_up "$WORK/my"
 MY=mysql://app@127.0.0.1:$(cat my/port)/shop
@@ -77,9 +78,9 @@ INSERT INTO types VALUES (1, -128, 255, -32768, 16777215, -2147483648, 184467440
   (3, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 1e-38, 5e-324, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, '1000-01-01', '2026-01-01', NULL, '2026-03-29 00:30:00.5', NULL, 1901, NULL),
   (4, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, 16777216, 1e22, NULL, NULL, NULL, NULL, NULL, NULL, NULL, '', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL);
 END
-MY_WORDS=(--url "$MY?sslrootcert=$WORK/my/tls/ca.crt" --password file:password --table types)
+MY_OPTIONS=(--url "$MY?sslrootcert=$WORK/my/tls/ca.crt" --password file:password --table types)
 KINDS=(t=number tu=number s=number m=number i=number b=number z=number d=number f=float db=double bi=number y=number bn=bytes vb=bytes bl=bytes dt=time dt6=time ts=time j=json)
-# Each value in the database's own words, in hexadecimal.
+# Dump each value as the database formats it, in hexadecimal.
 for name in t tu s m i b z d f db bi c v l bn vb bl e st da dt dt6 ts tm y j; do
   case $name in
     bn | vb | bl) text=$name ;;
@@ -89,29 +90,29 @@ for name in t tu s m i b z d f db bi c v l bn vb bl e st da dt dt6 ts tm y j; do
   esac
   mariadb_do my shop --default-character-set=utf8mb4 -N -e "SET time_zone = '+00:00'; SELECT id, '$name', ifnull(hex($text), 'NULL') FROM types"
 done >cells
-expect 0 db-extract "${MY_WORDS[@]}" --batch 2
-cp "$OUT" ours
-judge cells ours cells "${KINDS[@]}"
+expect 0 db-extract "${MY_OPTIONS[@]}" --batch 2
+cp "$OUT" snapshot
+compare_rows cells snapshot cells "${KINDS[@]}"
 proved "MariaDB, a snapshot over TLS: $(cat "$OUT") as the database writes them"
 
-my_cdc() { db-extract "${MY_WORDS[@]}" --mode cdc --server-id 7 --state my.state --out my.changes --until now; }
+my_cdc() { db-extract "${MY_OPTIONS[@]}" --mode cdc --server-id 7 --state my.state --out my.changes --until now; }
 expect 0 my_cdc
 mariadb_do my shop -e "SET sql_mode = ''; CREATE TABLE copy AS SELECT * FROM types; DELETE FROM types; INSERT INTO types SELECT * FROM copy; UPDATE types SET v = 'new', i = 7 WHERE id = 3"
 expect 0 my_cdc
-expect 0 db-extract "${MY_WORDS[@]}"
-cp "$OUT" ours
-judge replay my.changes ours
+expect 0 db-extract "${MY_OPTIONS[@]}"
+cp "$OUT" snapshot
+compare_rows replay my.changes snapshot
 proved "MariaDB, its log: the same values as a snapshot"
 
 mariadb_do my shop -e "SET GLOBAL log_bin_compress = ON, GLOBAL log_bin_compress_min_len = 10"
 mariadb_do my shop -e "SET sql_mode = ''; DELETE FROM types WHERE id > 0; INSERT INTO types SELECT * FROM copy WHERE id > 0; UPDATE types SET l = repeat('long ', 5000), i = 8 WHERE id = 3"
 expect 0 my_cdc
-expect 0 db-extract "${MY_WORDS[@]}"
-cp "$OUT" ours
-judge replay my.changes ours
+expect 0 db-extract "${MY_OPTIONS[@]}"
+cp "$OUT" snapshot
+compare_rows replay my.changes snapshot
 mariadb_do my shop -e "TRUNCATE TABLE types"
 expect 0 my_cdc
-jq -es 'last.op == "t"' my.changes >/dev/null || fail "the table was emptied, and nobody says so"
+jq -es 'last.op == "t"' my.changes >/dev/null || fail "the TRUNCATE produced no record"
 mariadb-binlog --no-defaults my/data/bin.00000* 2>/dev/null | grep -ai 'write_compressed_rows' >/dev/null || fail "MariaDB has compressed nothing"
 proved "MariaDB, its log compressed: rows and statements as before"
 
@@ -119,4 +120,4 @@ expect 2 db-extract --url "$MY" --password file:pg/port --table types
 assert_stderr "auth: Access denied"
 expect 2 db-extract --url "$MY?sslmode=verify-full" --password file:password --table types
 assert_stderr "tls: .*UnknownIssuer"
-proved "a wrong password, an unknown authority: told apart, status 2"
+proved "a wrong password and an unknown CA give distinct errors, with status 2"

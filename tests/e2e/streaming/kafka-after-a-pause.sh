@@ -1,6 +1,6 @@
 #!/bin/bash
-# What has changed while nobody looked is told: partitions without rows, offsets Kafka has forgotten, a topic that was
-# created again; and a group of Kafka 4's own protocol is there.
+# Against a real Kafka, the commands report what changed between runs: idle partitions, expired offsets and a recreated
+# topic. kafka-lag also finds a group that uses Kafka 4's consumer protocol.
 # Weight: 0.75
 # Needs: need_kafka
 # Shares: kafka
@@ -23,15 +23,15 @@ put '{"at":"2026-05-04T08:10:00Z","n":1}' '{"at":"2026-05-04T12:00:00Z","n":2}'
 expect 0 agg
 assert_stderr 'V/1, V/2'
 sums() { kcat -C -e -q -b "$KAFKA" -t P | jq -c .sum_n; }
-# A run may be over before it knows who is silent; the next one knows.
+# A run may end before it detects the idle partitions, so retry.
 for _ in $(seq 20); do
   expect 0 agg --idle 1ms
   [ -z "$(sums)" ] || break
 done
 [ "$(sums)" = 1 ] || fail "the first hour has not come out: $(kcat -C -e -q -b "$KAFKA" -t P)"
-proved "partitions that hold windows up are named, and --idle goes on without them"
+proved "partitions that hold back windows are reported, and --idle continues without them"
 
-kafka-relay --brokers "$KAFKA" --from topic:V --to topic:P --group copy --until end 2>said || fail "relay: $(cat said)"
+kafka-relay --brokers "$KAFKA" --from topic:V --to topic:P --group copy --until end 2>relay.log || fail "relay: $(cat relay.log)"
 for group in hours copy; do
   kafka_tool consumer.group.ConsumerGroupCommand --delete --group "$group" >/dev/null 2>&1 || fail "group $group cannot be deleted"
 done
@@ -41,7 +41,7 @@ assert_stderr 'its offsets are gone'
 [ "$(kcat -C -e -q -b "$KAFKA" -t P | wc -l)" = "$before" ] || fail "windows were written again"
 expect 0 kafka-relay --brokers "$KAFKA" --from topic:V --to topic:P --group copy --until end
 assert_stderr 'starts over'
-proved "a group whose offsets are gone does not begin again in silence"
+proved "a group that lost its offsets does not restart silently"
 
 expect 0 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
 kafka_tool TopicCommand --delete --topic V >/dev/null 2>&1
@@ -49,7 +49,7 @@ until kafka_topic V 3 2>/dev/null; do sleep 0.2; done
 put '{"at":"2026-05-05T08:10:00Z","n":4}'
 expect 2 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
 assert_stderr 'created again'
-proved "a topic that was created again is not taken for the old one"
+proved "a recreated topic is not mistaken for the old one"
 
 "${KAFKA_JAVA[@]}" org.apache.kafka.tools.consumer.ConsoleConsumer --bootstrap-server "$KAFKA" --topic V --group new \
   --command-property group.protocol=consumer --command-property enable.auto.commit=false >messages 2>reader.log &
@@ -58,4 +58,4 @@ for _ in $(seq 300); do
   kafka_tool consumer.group.ConsumerGroupCommand --describe --members --group new 2>/dev/null | grep -q '^new ' && break
 done
 expect 0 kafka-lag --brokers "$KAFKA" --group new --topic V
-proved "a group of the new protocol that has committed nothing is there"
+proved "kafka-lag finds a group of the new protocol that has committed nothing"

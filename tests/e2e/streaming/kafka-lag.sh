@@ -1,6 +1,6 @@
 #!/bin/bash
-# kafka-lag against real brokers: a group that stands still, markers and aborted messages at the end, partitions
-# without an offset, messages deleted unread, a coordinator that is gone; beside Kafka's own command.
+# kafka-lag against real brokers, compared with Kafka's own consumer group tool. Covers a stalled group, transaction
+# markers and aborted messages, partitions without an offset, messages deleted unread, and a dead coordinator.
 # Weight: 0.75
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
@@ -14,33 +14,33 @@ kafka_topic V 3
 
 lag() { kafka-lag --brokers "$KAFKA" "$@"; }
 relay() { kafka-relay --brokers "$KAFKA" "$@"; }
-# rows N PARTITION: so many messages into that partition.
-rows() { seq "$1" | sed 's/.*/{"n":&}/' | kcat -P -b "$KAFKA" -t V -p "$2"; }
+# produce N PARTITION: writes N messages to that partition.
+produce() { seq "$1" | sed 's/.*/{"n":&}/' | kcat -P -b "$KAFKA" -t V -p "$2"; }
 catch_up() { relay --from topic:V --to - --raw --group g --until end >/dev/null 2>"$WORK/relay.log" || fail "relay: $(cat "$WORK/relay.log")"; }
-# theirs: partition, offset, end and lag as Kafka's own command has them.
-theirs() {
+# Prints partition, offset, end and lag according to Kafka's own tool.
+kafka_tool_lag() {
   kafka_tool consumer.group.ConsumerGroupCommand --describe --group g 2>/dev/null |
     awk '$1 == "g" {print $3, $4, $5, $6}' | sort | xargs
 }
-ours() { jq -r 'select(.committed != null) | [.partition, .committed, .end, .lag] | join(" ")' "$OUT" | sort | xargs; }
+reported_lag() { jq -r 'select(.committed != null) | [.partition, .committed, .end, .lag] | join(" ")' "$OUT" | sort | xargs; }
 
 expect 2 lag --group g
 assert_records '.[-1].error == "no_such_group"'
 expect 2 lag --group g --topic nowhere
 assert_records '.[-1].error == "no_such_topic"'
-rows 100 0
-rows 10 1
+produce 100 0
+produce 10 1
 catch_up
 expect 0 lag --group g --max 0
 assert_records 'map(select(.partition < 2).state) == ["caught_up","caught_up"]'
 assert_records 'map(select(.partition < 2) | .lag) == [0,0]'
-rows 7 0
-rows 3 1
+produce 7 0
+produce 3 1
 expect 0 lag --group g
 assert_records 'map(select(.partition < 2) | [.state, .lag]) == [["behind",7],["behind",3]]'
 assert_records 'map(select(.partition < 2) | .age_ms >= 0 and .age_ms < 60000) | all'
-[ "$(theirs)" = "$(ours)" ] || fail "Kafka says $(theirs), kafka-lag $(ours)"
-proved "lag is what Kafka's own command says, and what waits has an age"
+[ "$(kafka_tool_lag)" = "$(reported_lag)" ] || fail "Kafka says $(kafka_tool_lag), kafka-lag $(reported_lag)"
+proved "the lag matches Kafka's own tool, and unread messages have an age"
 
 expect 0 lag --group g --max 10
 expect 1 lag --group g --max 9
@@ -55,20 +55,20 @@ started=$(date +%s%3N)
 expect 1 lag --group g --max 9 --for 1500ms
 [ $(($(date +%s%3N) - started)) -ge 1500 ] || fail "it did not wait for the time of the limit"
 (sleep 1 && catch_up) &
-helper=$!
+background_pid=$!
 expect 0 lag --group g --max 9 --for 60s
-wait "$helper"
-proved "a group that stands still is a no, if it does so for long enough; one that goes on is a yes"
+wait "$background_pid"
+proved "a group that stays behind for the --for period gives status 1, and one that catches up gives 0"
 
-rows 1 0
+produce 1 0
 : >"$OUT"
-{ within 60 grep -q '"lag":1\b' "$OUT" && rows 20 0; } &
-helper=$!
+{ within 60 grep -q '"lag":1\b' "$OUT" && produce 20 0; } &
+background_pid=$!
 expect 1 lag --group g --watch 200ms --max 15
 assert_records 'map(.lag // 0) | (any(. == 1)) and max >= 16'
-wait "$helper"
+wait "$background_pid"
 catch_up
-# Before it runs the file still has what the last one said.
+# Clear the previous run's output before polling the file.
 : >"$OUT"
 kafka-lag --brokers "$KAFKA" --group g --watch 200ms >"$OUT" 2>"$ERR" &
 pid=$!
@@ -76,20 +76,20 @@ within 10 eval '[ "$(wc -l <"$OUT")" -ge 6 ]'
 kill -TERM "$pid"
 status=0 && wait "$pid" || status=$?
 [ "$status" = 0 ] || fail "status $status after a signal"
-proved "--watch looks again and again, ends with no over the limit, and with yes when told to"
+proved "--watch polls repeatedly, and exits with 1 over the limit and with 0 on SIGTERM"
 
 relay --from topic:V --to - --raw --group marked --until end >/dev/null
-rows 5 2
+produce 5 2
 catch_up
-# A transaction that is under way, and then broken off.
+# Open a transaction, then abort it.
 mkfifo open
 kafka-relay --brokers "$KAFKA" --to topic:V --raw --eos --txn-id broken --partitioner 2 --commit-every 50s <open 2>"$WORK/broken.log" &
 pid=$!
 exec 7>open
 printf '{"n":1}\n{"n":2}\n' >&7
-# Whoever asks for what is not committed as well sees both.
-transaction() { [ "$(kcat -b "$KAFKA" -C -t V -p 2 -o 5 -e -q -X isolation.level=read_uncommitted | wc -l)" = 2 ]; }
-within 40 transaction
+# A read_uncommitted consumer sees both messages.
+has_uncommitted_messages() { [ "$(kcat -b "$KAFKA" -C -t V -p 2 -o 5 -e -q -X isolation.level=read_uncommitted | wc -l)" = 2 ]; }
+within 40 has_uncommitted_messages
 expect 0 lag --group g --max 0
 assert_records 'map(select(.partition == 2)) | .[0].state == "caught_up" and .[0].end == 5'
 { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
@@ -97,24 +97,24 @@ exec 7>&-
 relay --to topic:V --raw --eos --txn-id broken </dev/null
 expect 0 lag --group g --max 0
 assert_records 'map(select(.partition == 2)) | .[0] | .state == "caught_up" and .lag == 0 and .committed == 5 and .end >= 8'
-[[ "$(theirs)" = *"2 5 "*" 3"* ]] || fail "Kafka's own command counts what was aborted: $(theirs)"
+[[ "$(kafka_tool_lag)" = *"2 5 "*" 3"* ]] || fail "Kafka's own command counts what was aborted: $(kafka_tool_lag)"
 printf '{"n":3}\n' | relay --to topic:V --raw --eos --txn-id broken --partitioner 2
 expect 1 lag --group g --max 0
 assert_records 'map(select(.partition == 2)) | .[0] | .state == "behind" and .lag >= 4 and .age_ms != null'
 catch_up
 expect 0 lag --group g --max 0
-proved "an open transaction, an aborted one and markers at the end are no lag; a message behind them is"
+proved "open and aborted transactions and trailing markers do not count as lag; a message after them does"
 
 expect 0 lag --group marked
 assert_records 'map(select(.partition == 2)) | .[0] | .state == "uncommitted" and .committed == null and .lag == null and .age_ms != null'
 expect 1 lag --group marked --max 3
-rows 20 0
+produce 20 0
 printf '{"partitions":[{"topic":"V","partition":0,"offset":130}],"version":1}' >delete.json
 kafka_tool DeleteRecordsCommand --offset-json-file delete.json >/dev/null
 expect 1 lag --group g
 assert_records 'map(select(.partition == 0)) | .[0] | .state == "expired" and .begin == 130'
 assert_stderr "were deleted before group g read them"
-proved "a partition without an offset is told apart, and messages deleted unread are a no"
+proved "a partition without an offset has its own state, and messages deleted unread give status 1"
 
 kafka_topic P 1
 relay --from topic:P --to - --raw --group shop.m --until end >/dev/null
@@ -141,7 +141,7 @@ assert_records '.[-1].error == "network"'
 KAFKA_OPTIONS='offsets.topic.replication.factor=1'
 kafka_up "$WORK/three" 3 || fail "Kafka does not start"
 kafka_topic V 3
-rows 10 0
+produce 10 0
 catch_up
 expect 0 lag --group g --max 0
 coordinator=$(kafka_coordinator)
@@ -150,6 +150,6 @@ expect 3 lag --group g --timeout 5s
 assert_records '.[-1].error == "network"'
 kafka_start "$WORK/three" "$coordinator"
 within 60 kafka_ready 3
-back() { lag --group g --max 0 --timeout 5s >"$OUT" 2>"$ERR"; }
-within 60 back
+lag_succeeds() { lag --group g --max 0 --timeout 5s >"$OUT" 2>"$ERR"; }
+within 60 lag_succeeds
 proved "without brokers, or without the group's coordinator: status 3, until it is back"

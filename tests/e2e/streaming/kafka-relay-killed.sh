@@ -1,5 +1,6 @@
 #!/bin/bash
-# kafka-relay is killed at random moments: with --eos a reader of what is committed finds each message once; without it none is missing.
+# kafka-relay is killed at random moments on a real Kafka. With --eos, a read_committed consumer gets each message once;
+# without it, none is missing.
 # Weight: 0.75
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
@@ -15,90 +16,90 @@ cd "$WORK"
 for topic in V X Y; do kafka_topic "$topic" 4; done
 
 relay() { timeout 100 kafka-relay --brokers "$KAFKA" "$@"; }
-# Everything in a topic, as a reader of what is committed sees it.
-all() { relay --raw --until end --from "topic:$1" | LC_ALL=C sort; }
+# Prints a topic's committed messages, sorted.
+read_all() { relay --raw --until end --from "topic:$1" | LC_ALL=C sort; }
 seen_by_kcat() { kcat -b "$KAFKA" -C -t "$1" -e -q -X isolation.level=read_committed | LC_ALL=C sort; }
 count() { seen_by_kcat "$1" | wc -l; }
 
 seq "$MESSAGES" | awk '{printf "{\"id\":%d,\"text\":\"some words that make it longer\"}\n", $1}' | LC_ALL=C sort >rows
 expect 0 relay --raw --key id --to topic:V <rows
-all V | cmp - rows || fail "topic V does not hold the rows"
+read_all V | cmp - rows || fail "topic V does not hold the rows"
 
-# begun WORDS…: a relay that is to be killed, in $PID. Not a function in the
-# background: what is killed then would be the shell that runs it.
-begun() {
+# start_relay OPTION…: starts a relay in the background, and sets PID. Backgrounding `relay` instead would make the kill
+# hit its subshell.
+start_relay() {
   kafka-relay --brokers "$KAFKA" "$@" >>killed.out 2>"$ERR" &
   PID=$!
 }
-kill_it() { { kill -KILL "$PID" && wait "$PID"; } 2>/dev/null || true; }
+kill_relay() { { kill -KILL "$PID" && wait "$PID"; } 2>/dev/null || true; }
 
-# Each lap copies V as a group of its own to a topic of its own, and needs some kills for it.
-lap=0 come=0
+# Each lap copies V to a new topic with a new group, and spans several kills.
+lap=0 copied=0
 next_lap() {
-  lap=$((lap + 1)) come=0
+  lap=$((lap + 1)) copied=0
   kafka_topic "W$lap" 4
-  EXACTLY=(--from topic:V --to "topic:W$lap" --group "copy$lap" --eos --txn-id copy-1 --until end --commit-every 100ms)
+  EOS_OPTIONS=(--from topic:V --to "topic:W$lap" --group "copy$lap" --eos --txn-id copy-1 --until end --commit-every 100ms)
 }
-lap_ends() {
-  expect 0 relay "${EXACTLY[@]}" -v
-  all "W$lap" | cmp - rows || fail "W$lap differs from V"
+finish_lap() {
+  expect 0 relay "${EOS_OPTIONS[@]}" -v
+  read_all "W$lap" | cmp - rows || fail "W$lap differs from V"
   seen_by_kcat "W$lap" | cmp - rows || fail "kcat finds something else in W$lap"
 }
 next_lap
 for round in $(seq "$ROUNDS"); do
-  begun "${EXACTLY[@]}" --rate 30000/s
-  # Every third is killed at once, the others when some of their work is done.
-  [ $((round % 3)) = 0 ] || within 30 eval '[ "$(count "W$lap")" -gt "$come" ]'
+  start_relay "${EOS_OPTIONS[@]}" --rate 30000/s
+  # Kill every third run at once, and the others after they have made progress.
+  [ $((round % 3)) = 0 ] || within 30 eval '[ "$(count "W$lap")" -gt "$copied" ]'
   random_sleep 400
-  kill_it
-  come=$(count "W$lap")
-  if [ "$come" -gt $((MESSAGES * 2 / 3)) ]; then
-    lap_ends
+  kill_relay
+  copied=$(count "W$lap")
+  if [ "$copied" -gt $((MESSAGES * 2 / 3)) ]; then
+    finish_lap
     next_lap
   fi
 done
-lap_ends
+finish_lap
 proved "killed $ROUNDS times, in $lap laps: every message is in W once"
-expect 0 relay "${EXACTLY[@]}" -v
+expect 0 relay "${EOS_OPTIONS[@]}" -v
 assert_stderr "0 in = 0 out"
 proved "a run after the last one moves nothing"
 
 for _ in 1 2 3; do
-  begun --raw --from topic:V --group print --until end --rate 100000/s --commit-every 50ms
+  start_relay --raw --from topic:V --group print --until end --rate 100000/s --commit-every 50ms
   random_sleep 900
-  kill_it
-  # What comes next begins a line of its own.
+  kill_relay
+  # End any line that the kill cut off.
   echo >>killed.out
 done
 relay --raw --from topic:V --group print --until end >>killed.out
-# A line cut by a kill was not committed: it comes again, whole.
+# A line that was cut off was not committed, so it is delivered again in full.
 LC_ALL=C sort -u killed.out | LC_ALL=C comm -13 - rows | cmp - /dev/null || fail "messages are missing on standard output"
 : >killed.out
 proved "offsets are committed after standard output: nothing is missing from it"
 
-# One of two that share a group dies: the other one has not come to the end with its own share.
-begun --raw --from topic:V --group share --rate 1000/s
+# One of two group members dies. The survivor must not stop at the end of its own partitions.
+start_relay --raw --from topic:V --group share --rate 1000/s
 within 60 test -s killed.out
 kafka-relay --brokers "$KAFKA" --raw --from topic:V --group share --until end >shared.out 2>"$ERR" &
 other=$!
 within 60 test -s shared.out
 random_sleep 900
-kill_it
+kill_relay
 echo >>killed.out
-wait "$other" || fail "the one that lives answers $?"
+wait "$other" || fail "the surviving relay exited with $?"
 cat killed.out >>shared.out
 LC_ALL=C sort -u shared.out | LC_ALL=C comm -13 - rows | cmp - /dev/null || fail "messages of the dead one are missing"
-proved "--until end is the end of what the group reads: what a dead member had is read as well"
+proved "--until end covers the whole group, including the partitions of a dead member"
 
 for _ in 1 2 3; do
-  begun --raw --key id --to topic:X --eos --txn-id whole --rate 100000/s <rows
+  start_relay --raw --key id --to topic:X --eos --txn-id whole --rate 100000/s <rows
   random_sleep 900
-  kill_it
+  kill_relay
   [ "$(count X)" = 0 ] || fail "a part of a killed input can be seen"
 done
 expect 0 relay --raw --key id --to topic:X --eos --txn-id whole <rows
-all X | cmp - rows || fail "X differs from the rows"
-proved "an input is one transaction: killed it leaves nothing, else all"
+read_all X | cmp - rows || fail "X differs from the rows"
+proved "an input is one transaction: a killed run leaves nothing, and a complete run writes everything"
 
 mkfifo pipe
 kafka-relay --brokers "$KAFKA" --raw --to topic:Y <pipe >"$OUT" 2>"$ERR" &
@@ -112,9 +113,9 @@ wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, for an input that was cut"
 assert_stderr partial
-proved "without transactions a run that was cut says that a part is there"
+proved "without transactions, an interrupted run reports a partial write"
 
-# The broker goes while messages are under way, and then somebody asks for the end.
+# Kill the broker while messages are in flight, then send SIGTERM.
 kafka-relay --brokers "$KAFKA" --timeout 1h --raw --to topic:Y <pipe >"$OUT" 2>"$ERR" &
 pid=$!
 exec 7>pipe
@@ -129,19 +130,19 @@ status=0
 wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, without a broker"
-proved "asked to end while no broker answers, it does not wait for its --timeout"
+proved "after SIGTERM with no broker available, the relay does not wait for its --timeout"
 
-# A few messages an hour: one that the brokers did not take in time ends the run, however few come after it.
+# At a low message rate, one delivery timeout must end the run, however few messages follow it.
 kafka_start "$WORK" 1
 within 60 eval '[ "$(count Y)" -ge 2000 ]'
-# The first writer waits until the broker has ids to give.
+# The first producer waits until the broker can assign producer IDs.
 head -n 1 rows | relay --raw --to topic:Y
-had=$(count Y)
+count_before=$(count Y)
 exec 7<>pipe
 kafka-relay --brokers "$KAFKA" --raw --to topic:Y --kafka-config message.timeout.ms=8000 <pipe >"$OUT" 2>"$ERR" &
 pid=$!
 head -n 1 rows >&7
-within 30 eval '[ "$(count Y)" -gt "$had" ]'
+within 30 eval '[ "$(count Y)" -gt "$count_before" ]'
 kafka_kill "$WORK" 1
 within 30 eval 'head -n 1 rows >&7; sleep 1; ! kill -0 "$pid"'
 status=0
@@ -149,4 +150,4 @@ wait "$pid" || status=$?
 exec 7>&-
 [ "$status" = 3 ] || fail "status $status, not 3, for a message that is lost"
 assert_stderr partial
-proved "a message that is lost ends a run that sends few"
+proved "a lost message ends the run even at a low message rate"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# A relay that was stopped comes back after another one with its transactional id has gone on: it ends as fenced, and has written nothing.
+# On a real Kafka, a paused relay resumes after another relay has taken over its transactional ID. It exits as fenced,
+# and writes nothing.
 # Weight: 0.5
 # Needs: need_kafka
 # Shares: kafka
@@ -15,19 +16,20 @@ cd "$WORK"
 for topic in V Z; do kafka_topic "$topic" 4; done
 
 relay() { timeout 100 kafka-relay --brokers "$KAFKA" "$@"; }
-seen() { kcat -b "$KAFKA" -C -t Z -e -q -X isolation.level=read_committed; }
+read_committed() { kcat -b "$KAFKA" -C -t Z -e -q -X isolation.level=read_committed; }
 seq "$MESSAGES" | awk '{printf "{\"id\":%d}\n", $1}' | relay --raw --key id --to topic:V
 copy=(--from topic:V --to topic:Z --group zombies --eos --txn-id zombie)
 kafka-relay --brokers "$KAFKA" "${copy[@]}" --commit-every 200ms -v 2>zombie.log &
 zombie=$!
-within 60 eval '[ "$(seen | wc -l)" = "$MESSAGES" ]'
+within 60 eval '[ "$(read_committed | wc -l)" = "$MESSAGES" ]'
 
-# A coordinator that dies may leave the group with another id for a member. So does a reader of the same name.
+# A coordinator failure can fence a group member by changing its member ID. A consumer with the same instance ID has the
+# same effect.
 timeout 100 kcat -b "$KAFKA" -G zombies -X group.instance.id=zombie -X enable.auto.commit=false -X enable.auto.offset.store=false V >/dev/null 2>&1 &
 within 60 grep -q 'joining again' zombie.log
 echo '{"id":"after"}' | relay --raw --key id --to topic:V
-within 60 eval '[ "$(seen | grep -c after)" = 1 ]'
-[ "$(seen | wc -l)" = $((MESSAGES + 1)) ] || fail "messages were copied twice"
+within 60 eval '[ "$(read_committed | grep -c after)" = 1 ]'
+[ "$(read_committed | wc -l)" = $((MESSAGES + 1)) ] || fail "messages were copied twice"
 proved "a relay that its group fences goes on if no other run has its transactional id"
 
 kill -STOP "$zombie"
@@ -35,13 +37,13 @@ echo '{"id":0}' | relay --raw --key id --to topic:V
 expect 0 relay "${copy[@]}" --until end -v
 assert_stderr "1 in = 1 out"
 kill -CONT "$zombie"
-# The second run has left the group in order: what tells the zombie is its next message.
+# The second run left the group cleanly, so the zombie learns that it is fenced only from its next message.
 echo '{"id":-1}' | relay --raw --key id --to topic:V
 wait_for 60 eval '! kill -0 "$zombie"' || fail "the zombie lives on: $(cat zombie.log)"
 status=0
 wait "$zombie" || status=$?
 [ "$status" = 1 ] || fail "status $status, not 1, of the zombie: $(cat zombie.log)"
 grep -q 'fenced' zombie.log || fail "the zombie does not say that it is fenced: $(cat zombie.log)"
-within 20 eval '[ "$(seen | grep -c "\"id\":0}")" = 1 ]'
-[ "$(seen | grep -c '"id":-1}')" = 0 ] || fail "the zombie has written"
+within 20 eval '[ "$(read_committed | grep -c "\"id\":0}")" = 1 ]'
+[ "$(read_committed | grep -c '"id":-1}')" = 0 ] || fail "the zombie has written"
 proved "a zombie with the same transactional id is fenced: status 1"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Every command over TLS with a password: certificates and names are looked at unless somebody says no, and who is
-# turned away is told why.
+# Every Kafka command against a real broker with TLS and SASL. Certificates and host names are verified by default, and
+# each refusal is reported with its cause.
 # Weight: 0.75
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
@@ -10,7 +10,8 @@ PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; kafka_down "$WORK/kafka"; end_test $status' EXIT
 cd "$WORK"
 
-# authority NAME, certificate NAME SUBJECT-ALTERNATIVE-NAME: Kafka wants key and certificate in one file.
+# authority NAME creates a CA. certificate NAME SUBJECT-ALTERNATIVE-NAME issues a certificate, and also writes it into
+# one file with its key, as Kafka requires.
 authority() {
   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$1" \
     -addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign -keyout "$1.key" -out "$1.crt" 2>/dev/null
@@ -41,7 +42,7 @@ kafka_up "$WORK/kafka" || fail "Kafka does not come up"
 kafka_tool ConfigCommand --alter --entity-type users --entity-name scram \
   --add-config 'SCRAM-SHA-256=[password=scram-secret]' >/dev/null
 
-# secrets MECHANISM USER PASSWORD AUTHORITY: what --security names.
+# secrets MECHANISM USER PASSWORD [CA_FILE]: prints the properties for --security.
 secrets() { printf 'security.protocol=SASL_SSL\nsasl.mechanism=%s\nsasl.username=%s\nsasl.password=%s\n' "$1" "$2" "$3" && [ -z "${4:-}" ] || echo "ssl.ca.location=$4"; }
 (umask 077 && secrets PLAIN app app-secret "$WORK/ca.crt" >plain)
 SCRAM=$(secrets SCRAM-SHA-256 scram scram-secret "$WORK/ca.crt")
@@ -65,13 +66,13 @@ END
 expect 1 kafka-topics plan --pipeline pipeline.yaml
 expect 0 kafka-topics apply --pipeline pipeline.yaml
 expect 0 kafka-topics plan --pipeline pipeline.yaml
-proved "kafka-topics makes the topics over TLS, known by SCRAM from a variable"
+proved "kafka-topics creates the topics over TLS, with SCRAM credentials from a variable"
 
 jq -nc 'range(1000) | {ts: todate, country: "c\(. % 10)"}' >rows
 expect 0 kafka-relay "${PLAIN[@]}" --raw --key country --to topic:V -v <rows
 assert_stderr "1000 in = 1000 out"
 expect 0 kafka-relay --pipeline pipeline.yaml --raw --from topic:V --group copy --until end
-sort "$OUT" | cmp - <(sort rows) || fail "other rows come out than went in"
+sort "$OUT" | cmp - <(sort rows) || fail "the consumed rows differ from the produced ones"
 kafka_topic W 2
 expect 0 kafka-relay "${PLAIN[@]}" --from topic:V --to topic:W --group w --eos --txn-id w --until end -v
 assert_stderr "1000 in = 1000 out"
@@ -86,37 +87,37 @@ expect 0 kafka-lag "${PLAIN[@]}" --group copy --topic V --max 0
 expect 0 lake-sink --in topic:P --url "file:$WORK/lake" --brokers "$HERE" --security env:SCRAM --until end
 proved "stream-agg, kafka-lag and lake-sink over the same connection"
 
-# refused STATUS WORD COMMAND…: it answers so, and soon, and does not say the password.
-refused() {
-  local status=$1 word=$2
+# assert_refused STATUS PATTERN COMMAND…: asserts the status and the error, and that the password is not printed.
+assert_refused() {
+  local status=$1 pattern=$2
   shift 2
   expect "$status" "$@"
-  assert_stderr "$word"
-  ! grep -q 'secret' "$ERR" || fail "a message says the password"
+  assert_stderr "$pattern"
+  ! grep -q 'secret' "$ERR" || fail "an error message contains the password"
 }
-reading() { kafka-relay --raw --from topic:V --until end "$@"; }
+consume() { kafka-relay --raw --from topic:V --until end "$@"; }
 secrets PLAIN app app-secret "$WORK/stranger.crt" >stranger
 secrets PLAIN app app-secret >machine
-for what in stranger machine; do
-  refused 2 'auth: .*certificate' reading --brokers "$HERE" --security file:$what
-  refused 2 'certificate' kafka-lag --brokers "$HERE" --security file:$what --group copy
+for trust in stranger machine; do
+  assert_refused 2 'auth: .*certificate' consume --brokers "$HERE" --security file:$trust
+  assert_refused 2 'certificate' kafka-lag --brokers "$HERE" --security file:$trust --group copy
 done
-refused 2 'certificate' kafka-relay --brokers "$HERE" --security file:stranger --raw --to topic:V <rows
-proved "an authority nobody named is refused, also where no authority is named: certificates are looked at"
+assert_refused 2 'certificate' kafka-relay --brokers "$HERE" --security file:stranger --raw --to topic:V <rows
+proved "a certificate of an unknown CA is refused, also with the system's trust store"
 
-refused 2 'auth: .*certificate' reading --brokers "$ELSEWHERE" --security file:plain
-expect 0 reading --brokers "$HERE" --security file:plain --kafka-config ssl.endpoint.identification.algorithm=https
+assert_refused 2 'auth: .*certificate' consume --brokers "$ELSEWHERE" --security file:plain
+expect 0 consume --brokers "$HERE" --security file:plain --kafka-config ssl.endpoint.identification.algorithm=https
 proved "a certificate of another name is refused"
 
 secrets PLAIN app wrong-secret "$WORK/ca.crt" >wrong
-refused 2 'auth: ' reading --brokers "$HERE" --security file:wrong
-refused 2 'uthentication' kafka-relay --brokers "$HERE" --security file:wrong --raw --to topic:V <rows
-refused 2 'uthentication' kafka-lag --brokers "$HERE" --security file:wrong --group copy
-refused 2 'uthentication' stream-agg --pipeline pipeline.yaml --step minutes --kafka --until end --security file:wrong
+assert_refused 2 'auth: ' consume --brokers "$HERE" --security file:wrong
+assert_refused 2 'uthentication' kafka-relay --brokers "$HERE" --security file:wrong --raw --to topic:V <rows
+assert_refused 2 'uthentication' kafka-lag --brokers "$HERE" --security file:wrong --group copy
+assert_refused 2 'uthentication' stream-agg --pipeline pipeline.yaml --step minutes --kafka --until end --security file:wrong
 secrets SCRAM-SHA-256 scram wrong-secret "$WORK/ca.crt" >wrong
-refused 2 'uthentication' kafka-topics plan --pipeline pipeline.yaml --security file:wrong
+assert_refused 2 'uthentication' kafka-topics plan --pipeline pipeline.yaml --security file:wrong
 proved "a wrong password is status 2, with every command"
 
-refused 3 'may not use TLS' reading --brokers "$KAFKA" --security file:plain --timeout 5s
-refused 3 'may require TLS' reading --brokers "$HERE" --timeout 5s
-proved "TLS where there is none, and none where there is, are told as that"
+assert_refused 3 'may not use TLS' consume --brokers "$KAFKA" --security file:plain --timeout 5s
+assert_refused 3 'may require TLS' consume --brokers "$HERE" --timeout 5s
+proved "TLS to a plaintext listener, and plaintext to a TLS listener, are each reported as such"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# kafka-topics against real brokers: made, made no second time, changed, refused, pruned, taken back;
-# killed in the middle; Kafka's own command sees the same.
+# kafka-topics against real brokers: create, idempotent apply, update, refusals, prune, undo, and kills during an apply.
+# Kafka's own tool confirms the results.
 # Weight: 1
 # Needs: need_kafka
 . "$(dirname "$0")/../lib.sh"
@@ -25,10 +25,10 @@ windows:
 END
 }
 topics() { kafka-topics "$1" --pipeline pipeline.yaml "${@:2}"; }
-# described TOPIC FIELD…: what Kafka's own command says of it.
-described() { kafka_tool TopicCommand --describe --topic "$1" | head -1; }
-said_by_kafka() { [[ "$(described "$1")" == *"$2"* ]] || fail "Kafka says of $1: $(described "$1"), not $2"; }
-there() { kafka_tool TopicCommand --list | grep -v '^__consumer\|^__trans\|^__share' | LC_ALL=C sort | xargs; }
+# describe_topic TOPIC: prints the summary line of Kafka's own tool.
+describe_topic() { kafka_tool TopicCommand --describe --topic "$1" | head -1; }
+assert_description() { [[ "$(describe_topic "$1")" == *"$2"* ]] || fail "Kafka says of $1: $(describe_topic "$1"), not $2"; }
+list_topics() { kafka_tool TopicCommand --list | grep -v '^__consumer\|^__trans\|^__share' | LC_ALL=C sort | xargs; }
 
 document '{V: {partitions: 4, replicas: 3, config: {retention.ms: "604800000"}}, P: {config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics check
@@ -36,21 +36,21 @@ assert_records 'map(select(.status == "fail" and .check == "topic")) | length ==
 expect 1 topics plan
 assert_records 'map(select(.record == "change" and .action == "create")) | map(.target) == ["L","P","V","V.reject","shop.m.parts"]'
 assert_records '.[2].diff | contains("+partitions: 4\n+replicas: 3\n+retention.ms: 604800000\n")'
-[ "$(there)" = "" ] || fail "a plan made something: $(there)"
+[ "$(list_topics)" = "" ] || fail "a plan made something: $(list_topics)"
 expect 0 topics apply
 assert_records 'map(.action) == ["create","create","create","create","create"]'
-[ "$(there)" = "L P V V.reject __bareplane-topics shop.m.parts" ] || fail "there is: $(there)"
-said_by_kafka V "PartitionCount: 4	ReplicationFactor: 3"
-said_by_kafka V "retention.ms=604800000"
-said_by_kafka V.reject "PartitionCount: 1	ReplicationFactor: 3"
-said_by_kafka shop.m.parts "PartitionCount: 4	ReplicationFactor: 3"
-said_by_kafka shop.m.parts retention.ms=-1
+[ "$(list_topics)" = "L P V V.reject __bareplane-topics shop.m.parts" ] || fail "unexpected topics: $(list_topics)"
+assert_description V "PartitionCount: 4	ReplicationFactor: 3"
+assert_description V "retention.ms=604800000"
+assert_description V.reject "PartitionCount: 1	ReplicationFactor: 3"
+assert_description shop.m.parts "PartitionCount: 4	ReplicationFactor: 3"
+assert_description shop.m.parts retention.ms=-1
 expect 0 topics apply
 assert_records 'length == 0'
 expect 0 topics plan
 expect 0 topics check
 assert_records 'all(.status == "pass")'
-proved "every topic is made, rejects, late rows and state as well, and a second apply makes nothing; Kafka's own command sees the same"
+proved "all topics are created, including those for rejects, late rows and state; a second apply changes nothing; Kafka's own tool agrees"
 
 document '{V: {partitions: 4, replicas: 3, config: {retention.ms: "604800000"}}, P: {config: {cleanup.policy: compact}},
   L: {config: {cleanup.policy: "compact, delete", min.cleanable.dirty.ratio: "0.50"}}}'
@@ -61,14 +61,14 @@ expect 0 topics check
 expect 0 topics undo
 document '{V: {partitions: 4, replicas: 3, config: {retention.ms: "604800000"}}, P: {config: {cleanup.policy: compact}}, L: {}}'
 expect 0 topics plan
-proved "a setting that brokers write otherwise than the document is the same, and is taken back"
+proved "a setting that the brokers normalise is not drift, and can be undone"
 
 kafka_tool ConfigCommand --alter --entity-type topics --entity-name V --add-config retention.ms=1000,segment.ms=60000 >/dev/null
 expect 1 topics check
 assert_records 'map(select(.status == "fail")) == [.[] | select(.target == "V" and .check == "config" and .current == "retention.ms: 1000")]'
 expect 0 topics apply
 assert_records 'length == 1 and (.[0].diff | contains("-retention.ms: 1000\n") and contains("+retention.ms: 604800000\n"))'
-said_by_kafka V segment.ms=60000
+assert_description V segment.ms=60000
 expect 0 topics undo
 assert_records 'length == 1 and (.[0].diff | contains("+retention.ms: 1000\n"))'
 expect 2 topics undo
@@ -78,7 +78,7 @@ kafka_tool ConfigCommand --alter --entity-type topics --entity-name V --add-conf
 expect 1 topics undo
 assert_records '.[0].error == "changed_since"'
 expect 0 topics apply
-proved "drift is found and mended, what others set stays, and undo puts back what nobody has changed since"
+proved "drift is found and fixed, unmanaged settings are kept, and undo reverts only what has not changed since"
 
 document '{V: {partitions: 2, replicas: 2}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics plan
@@ -87,19 +87,19 @@ expect 1 topics apply
 assert_records 'map(select(.record == "finding" and .status == "fail") | .target) == ["V","V"]'
 assert_stderr "topic V: it has 4 partitions, and Kafka cannot remove any"
 assert_stderr "kafka-reassign-partitions.sh"
-said_by_kafka P "PartitionCount: 1"
+assert_description P "PartitionCount: 1"
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}}'
 expect 1 topics apply
 assert_records 'map(.error) == ["partition_increase"]'
 assert_stderr "keys would move"
-said_by_kafka V "retention.ms=604800000"
+assert_description V "retention.ms=604800000"
 expect 0 topics apply --allow-partition-increase
-said_by_kafka P "PartitionCount: 3"
-[[ "$(described V)" != *retention.ms* ]] || fail "a setting the document dropped is still there"
+assert_description P "PartitionCount: 3"
+[[ "$(describe_topic V)" != *retention.ms* ]] || fail "a setting the document dropped is still there"
 expect 1 topics undo
 assert_records 'map(select(.record == "step") | .error) == ["partition_decrease"]'
-said_by_kafka V "retention.ms=604800000"
-proved "partitions never become fewer, become more only if told, and replicas stay; a setting that was dropped is given back"
+assert_description V "retention.ms=604800000"
+proved "partitions never decrease, increase only when allowed, and replicas stay; undo restores a dropped setting"
 
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}, X: {}, Y: {}, Z: {replicas: 4}}'
 expect 3 topics apply
@@ -115,21 +115,21 @@ expect 1 topics check
 assert_records 'map(select(.check == "left-over") | .target) == ["X","Y"]'
 expect 1 topics apply --prune
 assert_records '.[0].error == "not_empty"'
-[ "$(there)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
+[ "$(list_topics)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "unexpected topics: $(list_topics)"
 expect 0 topics apply --prune --prune-messages
 assert_records 'map(.action) == ["delete","delete"]'
-[ "$(there)" = "L P V V.reject __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
+[ "$(list_topics)" = "L P V V.reject __bareplane-topics foreign shop.m.parts" ] || fail "unexpected topics: $(list_topics)"
 expect 0 topics undo
-[ "$(there)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
+[ "$(list_topics)" = "L P V V.reject X Y __bareplane-topics foreign shop.m.parts" ] || fail "unexpected topics: $(list_topics)"
 expect 0 topics apply --prune
-proved "pruned are this pipeline's own topics alone, messages only if told, and undo makes them again"
+proved "--prune deletes only this pipeline's topics, non-empty ones only with --prune-messages, and undo recreates them"
 
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}, X: {}, Y: {}}'
 expect 0 topics apply
 echo row | kcat -P -b "$KAFKA" -t Y
 expect 1 topics undo
 assert_records 'map(.error // .action) == ["delete","not_empty"]'
-[ "$(there)" = "L P V V.reject Y __bareplane-topics foreign shop.m.parts" ] || fail "there is: $(there)"
+[ "$(list_topics)" = "L P V V.reject Y __bareplane-topics foreign shop.m.parts" ] || fail "unexpected topics: $(list_topics)"
 proved "undo deletes a topic it made only while it is empty"
 
 many='V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: compact}}, L: {}'
@@ -137,43 +137,43 @@ for n in $(seq 20); do many+=", K$n: {replicas: 3}"; done
 document "{$many}"
 expect 0 topics apply --prune --prune-messages
 expect 0 topics undo
-# How many of the twenty a broker has heard of: asked often, so of kcat.
-ours() { kcat -b "$KAFKA" -L -J 2>/dev/null | jq '[.topics[].topic | select(startswith("K"))] | length'; }
-made_all() { [ "$(ours)" = 20 ]; }
-none_left() { [ "$(ours)" = 0 ]; }
+# Counts how many of the twenty topics a broker knows. It is polled often, so it uses kcat, not the slower Java tool.
+count_k_topics() { kcat -b "$KAFKA" -L -J 2>/dev/null | jq '[.topics[].topic | select(startswith("K"))] | length'; }
+all_created() { [ "$(count_k_topics)" = 20 ]; }
+none_left() { [ "$(count_k_topics)" = 0 ]; }
 within 10 none_left
-made_more() { [ "$(ours)" -gt "$made" ]; }
-halfway=0 made=0
+more_created() { [ "$(count_k_topics)" -gt "$created" ]; }
+halfway=0 created=0
 for _ in $(seq "${KILLS:-6}"); do
   kafka-topics apply --pipeline pipeline.yaml --prune --prune-messages >"$OUT" 2>"$ERR" &
   pid=$!
-  pause_when "$pid" made_more || true
+  pause_when "$pid" more_created || true
   kill -KILL "$pid" 2>/dev/null || true
   wait "$pid" 2>/dev/null || true
-  made=$(ours)
-  [ "$made" -lt 20 ] || break
-  [ "$made" = 0 ] || halfway=$((halfway + 1))
+  created=$(count_k_topics)
+  [ "$created" -lt 20 ] || break
+  [ "$created" = 0 ] || halfway=$((halfway + 1))
 done
 [ "$halfway" -ge 1 ] || fail "no kill came halfway"
 expect 0 topics apply --prune --prune-messages
-within 10 made_all
+within 10 all_created
 expect 0 topics apply
 assert_records 'length == 0'
 expect 0 topics undo
 within 10 none_left
-proved "killed $halfway times halfway: the next apply makes the rest, and undo takes all of it back"
+proved "killed $halfway times halfway: the next apply creates the rest, and undo reverts all of it"
 
 document '{V: {partitions: 4, replicas: 3}, P: {partitions: 3, config: {cleanup.policy: nonsense}}, L: {}}'
 expect 2 topics apply
 assert_stderr "changing topic P"
-proved "what the brokers do not know is status 2, and names the topic"
+proved "a value that the brokers reject gives status 2, and the error names the topic"
 
 kafka_kill "$WORK/kafka" 2 3
 expect 3 topics plan --timeout 3s
 proved "without a quorum: status 3"
 kafka_down "$WORK/kafka"
 
-# A broker with passwords and rights; its own listener stays open for who sets them.
+# A broker with SASL and ACLs. Its plaintext listener stays open for setting the ACLs.
 kafka_up "$WORK/guarded" 1 || fail "Kafka does not start"
 kafka_kill "$WORK/guarded" 1
 kafka_port
@@ -207,4 +207,4 @@ kafka_tool AclCommand --add --allow-principal User:ann --operation All --topic '
 may_apply() { topics apply >"$OUT" 2>"$ERR"; }
 within 15 may_apply
 expect 0 topics plan
-proved "a wrong password and a right that is missing are status 2 and change nothing"
+proved "a wrong password and a missing ACL give status 2 and change nothing"

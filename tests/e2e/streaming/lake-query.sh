@@ -1,5 +1,6 @@
 #!/bin/bash
-# lake-query answers as DuckDB does over the same lake, in a folder and in S3; sees what is committed and nothing else; keeps to its bounds.
+# lake-query returns the same results as DuckDB on the same lake, locally and in S3 (moto). It reads only committed
+# files, and respects its memory and time limits.
 # Weight: 0.75
 # Needs: need_duckdb, need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -8,7 +9,7 @@ need_duckdb || skip "DuckDB is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-# A query that is broken off leaves what it had on disk.
+# An interrupted query may leave spill files behind.
 export TMPDIR=$WORK
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
 s3_up "$WORK"
@@ -23,8 +24,8 @@ sink() {
 expect 0 sink file:lake
 expect 0 sink s3://lake/place
 
-# Questions in words that both know.
-cat >questions <<'END'
+# These queries are valid in both SQL dialects.
+cat >queries <<'END'
 SELECT count(*) AS n, count(amount) AS amounts, count(DISTINCT "user") AS users FROM rows
 SELECT * FROM rows WHERE id % 997 = 3 ORDER BY id
 SELECT dt, count(*) AS n, sum(amount) AS total, min(big) AS least, max(big) AS most FROM rows GROUP BY dt ORDER BY dt
@@ -40,35 +41,35 @@ SELECT sum(9223372036854775807 - id) AS total, sum(CAST(big AS decimal(38,10)) /
 SELECT region FROM users EXCEPT SELECT 'N' ORDER BY 1
 SELECT lower(region) AS region, count(*) AS n FROM users GROUP BY 1 ORDER BY 1
 END
-# answers URL FILE
-answers() {
-  local question
-  while IFS= read -r -u 3 question; do
-    lake-query --lake "$1" --sql "$question" >answer 2>"$ERR" || fail "status $? of $question"
-    jq -Rsc --arg question "$question" '[$question, .]' answer >>"$2"
-  done 3<questions
+# run_queries URL FILE: appends each query and its result to FILE.
+run_queries() {
+  local query
+  while IFS= read -r -u 3 query; do
+    lake-query --lake "$1" --sql "$query" >answer 2>"$ERR" || fail "status $? of $query"
+    jq -Rsc --arg query "$query" '[$query, .]' answer >>"$2"
+  done 3<queries
 }
-answers file:lake answered
+run_queries file:lake answered
 expect 0 "$DUCKDB" "$ROOT/tests/oracles/queries.py" lake rows users <answered
-proved "DuckDB gives the same answers to $(wc -l <questions) questions: $(cat "$OUT")"
-answers s3://lake/place from-s3
-cmp -s answered from-s3 || fail "from S3 there are other answers"
+proved "DuckDB gives the same results for $(wc -l <queries) queries: $(cat "$OUT")"
+run_queries s3://lake/place from-s3
+cmp -s answered from-s3 || fail "the results from S3 differ"
 proved "S3 gives the same, byte by byte"
 
 count() { lake-query --lake file:lake --sql 'SELECT count(*) AS n FROM rows' | jq .n; }
-all=$(count)
-[ "$all" = "$(wc -l <rows.good)" ] || fail "$all rows, not $(wc -l <rows.good)"
-one=$(find lake/topic=rows -name '*.parquet' | sort | head -1)
-cp "$one" "${one%.parquet}-left-over.parquet"
-[ "$(count)" = "$all" ] || fail "a file that no commit knows is counted"
-rm "$one"
+total=$(count)
+[ "$total" = "$(wc -l <rows.good)" ] || fail "$total rows, not $(wc -l <rows.good)"
+data_file=$(find lake/topic=rows -name '*.parquet' | sort | head -1)
+cp "$data_file" "${data_file%.parquet}-left-over.parquet"
+[ "$(count)" = "$total" ] || fail "a file that no commit knows is counted"
+rm "$data_file"
 expect 2 lake-query --lake file:lake --sql 'SELECT sum(amount) FROM rows'
 assert_stderr "lake-sink --check"
-mv "${one%.parquet}-left-over.parquet" "$one"
-[ "$(count)" = "$all" ] || fail "the lake is not what it was"
-proved "what no commit names is not seen, and what one names is missed"
+mv "${data_file%.parquet}-left-over.parquet" "$data_file"
+[ "$(count)" = "$total" ] || fail "the row count changed"
+proved "uncommitted files are ignored, and a missing committed file is an error"
 
-# A folder is read only if it is asked for.
+# Partition pruning: a directory is read only if the query needs it.
 mkdir aside
 mv "lake/topic=rows/dt=2026-01-01-03" aside/
 expect 0 lake-query --lake file:lake --sql "SELECT count(*) AS n, max(amount) AS most FROM rows WHERE dt = '2026-01-01-02'"
@@ -77,20 +78,20 @@ mv aside/* lake/topic=rows/
 expect 0 lake-query --lake file:lake --sql "SELECT max(amount) FROM rows WHERE dt >= '2026-01-01-02'"
 proved "an hour's rows are read from that hour's folder alone"
 
-# Far more groups than fit: they go to disk, and the answer is the same.
+# Far more groups than fit in memory: they spill to disk, and the result is the same.
 wide="SELECT count(*) AS groups, sum(n) AS n FROM (SELECT value, repeat(CAST(value AS varchar), 8) AS text, count(*) AS n FROM generate_series(1, 400000) GROUP BY 1, 2)"
 expect 0 lake-query --lake file:lake --max-memory 32MiB --sql "$wide"
 assert_records '.[0] == {"groups": 400000, "n": 400000}'
 expect 2 lake-query --lake file:lake --max-memory 1MiB --sql "$wide"
 assert_stderr "the query needs more than 1 MiB of memory"
-proved "what does not fit into memory goes to disk, or is refused"
+proved "a query that exceeds the memory limit spills to disk, or is refused"
 
 endless='SELECT count(*) FROM generate_series(1, 1000000000000000)'
 expect 3 lake-query --lake file:lake --timeout 300ms --sql "$endless"
 assert_stderr "deadline"
 lake-query --lake file:lake --sql "$endless" >"$OUT" 2>"$ERR" &
 pid=$!
-# Once it catches SIGTERM, the fifteenth of these bits, it may be told.
+# Wait until the process handles SIGTERM (bit 15 of SigCgt).
 within 30 grep -q '^SigCgt:.*[4-7c-f]...$' "/proc/$pid/status"
 sleep 0.5
 kill "$pid"
@@ -102,7 +103,7 @@ expect 0 bash -c 'set -o pipefail; lake-query --lake file:lake --sql "SELECT * F
 mkdir spilled
 expect 3 env TMPDIR="$WORK/spilled" lake-query --lake file:lake --max-memory 32MiB --timeout 3s --sql "${wide/400000/400000000}"
 [ -z "$(files_in spilled)" ] || fail "a query that is cut off leaves $(files_in spilled)"
-proved "time that is over and signals end a query, and so does a reader that leaves"
+proved "a timeout, a signal and a closed output pipe each end a query"
 
 expect 0 lake-query --lake file:lake --plot heat --format html --sql "SELECT date_trunc('hour', ts) AS hour, ok, count(*) AS \"rows\" FROM rows GROUP BY 1, 2"
 python3 - "$OUT" <<'END' || fail "the page is not complete in itself"
@@ -119,4 +120,4 @@ page.feed(text)
 assert {"svg", "table", "style"} <= page.tags and not {"script", "link", "img", "iframe", "object"} & page.tags, page.tags
 assert not re.search(r"@import|url\((?!#)", text)
 END
-proved "a picture is a page without scripts, and asks nobody for anything"
+proved "a plot is a self-contained page without scripts or external resources"

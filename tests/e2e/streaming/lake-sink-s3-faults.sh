@@ -1,5 +1,6 @@
 #!/bin/bash
-# lake-sink in front of an S3 that stalls, cuts and loses answers, one that refuses, and a folder whose disk is full.
+# lake-sink against an S3 (moto behind a proxy) that stalls, truncates or loses responses, or refuses requests, and on a
+# full local disk.
 # Weight: 0.5
 # Needs: need_duckdb, need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -10,20 +11,20 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; s3_down "$WORK"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
-judge() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
-# Rows nothing can shrink: files large enough to be put in parts.
+verify_lake() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
+# Incompressible rows, so that the files are large enough for multipart upload.
 python3 -c 'import random
 for n in range(300_000): print("{\"id\":%d,\"x\":\"%0128x\"}" % (n, random.getrandbits(512)))' >large
 
 sink() { lake-sink --topic rows --partition 'dt=day(ts)' --row-schema rows.schema --spool "$WORK" --in rows "$@"; }
-got() { rm -rf got && mkdir got && s3_get lake got; }
+download_bucket() { rm -rf got && mkdir got && s3_get lake got; }
 
 s3_up "$WORK"
 s3_bucket lake
 s3_faults "$WORK" mixed
 expect 0 sink --url s3://lake/mixed --endpoint "$S3_FAULTS" --roll-bytes 64KiB --reject mixed.reject --attempt 1s
-got
-expect 0 judge got/mixed mixed.reject
+download_bucket
+expect 0 verify_lake got/mixed mixed.reject
 expect 0 lake-sink --check --url s3://lake/mixed
 [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
 expect 0 lake-sink --url s3://lake/large --endpoint "$S3_FAULTS" --in large --spool "$WORK" --attempt 2s
@@ -31,10 +32,10 @@ grep -c '^[0-9]* [a-z]*$' faults.log >count
 grep -q uploadId faults.log || fail "the large file was not put in parts"
 expect 0 lake-sink -v --check --url s3://lake/large
 assert_stderr "300000 rows"
-proved "$(cat count) requests stalled, cut, refused or left without their answer: each row is there once"
+proved "$(cat count) requests stalled, were cut off, refused or left unanswered: each row is stored once"
 
-# refuses MODE STATUS TEXT: what a server that always does this leads to, and what the lake holds afterwards.
-refuses() {
+# assert_fault MODE STATUS TEXT: asserts the status and the error when the server always fails in this mode.
+assert_fault() {
   s3_down_faults
   s3_faults "$WORK" "$1"
   expect "$2" sink --url s3://lake/refused --endpoint "$S3_FAULTS" --reject refused.reject --attempt 300ms --tries 3
@@ -46,11 +47,11 @@ s3_down_faults() {
   wait "$(cat faults.pid)" 2>/dev/null || true
   rm -f faults.pid
 }
-refuses busy 3 "answered 503: SlowDown: Please reduce your request rate."
-refuses hanging 3 "no answer in time"
-refuses broken 3 "refused/_log/"
-refuses forbidden 2 "answered 403: AccessDenied"
-refuses unauthorized 2 "answered 401: InvalidAccessKeyId"
+assert_fault busy 3 "answered 503: SlowDown: Please reduce your request rate."
+assert_fault hanging 3 "no answer in time"
+assert_fault broken 3 "refused/_log/"
+assert_fault forbidden 2 "answered 403: AccessDenied"
+assert_fault unauthorized 2 "answered 401: InvalidAccessKeyId"
 expect 3 sink --url s3://lake/refused --endpoint http://127.0.0.1:1 --reject refused.reject --tries 2
 assert_stderr "connection refused"
 expect 2 sink --url s3://nobodys/refused --reject refused.reject
@@ -59,11 +60,11 @@ expect 2 env -u AWS_ACCESS_KEY_ID HOME=/nonexistent lake-sink --url s3://lake/re
 assert_stderr "looking for credentials"
 rm -f refused.reject
 expect 0 sink --url s3://lake/refused --reject refused.reject
-got
-expect 0 judge got/refused refused.reject
-proved "who is busy or gone is status 3, who refuses is status 2, and both leave nothing half done"
+download_bucket
+expect 0 verify_lake got/refused refused.reject
+proved "a busy or unreachable server gives status 3, a refusal gives 2, and neither leaves partial data"
 
-# From a file, in the form of the AWS tools.
+# Credentials from a file in the AWS CLI's format.
 printf '[default]\naws_access_key_id = key\naws_secret_access_key = secret-of-the-tests\n' >credentials
 expect 0 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY AWS_SHARED_CREDENTIALS_FILE=credentials \
   lake-sink --check --url s3://lake/refused
@@ -79,6 +80,6 @@ if mount -t tmpfs -o size=600k none small 2>/dev/null; then
   expect 0 sink --url file:small/lake --roll-bytes 64KiB --reject small.reject
   expect 0 lake-sink --check --url file:small/lake
   [ ! -s "$OUT" ] || fail "$(cat "$OUT")"
-  expect 0 judge small/lake small.reject
+  expect 0 verify_lake small/lake small.reject
   proved "a full disk is status 3; with more room the next run goes on, each row once"
 fi

@@ -1,5 +1,6 @@
 #!/bin/bash
-# lake-sink reads topics of a real broker and is killed at random moments: the lake holds each message once, and no group is asked.
+# lake-sink reads topics of a real Kafka and is killed at random moments. The lake has each message once, without a
+# consumer group.
 # Weight: 0.75
 # Needs: need_duckdb, need_kafka
 # Shares: kafka
@@ -15,11 +16,11 @@ kafka_shared "$WORK" || fail "Kafka does not come up"
 cd "$WORK"
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
 good=$(wc -l <rows.good)
-judge() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
+verify_lake() { "$DUCKDB" "$ROOT/tests/oracles/lake.py" judge rows "$1" "$2"; }
 kafka_topic R 4
 kcat -b "$KAFKA" -P -t R -l rows -X batch.num.messages=500
 
-# sink NAME WORDS…
+# sink NAME OPTION…
 sink() {
   local name=$1
   shift
@@ -30,21 +31,21 @@ sink() {
 started=$(date +%s%3N)
 expect 0 sink once --until end -v
 assert_stderr "16000 in = $good written + 0 held already + $((16000 - good)) rejected"
-whole_ms=$(($(date +%s%3N) - started))
-expect 0 judge once once.reject
+run_ms=$(($(date +%s%3N) - started))
+expect 0 verify_lake once once.reject
 expect 0 sink once --until end -v
 assert_stderr "0 in = 0 written"
 proved "four partitions, one run: each message is there once; the next run has nothing to do"
 
 halfway=0
-committed() { [ "$(grep -c lake-file "$OUT")" -ge "$some" ]; }
+has_committed() { [ "$(grep -c lake-file "$OUT")" -ge "$min_files" ]; }
 for ((round = 1; round <= ROUNDS; round++)); do
   for moment in any committed; do
-    some=$((RANDOM % 8 + 1))
+    min_files=$((RANDOM % 8 + 1))
     : >"$OUT"
     EXEC="exec" sink killed --until end >"$OUT" 2>"$ERR" &
     pid=$!
-    if [ "$moment" = any ]; then random_sleep "$whole_ms"; elif pause_when "$pid" committed; then halfway=$((halfway + 1)); fi
+    if [ "$moment" = any ]; then random_sleep "$run_ms"; elif pause_when "$pid" has_committed; then halfway=$((halfway + 1)); fi
     kill -KILL "$pid" 2>/dev/null || true
     wait "$pid" 2>/dev/null || true
   done
@@ -52,21 +53,21 @@ for ((round = 1; round <= ROUNDS; round++)); do
   expect 0 lake-sink -v --check --url file:killed
   [ ! -s "$OUT" ] || fail "round $round: $(cat "$OUT")"
   assert_stderr "$good rows"
-  [ $((round % 4)) != 1 ] || expect 0 judge killed killed.reject
+  [ $((round % 4)) != 1 ] || expect 0 verify_lake killed killed.reject
   rm -rf killed killed.reject
 done
 [ "$halfway" -ge $((ROUNDS / 5)) ] || fail "only $halfway of $((2 * ROUNDS)) kills came between two commits"
 proved "killed $((2 * ROUNDS)) times, $halfway of them halfway: each message is there once"
 
-# As a pipe of messages: the same rows, the same offsets, the same files.
+# Piping the messages from kafka-relay gives the same rows, offsets and files.
 kafka-relay --from topic:R --until end --brokers "$KAFKA" >messages 2>"$ERR"
 expect 0 lake-sink --messages --in messages --url file:piped --partition 'topic,dt=day(ts)' --row-schema rows.schema \
   --roll-bytes 16KiB --reject piped.reject
-expect 0 judge piped piped.reject
+expect 0 verify_lake piped piped.reject
 diff <(cd once && find topic=R -type f | sort) <(cd piped && find topic=R -type f | sort) || fail "other files by a pipe"
 expect 0 sink piped --until end -v
 assert_stderr "0 in = 0 written"
-proved "through kafka-relay it is the same lake, and the topic goes on from there"
+proved "piping through kafka-relay gives the same lake, and a direct read resumes from its offsets"
 
 EXEC="exec" sink live --roll-age 200ms >live.out 2>"$ERR" &
 pid=$!
@@ -78,8 +79,8 @@ status=0
 wait "$pid" || status=$?
 [ "$status" = 0 ] || fail "status $status, not 0, after a signal to a run without end"
 expect 0 lake-sink --check --url file:live
-proved "without an end it takes what comes, until a signal"
+proved "without --until, lake-sink keeps consuming until a signal"
 expect 3 lake-sink --in topic:R --until end --brokers 127.0.0.1:1 --url file:nobody --timeout 2s
 expect 2 lake-sink --in topic:Z --until end --brokers "$KAFKA" --url file:nobody
 assert_stderr no_such_topic
-proved "nobody there is status 3, no such topic status 2"
+proved "an unreachable broker gives status 3, and a missing topic gives 2"

@@ -1,13 +1,14 @@
 #!/bin/bash
-# A lake's columns widen as rows come, also within a batch and beside another source; lake-query, DuckDB and warehouse-load read old files and new ones.
+# A lake's column types widen as rows arrive, also within a batch and with a second source. lake-query, DuckDB and
+# warehouse-load read both old and new files.
 # Weight: 0.75
 # Needs: need_duckdb, need_databases
 . "$(dirname "$0")/../lib.sh"
 uses databases oracles
-{ need_duckdb && need_databases; } || skip "a partner is missing"
+{ need_duckdb && need_databases; } || skip "DuckDB or a database is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; end_test $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
@@ -24,9 +25,9 @@ assert_stderr 'fee: the column has'
 expect 0 lake-sink --check --url file:lake
 
 sums="SELECT count(*) AS n, CAST(sum(fee) AS text) AS fees, count(shop) AS shops, count(paid) AS paid FROM"
-lake-query --lake file:lake --sql "$sums fees" >asked
-jq -e '.n == 5 and (.fees | tonumber) == 12345678901234578 and .shops == 1 and .paid == 1 and (.fees | startswith("12345678901234578.125"))' asked >/dev/null ||
-  fail "lake-query finds something else: $(cat asked)"
+lake-query --lake file:lake --sql "$sums fees" >result
+jq -e '.n == 5 and (.fees | tonumber) == 12345678901234578 and .shops == 1 and .paid == 1 and (.fees | startswith("12345678901234578.125"))' result >/dev/null ||
+  fail "lake-query finds something else: $(cat result)"
 "$DUCKDB" -c "import duckdb
 print(*duckdb.sql(\"$sums read_parquet('lake/**/*.parquet', union_by_name = true)\").fetchall()[0])" >found
 grep -q '^5 12345678901234578.125[0-9]* 1 1$' found || fail "DuckDB finds something else: $(cat found)"
@@ -34,4 +35,4 @@ postgres_do "$WORK/pg" -c 'CREATE TABLE fees(id int PRIMARY KEY, fee numeric, sh
 expect 0 warehouse-load apply --url "$PG" --password file:pw --table fees --lake file:lake --topic fees
 [ "$(postgres_do "$WORK/pg" -At -c 'SELECT count(*), sum(fee), max(shop), bool_and(paid) FROM fees')" = '5|12345678901234578.125|north|t' ] ||
   fail "the warehouse has other rows"
-proved "whole numbers became decimals, fields were added, and everybody reads all of it"
+proved "integers widen to decimals, new fields are added, and every reader gets all rows"

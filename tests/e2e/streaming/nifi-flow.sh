@@ -1,5 +1,7 @@
 #!/bin/bash
-# The rendered flow in a real NiFi, from PostgreSQL to Kafka: the rows of db-extract | record-clean | kafka-relay, by NiFi's own processors and with record-clean in it; nothing is lost without a broker; changes are seen, made once, taken back.
+# nifi-flow's flow, in a real NiFi between PostgreSQL and Kafka, gives the same rows as `db-extract | record-clean |
+# kafka-relay`. That holds with NiFi's own processors and with record-clean embedded. A broker outage loses nothing, and
+# changes are planned, applied once and undone.
 # Weight: 1.25
 # Needs: need_databases, need_kafka, need_nifi
 . "$(dirname "$0")/../lib.sh"
@@ -10,9 +12,9 @@ need_nifi || skip "NiFi is missing"
 PATH=$BAREPLANE_BIN:$PATH
 trap 'status=$?; nifi_down "$WORK/nifi"; kafka_down "$WORK/kafka"; postgres_down "$WORK/pg"; mariadb_down "$WORK/maria"; end_test $status' EXIT
 cd "$WORK"
-# NiFi takes longest: the others come up meanwhile.
+# NiFi is slowest to start, so start the other servers meanwhile.
 { nifi_up "$WORK/nifi" && echo "$NIFI" >nifi.url; } &
-starting=$!
+startup_pid=$!
 postgres_up "$WORK/pg"
 mariadb_up "$WORK/maria"
 kafka_up "$WORK/kafka"
@@ -30,7 +32,7 @@ INSERT INTO lists VALUES (1, '{a}');
 GRANT SELECT ON ALL TABLES IN SCHEMA public TO app;
 END
 mariadb_do "$WORK/maria" shop -e 'CREATE TABLE `order`(`key` int PRIMARY KEY, note varchar(20), n decimal(8,3)); INSERT INTO `order` VALUES (1, "ü", 1.500), (2, NULL, 7)'
-wait "$starting" || fail "NiFi does not start"
+wait "$startup_pid" || fail "NiFi does not start"
 NIFI=$(cat nifi.url)
 export DB_PASSWORD=app-secret
 
@@ -55,112 +57,112 @@ cat >>native.yaml <<'YAML'
 YAML
 document full W '{require: [customer]}, {trim: [customer]}, {cast: {ts: timestamp, amount: "decimal(12,2)"}}, {range: {amount: "10..900"}}, {mask: {card: 4}}, {rename: {id: order_id}}, {dedupe: {key: [country, paid], last: 1000}}' ', ts' >full.yaml
 
-at=(--url "$NIFI" --timeout 4m)
+connection=(--url "$NIFI" --timeout 4m)
 drivers=(--drivers "$NIFI_DRIVERS")
 clean=(--record-clean "$(command -v record-clean)" --document "$WORK/full.yaml")
 nifi-flow check --pipeline native.yaml --manifests "$NIFI_LIB" >"$OUT" || fail "NiFi's own manifests object"
 nifi-flow check --pipeline full.yaml "${clean[@]}" --manifests "$NIFI_LIB" >"$OUT" || fail "NiFi's own manifests object"
-proved "NiFi's manifests take both flows"
+proved "NiFi's manifests accept both flows"
 
 rows() { kcat -b "$KAFKA" -C -t "$1" -e -q -X isolation.level=read_committed -f '%k %s\n' | sort; }
-# What our own pipe makes of the same document, and what it rejects.
-ours() { # ours NAME TOPIC
+# Runs the same document through Bareplane's own commands, for the expected rows and rejects.
+run_reference() { # run_reference NAME TOPIC
   db-extract --pipeline "$1.yaml" --step orders >"$1.rows"
   record-clean --pipeline "$1.yaml" --step orders --reject "$1.bad" "$1.rows" 2>/dev/null |
     kafka-relay --raw --to "topic:ours.$2" --key order_id --brokers "$KAFKA"
 }
-once() { # once NAME [OPTION…]: applied and run
+apply_and_run() { # apply_and_run NAME [OPTION…]
   local name=$1
   shift
-  nifi-flow apply --pipeline "$name.yaml" "${at[@]}" "${drivers[@]}" --keep "$WORK/keep" "$@" >"$OUT" 2>"$ERR" || fail "apply $name"
-  nifi-flow run "$name" "${at[@]}" >"$OUT" 2>"$ERR" || fail "run $name"
+  nifi-flow apply --pipeline "$name.yaml" "${connection[@]}" "${drivers[@]}" --keep "$WORK/keep" "$@" >"$OUT" 2>"$ERR" || fail "apply $name"
+  nifi-flow run "$name" "${connection[@]}" >"$OUT" 2>"$ERR" || fail "run $name"
 }
 
-ours native V
-once native
-diff <(rows ours.V) <(rows V) >"$OUT" || fail "the rows are others"
+run_reference native V
+apply_and_run native
+diff <(rows ours.V) <(rows V) >"$OUT" || fail "the rows differ"
 [ "$(rows V | wc -l)" -gt 200 ] || fail "there is next to nothing to compare"
 diff <(jq .row.id native.bad | sort) <(rows V.reject | jq .id | sort) >"$OUT" || fail "other rows are rejected"
 kcat -b "$KAFKA" -C -t V.reject -e -q -f '%h\n' | sort -u >"$OUT"
 diff "$OUT" <(printf 'error=clean[%s\n' '0].require' '2].one_of') || fail "a reason is missing"
 proved "NiFi's processors make the same rows, byte for byte and key for key, and reject the same"
 
-# shellcheck disable=SC2016 # they are no variables
+# shellcheck disable=SC2016 # NiFi expressions, not shell variables
 rows X | grep -qxF ' {"Größe":1,"note":"${now()} #{A.password} '"'; DROP TABLE orders; --\"}" || fail "a value became code: $(rows X)"
-proved "names have their case, and no value becomes code"
+proved "names keep their case, and no value is evaluated as code"
 
 sed 's/^name: .*/name: lists/; s/table: Odd, mode: incremental, cursor: .Größe./table: lists/; /name: orders/,/clean:/d; /name: maria/d' native.yaml >lists.yaml
-nifi-flow apply --pipeline lists.yaml "${at[@]}" "${drivers[@]}" --keep "$WORK/keep" >"$OUT" 2>"$ERR" || fail "apply lists"
+nifi-flow apply --pipeline lists.yaml "${connection[@]}" "${drivers[@]}" --keep "$WORK/keep" >"$OUT" 2>"$ERR" || fail "apply lists"
 status=0
-nifi-flow run lists "${at[@]}" >"$OUT" 2>"$ERR" || status=$?
-[ "$status" = 1 ] || fail "NiFi cannot read arrays, and run answers $status"
+nifi-flow run lists "${connection[@]}" >"$OUT" 2>"$ERR" || status=$?
+[ "$status" = 1 ] || fail "NiFi cannot read arrays, and run exited with $status"
 grep -q '"target":"lists/Read","check":"bulletin","status":"fail"' "$OUT" || fail "run does not say why"
-proved "what NiFi complains about is no yes"
+proved "an error bulletin from NiFi gives status 1"
 
-ours full W
-once full "${clean[@]}"
-diff <(rows ours.W) <(rows W) >"$OUT" || fail "the rows are others"
+run_reference full W
+apply_and_run full "${clean[@]}"
+diff <(rows ours.W) <(rows W) >"$OUT" || fail "the rows differ"
 diff <(jq .row.id full.bad | sort) <(rows W.reject | jq .row.id | sort) >"$OUT" || fail "other rows are rejected"
-proved "with record-clean in it, too"
+proved "the same holds with record-clean embedded in the flow"
 
-plan() { nifi-flow "$@" --pipeline native.yaml "${at[@]}" "${drivers[@]}"; }
-nothing() { "$@" >"$OUT" && [ ! -s "$OUT" ]; }
-nothing plan plan || fail "a second apply would change something"
-nothing plan diff || fail "diff has noise"
+native_flow() { nifi-flow "$@" --pipeline native.yaml "${connection[@]}" "${drivers[@]}"; }
+prints_nothing() { "$@" >"$OUT" && [ ! -s "$OUT" ]; }
+prints_nothing native_flow plan || fail "a second apply would change something"
+prints_nothing native_flow diff || fail "diff has noise"
 sed 's/one_of: {country: \[DE, FR\]}/one_of: {country: [DE]}/' native.yaml >changed.yaml && mv changed.yaml native.yaml
-[ "$(plan diff | jq -r .path)" = 'orders/Clean 3: one_of.clean[2].one_of' ] || fail "diff tells something else"
-plan apply --keep "$WORK/keep" >"$OUT" || fail "the change is not made"
-plan plan >"$OUT" || fail "the change is made, and planned again"
+[ "$(native_flow diff | jq -r .path)" = 'orders/Clean 3: one_of.clean[2].one_of' ] || fail "unexpected diff"
+native_flow apply --keep "$WORK/keep" >"$OUT" || fail "the change is not made"
+native_flow plan >"$OUT" || fail "the change is made, and planned again"
 postgres_do "$WORK/pg" -c "INSERT INTO orders VALUES (9007199254740994, 'new', 1, 1, 'DE', '1', true, now()), (1001, 'new', 1, 1, 'FR', '1', true, now())"
-nifi-flow run native "${at[@]}" >"$OUT" 2>"$ERR" || fail "run again"
+nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" || fail "run again"
 diff <(rows V | grep -v '"new"') <(rows ours.V) >"$OUT" || fail "old rows come again"
 [ "$(rows V | grep -c '"new"')" = 1 ] || fail "not one new row"
-diff <(rows Y) <(db-extract --pipeline native.yaml --step maria | sed 's/^/ /') >"$OUT" || fail "the rows of MariaDB are others, or come again"
-proved "a change is seen, made once, and tables go on where they were"
+diff <(rows Y) <(db-extract --pipeline native.yaml --step maria | sed 's/^/ /') >"$OUT" || fail "the rows of MariaDB differ, or were repeated"
+proved "a change is detected and applied once, and each table resumes from its cursor"
 
-nifi-flow start native "${at[@]}" >"$OUT" || fail "start"
-nifi-flow status native "${at[@]}" >"$OUT" || fail "what runs is not well"
+nifi-flow start native "${connection[@]}" >"$OUT" || fail "start"
+nifi-flow status native "${connection[@]}" >"$OUT" || fail "status fails for a running flow"
 sed -i 's/paid: false/paid: true/' native.yaml
-plan apply --keep "$WORK/keep" >"$OUT" || fail "a running flow is not changed"
-nifi-flow status native "${at[@]}" >"$OUT" || fail "after a change it does not run on"
+native_flow apply --keep "$WORK/keep" >"$OUT" || fail "a running flow is not changed"
+nifi-flow status native "${connection[@]}" >"$OUT" || fail "after a change it does not run on"
 postgres_do "$WORK/pg" -c "INSERT INTO orders VALUES (9007199254740995, 'live', 1, 1, 'DE', '1', NULL, now())"
-nifi-flow stop native "${at[@]}" >"$OUT" || fail "stop"
-! nifi-flow status native "${at[@]}" >"$OUT" || fail "what is stopped is well"
-nifi-flow run native "${at[@]}" >"$OUT" 2>"$ERR" || fail "run after stop"
+nifi-flow stop native "${connection[@]}" >"$OUT" || fail "stop"
+! nifi-flow status native "${connection[@]}" >"$OUT" || fail "status passes for a stopped flow"
+nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" || fail "run after stop"
 [ "$(rows V | grep '"live"')" = '9007199254740995 {"order_id":9007199254740995,"customer":"live","amount":1.00,"price":1,"country":"DE","paid":true}' ] ||
   fail "the row is not there once, by the new rule"
 proved "a running flow is changed and runs on; stopping loses nothing"
 
-plan undo --keep "$WORK/keep" >"$OUT" || fail "undo"
-[ "$(plan diff | jq -r .path)" = 'orders/Clean 6: default.Replacement Value' ] || fail "undo put back something else"
-plan apply --keep "$WORK/keep" >"$OUT" || fail "apply after undo"
-nothing plan plan || fail "apply after undo left something to change"
-nifi-flow run native "${at[@]}" >"$OUT" 2>"$ERR" || fail "run after undo and apply"
+native_flow undo --keep "$WORK/keep" >"$OUT" || fail "undo"
+[ "$(native_flow diff | jq -r .path)" = 'orders/Clean 6: default.Replacement Value' ] || fail "undo put back something else"
+native_flow apply --keep "$WORK/keep" >"$OUT" || fail "apply after undo"
+prints_nothing native_flow plan || fail "apply after undo left something to change"
+nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" || fail "run after undo and apply"
 proved "undo puts the flow back, and what it took away can be applied and run again"
 
 kafka_kill "$WORK/kafka" 1
 postgres_do "$WORK/pg" -c "INSERT INTO orders VALUES (9007199254740996, 'late', 1, 1, 'DE', '1', true, now())"
 status=0
 nifi-flow run native --url "$NIFI" --timeout 15s >"$OUT" 2>"$ERR" || status=$?
-[ "$status" = 3 ] || fail "without a broker it answers $status"
-# How many processors run: the state tells how many do not, of how many.
-working() {
-  nifi-flow status native "${at[@]}" >found || true
+[ "$status" = 3 ] || fail "without a broker it exited with $status"
+# Succeeds if any processor runs. The `stopped` check reports the stopped count and the total.
+is_running() {
+  nifi-flow status native "${connection[@]}" >found || true
   jq -es 'all(.check != "stopped" or (.current | split(" ") | .[0] != .[2]))' found >/dev/null
 }
-nifi-flow run native "${at[@]}" >"$OUT" 2>"$ERR" &
+nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" &
 pid=$!
-within 30 working
+within 30 is_running
 kill -TERM "$pid"
 within 60 eval '! kill -0 "$pid" 2>/dev/null'
 status=0
 wait "$pid" || status=$?
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
 assert_stderr interrupted
-! working || fail "the flow runs on after a signal: $(cat found)"
-proved "who is told to end leaves nothing running"
+! is_running || fail "the flow runs on after a signal: $(cat found)"
+proved "after SIGTERM, no processor is left running"
 kafka_start "$WORK/kafka" 1
 wait_for 60 kafka_ready 1
-nifi-flow run native "${at[@]}" >"$OUT" 2>"$ERR" || true
+nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" || true
 [ "$(rows V | grep -c '"late"')" = 1 ] || fail "a row is lost, or there twice"
-proved "a broker that is gone costs no row"
+proved "a broker outage loses no row"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# nosql-put on MongoDB: only what is newer is put, users and TLS, and killed at random moments the collection is the source.
+# nosql-put against a real MongoDB: only newer rows are written, and logins and TLS work. After kills at random moments,
+# the collection matches the source.
 # Weight: 0.5
 # Needs: need_databases, need_mongodb
 . "$(dirname "$0")/../lib.sh"
@@ -8,11 +9,11 @@ need_databases || skip "openssl or jq is missing"
 need_mongodb || skip "MongoDB is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; mongodb_down "$WORK"; end_test $ended' EXIT
+trap 'ended=$?; mongodb_down "$WORK"; end_test $status' EXIT
 mongodb_up "$WORK"
 URL=mongodb://127.0.0.1:$(cat mongo/port)/shop
 put() { nosql-put -v --store mongo --url "$URL" "$@"; }
-# documents COLLECTION: what is there, as MongoDB's own client reads it: a row a line, without those that were deleted unless ALL is set.
+# documents COLLECTION: prints the documents as pymongo reads them, one per line. Omits deleted ones unless ALL is set.
 documents() {
   "$PYMONGO" - "$URL" "$1" "${ALL:-}" <<'END' | LC_ALL=C sort
 import json, sys, pymongo
@@ -25,13 +26,13 @@ for document in pymongo.MongoClient(url).get_default_database()[name].find():
 END
 }
 
-row() { put --table t --pk id --newer-by v "$@"; }
+put_rows() { put --table t --pk id --newer-by v "$@"; }
 printf '{"id":"a","v":%s,"n":12.50,"l":[1,{"é":null}]}\n' 1 3 2 3 >rows
-expect 0 row --in rows
+expect 0 put_rows --in rows
 assert_stderr "4 in = 1 put + 0 deleted + 1 there already + 2 older + 0 rejected"
-expect 0 row <rows
+expect 0 put_rows <rows
 assert_stderr "4 in = 0 put + 0 deleted + 2 there already + 2 older + 0 rejected"
-echo '{"id":"a","v":4,"n":1}' | expect 0 row
+echo '{"id":"a","v":4,"n":1}' | expect 0 put_rows
 assert_stderr "1 in = 1 put"
 [ "$(ALL=1 documents t)" = '{"_id":"a","_v":4,"id":"a","n":1,"v":4}' ] || fail "the collection has $(ALL=1 documents t)"
 { message 9 null && message 8 '{"id":"a","old":true}'; } | expect 0 put --table t --messages --pk id
@@ -42,15 +43,15 @@ assert_stderr "1 older"
 { message 1 '{"id":5}' && message 2 null; } | sed 's/"key":"a"/"key":"5"/' | expect 0 put --table numbers --messages --pk id
 assert_stderr "2 in = 1 put + 1 deleted"
 [ -z "$(documents numbers)" ] || fail "the row of the number 5 is still there: $(documents numbers)"
-proved "only what is newer is put, the same again changes nothing, a tombstone keeps older rows away"
+proved "only newer rows are written, a repeat changes nothing, and a tombstone blocks older rows"
 
-nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@"; }
+put_nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@"; }
 {
   echo '{"country":"x'\''\"$k; DROP","window":{"start":1500},"rev":"2026-01-01T00:00:00Z"}'
   echo '{"country":1,"window":{"start":"s"},"rev":1}'
   echo '{"country":1.0,"window":{"start":"s"},"rev":2}'
-} | expect 0 nested
-# 1 and 1.0 are one key; of what comes together the older row is not put first.
+} | expect 0 put_nested
+# 1 and 1.0 are the same key. If both rows are in one batch, the older one is not written.
 assert_stderr "3 in = [23] put + 0 deleted + 0 there already + [01] older"
 [ "$(ALL=1 documents minutes | jq -c ._id | paste -sd' ')" = '{"pk":"x'\''\"$k; DROP","sk":1500} {"pk":1,"sk":"s"}' ] || fail "the keys are $(ALL=1 documents minutes | jq -c ._id)"
 echo '{"_id":7,"v":1,"x":"own"}' | expect 0 put --table own --pk _id --newer-by v
@@ -62,47 +63,47 @@ print('{"id":"d","v":1,"n":0.123456789012345678901234567890123456789}')
 print(json.dumps({"id": "e", "v": 1, "_v": 2}))
 print(json.dumps({"id": "f", "v": 1, "$set": {"v": 2}}))
 print(json.dumps({"id": "g", "v": 2 ** 63}))
-# The server itself will not have this one, by the collection's rule; the one before it counts.
+# The collection's validator rejects the second row of this key, so the first one wins.
 print(json.dumps({"id": "h", "v": 1, "a.b": 1}))
 print(json.dumps({"id": "h", "v": 2, "x": 1}))
 print(json.dumps({"id": "i", "v": 1}))
 END
 "$PYMONGO" -c 'import pymongo, sys
 pymongo.MongoClient(sys.argv[1]).get_default_database().command("collMod", "t", validator={"x": {"$exists": False}})' "$URL"
-expect 2 row --in bad
+expect 2 put_rows --in bad
 assert_stderr "line 2: "
-expect 0 row --in bad --reject aside
+expect 0 put_rows --in bad --reject aside
 assert_stderr "8 in = 2 put + 0 deleted + 1 there already + 0 older + 5 rejected"
-[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 n number 3 _v name 4 \$set name 5 null version 7 null null" ] || fail "put aside: $(jq -c 'del(.row)' aside)"
+[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 n number 3 _v name 4 \$set name 5 null version 7 null null" ] || fail "unexpected rejects: $(jq -c 'del(.row)' aside)"
 "$PYMONGO" -c 'import pymongo, sys; pymongo.MongoClient(sys.argv[1]).get_default_database().t.insert_one({"_id": "theirs"})' "$URL"
-echo '{"id":"theirs","v":1}' | expect 2 row
+echo '{"id":"theirs","v":1}' | expect 2 put_rows
 assert_stderr "foreign: theirs was not written by nosql-put"
-proved "keys stay apart; what a document cannot hold is put aside; what is not ours is not touched"
+proved "keys stay distinct; rows that a document cannot hold are rejected; documents of other writers are left alone"
 
 messages 3000 300
-all() { put --table many --messages --pk id --in many; }
-kill_repeatedly nosql-put 500 all
-expect 0 all
+put_all() { put --table many --messages --pk id --in many; }
+kill_repeatedly nosql-put 500 put_all
+expect 0 put_all
 assert_stderr "3000 in = "
-expect 0 all
+expect 0 put_all
 assert_stderr "3000 in = 0 put + 0 deleted + "
 documents many >got
-cmp want got || fail "the collection is not the source after $KILLED kills"
+cmp want got || fail "the collection differs from the source after $KILLED kills"
 proved "killed $KILLED times: each key has its newest row, nothing else is there"
 
-# Users, TLS, and nobody there.
+# An unreachable server, TLS and logins.
 mongodb_down "$WORK"
-expect 3 row --in rows
+expect 3 put_rows --in rows
 assert_stderr "network: connection refused"
 mongodb_up "$WORK" secure
 URL="mongodb://app@127.0.0.1:$(cat mongo/port)/shop?authSource=shop&tls=true"
 (umask 077 && echo app-secret >pw && echo wrong >wrong)
-expect 2 row --in rows --password file:pw
+expect 2 put_rows --in rows --password file:pw
 assert_stderr "tls: "
 URL="$URL&tlsCAFile=$WORK/mongo/tls/ca.crt"
-expect 2 row --in rows --password file:wrong
+expect 2 put_rows --in rows --password file:wrong
 assert_stderr "auth: "
 ! grep -q wrong "$ERR" || fail "the password is in the message"
-expect 0 row --in rows --password file:pw
+expect 0 put_rows --in rows --password file:pw
 assert_stderr "4 in = "
-proved "TLS is verified, SCRAM-SHA-256 lets in who has the password"
+proved "TLS is verified, and SCRAM-SHA-256 accepts only the right password"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# nosql-put on a real Redis: only what is newer is put, and killed at random moments the store is the source.
+# nosql-put against a real Redis: only newer rows are written. After kills at random moments, the store matches the
+# source.
 # Weight: 0.75
 # Needs: need_redis
 . "$(dirname "$0")/../lib.sh"
@@ -7,7 +8,7 @@ uses stores
 need_redis || skip "Redis is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; redis_down "$WORK"; end_test $ended' EXIT
+trap 'ended=$?; redis_down "$WORK"; end_test $status' EXIT
 redis_up "$WORK"
 URL=redis://127.0.0.1:$(cat redis.port)
 put() { nosql-put -v --store redis --url "$URL" --table t "$@"; }
@@ -28,9 +29,9 @@ message 18446744073709551615 '{"id":"a"}' | expect 2 put --messages --pk id
 echo '{"id":"a","v":18446744073709551615}' | expect 0 put --pk id --newer-by v
 echo '{"id":"a","v":9223372036854775808}' | expect 0 put --pk id --newer-by v
 assert_stderr "1 older"
-proved "only what is newer is put, the same again changes nothing, a tombstone keeps older rows away"
+proved "only newer rows are written, a repeat changes nothing, and a tombstone blocks older rows"
 
-# Keys that would be one, or a command.
+# Without escaping, these keys would collide or inject a command.
 {
   echo '{"a":"x:y","b":"z","v":1,"n":1}'
   echo '{"a":"x","b":"y:z","v":1,"n":2}'
@@ -44,10 +45,10 @@ assert_stderr "4 in = 4 put"
 printf '%s\n' '{"id":"b","v":1}' '{"v":1}' '{"id":"c","v":-1}' 'x' '{"id":"d","v":1}' >bad
 expect 2 put --pk id --newer-by v --in bad
 assert_stderr "line 2: id: a key is a text or a number, this is missing"
-[ "$(store EXISTS t:b t:d)" = 1 ] || fail "not what stands before the bad row"
+[ "$(store EXISTS t:b t:d)" = 1 ] || fail "expected only the row before the bad one"
 expect 0 put --pk id --newer-by v --in bad --reject aside
 assert_stderr "5 in = 1 put + 0 deleted + 1 there already + 0 older + 3 rejected"
-[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 id key 3 v version 4 null null" ] || fail "put aside: $(cat aside)"
+[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "2 id key 3 v version 4 null null" ] || fail "unexpected rejects: $(cat aside)"
 expect 1 put --pk id --newer-by v --in bad --reject aside --max-reject 2
 store SET t:s x >/dev/null
 store LPUSH t:l x >/dev/null
@@ -55,9 +56,9 @@ echo '{"id":"s","v":1}' | expect 2 put --pk id --newer-by v
 assert_stderr FOREIGN
 echo '{"id":"l","v":1}' | expect 2 put --pk id --newer-by v
 assert_stderr WRONGTYPE
-proved "keys stay apart whatever they hold; bad rows are told or put aside; what is not ours is not touched"
+proved "keys stay distinct whatever they contain; bad rows are reported or rejected; keys of other writers are left alone"
 
-# A server that is busy, forgets the script, wants a password, or is not there.
+# The server is busy, loses the script, or requires a password.
 store SCRIPT FLUSH >/dev/null
 mkfifo slow
 put --pk id --newer-by v --in slow 2>"$ERR" &
@@ -96,7 +97,7 @@ expect 2 put --password file:wrong --pk id --newer-by v --in rows
 assert_stderr "auth: "
 expect 0 put --password file:pw --pk id --newer-by v --in rows
 redis-cli -p "$(cat redis.port)" --no-auth-warning -a secret-of-the-tests CONFIG SET requirepass '' >/dev/null
-proved "a busy server is asked again, a forgotten script told again; passwords and signals are answered"
+proved "a busy server is retried, a flushed script is reloaded, and passwords and signals are handled"
 
 python3 - <<'END'
 import json, random
@@ -113,5 +114,5 @@ expect 0 put --pk id --newer-by v --in many
 assert_stderr "300000 in = 0 put + 0 deleted + "
 jq -r '"\(.id)\t\(.)"' many | awk -F'\t' '{last[$1] = $2} END {for (id in last) print last[id]}' | sort >want
 store --scan --pattern 't:*' | sed 's/^/GET /' | redis-cli -p "$(cat redis.port)" | jq -c .row | sort >got
-cmp want got || fail "the store is not the source after $KILLED kills"
+cmp want got || fail "the store differs from the source after $KILLED kills"
 proved "killed $KILLED times: each key has its newest row, nothing else is there"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Rows go from PostgreSQL through Kafka into the lake in two runs; DuckDB reads exactly the table's rows there.
+# Rows flow from a real PostgreSQL through a real Kafka into the lake, in two runs. DuckDB reads exactly the table's
+# rows from the lake.
 # Weight: 0.75
 # Needs: need_postgres, need_kafka, need_duckdb
 # Shares: kafka

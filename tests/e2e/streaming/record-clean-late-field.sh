@@ -1,5 +1,5 @@
 #!/bin/bash
-# record-clean holds rows back until a mask has matched, and ends an endless input in which it does not.
+# record-clean holds rows back until a mask rule has matched, and fails on an endless input in which it never matches.
 # Weight: 0.5
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
@@ -20,4 +20,4 @@ head -1 rows >&3
 expect 2 timeout 60 record-clean --rule 'mask: {pin: 0}' open-pipe
 assert_stderr "the rows have no field pin"
 [ ! -s "$OUT" ] || fail "a row was written before the run ended"
-proved "an input without an end is not awaited forever"
+proved "an endless input without the field ends with an error"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# One document of windows through stream-agg, through the rendered job on a real broker, and through DuckDB: equal rows, late ones included.
+# One windows step gives the same rows, including late ones, in stream-agg, in the rendered job on a real Spark and
+# Kafka, and in DuckDB.
 # Weight: 1.25
 # Needs: need_duckdb, need_kafka, need_spark
 # Shares: kafka
@@ -14,14 +15,14 @@ cd "$WORK"
 ROWS=${ROWS:-20000}
 "$DUCKDB" "$ROOT/tests/oracles/windows.py" make rows "$ROWS"
 kafka_shared "$WORK/kafka"
-# A row's partition is its field seven; what is broken comes in last.
-put() { # put FILE: its rows
+# A row's partition is its field `seven`. Malformed rows are produced later.
+put() { # put FILE: produces the file's well-formed rows
   for n in 0 1 2 3 4 5 6; do
     { grep -a "\"seven\": $n," "$1" || true; } | grep -a '}$' | kcat -b "$KAFKA" -P -t V -p "$n"
   done
 }
 
-document() { # document NAME: the step, its topics of that name
+document() { # document NAME: prints the pipeline, with NAME as prefix of its output topics
   cat <<YAML
 version: 1
 name: shop
@@ -39,23 +40,24 @@ for name in once spark batch; do
 done
 spark-render --pipeline spark.yaml --step minutes --out job
 spark-render --pipeline spark.yaml --step minutes --out again
-diff -r job again || fail "rendered again, it is another"
+diff -r job again || fail "a second rendering differs"
 spark-render --pipeline batch.yaml --step minutes --late batch --out batch
 spark_submit "$WORK/submit"
-# The same step by Spark's rule comes after it in the same Spark, whose start takes longest.
+# Also run the step with Spark's own lateness rule (--late batch). Use the same Spark process, because its startup
+# dominates the run time.
 cat >both.py <<'PY'
 import runpy, sys
-job, *words = sys.argv[1:]
-for path, more in ((job, []), ("batch/shop.minutes.py", ["--checkpoint", f"{words[-1]}.batch"])):
-    sys.argv = [path, *words[:-2], "--checkpoint", words[-1], *more]
+job, *args = sys.argv[1:]
+for path, more in ((job, []), ("batch/shop.minutes.py", ["--checkpoint", f"{args[-1]}.batch"])):
+    sys.argv = [path, *args[:-2], "--checkpoint", args[-1], *more]
     runpy.run_path(path, run_name="__main__")
 PY
 cat >both <<SH
 #!/bin/bash
-for word; do
+for arg; do
   shift
-  [[ \$word != */shop.minutes.py ]] || set -- "\$@" "$WORK/both.py"
-  set -- "\$@" "\$word"
+  [[ \$arg != */shop.minutes.py ]] || set -- "\$@" "$WORK/both.py"
+  set -- "\$@" "\$arg"
 done
 exec "$WORK/submit" "\$@"
 SH
@@ -74,25 +76,25 @@ run_job --flush
 stream-agg --pipeline once.yaml --step minutes --kafka --until end --at-eof flush 2>"$ERR" || fail "stream-agg fails"
 
 read_topic() { kcat -b "$KAFKA" -C -t "$1" -e -q -X isolation.level=read_committed; }
-for what in P late; do
-  for who in once spark; do read_topic "$who.$what" | LC_ALL=C sort >"$who.$what.rows"; done
-  cmp once.$what.rows spark.$what.rows || fail "Spark's $what differs: $(diff once.$what.rows spark.$what.rows | head -4)"
+for output in P late; do
+  for engine in once spark; do read_topic "$engine.$output" | LC_ALL=C sort >"$engine.$output.rows"; done
+  cmp once.$output.rows spark.$output.rows || fail "Spark's $output differs: $(diff once.$output.rows spark.$output.rows | head -4)"
 done
 [ -s spark.late.rows ] || fail "nothing was late"
 proved "stream-agg and the job on Kafka, in two runs, send the same bytes: $(wc -l <spark.P.rows) windows, $(wc -l <spark.late.rows) late rows"
-"$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows spark.P.rows spark.late.rows partitions >"$OUT" 2>&1 || fail "not what DuckDB says"
+"$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows spark.P.rows spark.late.rows partitions >"$OUT" 2>&1 || fail "the results differ from DuckDB"
 proved "DuckDB has the same groups, sums and late rows: $(cat "$OUT")"
 
-dedupe() { kcat -b "$KAFKA" -C -t "$1" -e -q -f '%h\n'; }
-for what in P late; do
-  [ "$(dedupe spark.$what | grep -c '^dedupe=shop.minutes \|,dedupe=shop.minutes ')" = "$(wc -l <spark.$what.rows)" ] || fail "messages of $what without a key for deduplication"
-  [ -z "$(dedupe spark.$what | sort | uniq -d)" ] || fail "two messages of $what have one key"
+read_headers() { kcat -b "$KAFKA" -C -t "$1" -e -q -f '%h\n'; }
+for output in P late; do
+  [ "$(read_headers spark.$output | grep -c '^dedupe=shop.minutes \|,dedupe=shop.minutes ')" = "$(wc -l <spark.$output.rows)" ] || fail "messages of $output without a key for deduplication"
+  [ -z "$(read_headers spark.$output | sort | uniq -d)" ] || fail "two messages of $output have one key"
 done
-proved "every message has a key for deduplication of its own"
+proved "every message has a unique deduplication key"
 
-for what in P late; do read_topic "batch.$what" >"batch.$what.rows"; done
-"$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows batch.P.rows batch.late.rows "$half" >"$OUT" 2>&1 || fail "--late batch: not what DuckDB says"
-proved "--late batch judges by the batches before, and keeps what is late: $(cat "$OUT")"
+for output in P late; do read_topic "batch.$output" >"batch.$output.rows"; done
+"$DUCKDB" "$ROOT/tests/oracles/windows.py" judge rows batch.P.rows batch.late.rows "$half" >"$OUT" 2>&1 || fail "--late batch: the results differ from DuckDB"
+proved "--late batch takes the watermark from earlier batches, and keeps late rows: $(cat "$OUT")"
 
 echo certificates >ca
 printf 'ssl.ca.location=%s\nssl.key.password=a"b\n' "$WORK/ca" >security
@@ -101,20 +103,20 @@ sed "s|^kafka: .*|kafka: {brokers: [\"b:1\"], security: \"file:$WORK/security\",
 "$SPARK" -c 'import json, settings; print(json.dumps(settings.kafka_options("b:1")))' >"$OUT" 2>"$ERR" || fail "the settings cannot be read"
 assert_records '.[0] == {"kafka.bootstrap.servers": "b:1", "kafka.ssl.truststore.type": "PEM", "kafka.ssl.truststore.certificates": "certificates\n",
   "kafka.ssl.key.password": "a\"b", "kafka.ssl.endpoint.identification.algorithm": ""}'
-proved "settings of TLS are what the Java client makes the same of, on every executor"
-"$SPARK" - >"$OUT" 2>"$ERR" <<'PY' || fail "an error that Spark does not hear of"
+proved "TLS settings are translated for the Java client, in a form that works on every executor"
+"$SPARK" - >"$OUT" 2>"$ERR" <<'PY' || fail "loading the state failed unexpectedly"
 import json, settings
-from types import SimpleNamespace as Some
-left = Some(first=lambda: [json.dumps({**settings.NO_MARKS, "plan": "another"})])
+from types import SimpleNamespace as Stub
+left = Stub(first=lambda: [json.dumps({**settings.NO_MARKS, "plan": "another"})])
 try:
-    settings.State.load(Some(folder="windows", spark=Some(read=Some(text=lambda path: left))), 3)
+    settings.State.load(Stub(folder="windows", spark=Stub(read=Stub(text=lambda path: left))), 3)
 except Exception as error:
     print(error)
 PY
-grep -q "windows/3 has windows of another step" "$OUT" || fail "open windows go on as others"
-proved "windows that are open are not put together with those of a step that was changed"
+grep -q "windows/3 has windows of another step" "$OUT" || fail "the state of another step was accepted"
+proved "open windows are not merged with those of a changed step"
 
-# Names that are code to somebody, as fields, keys, aggregates and values; by Spark's rule, so that line 3 alone is another.
+# Use hostile names as fields, keys, aggregates and values. With Spark's lateness rule, only line 3 differs.
 cat >hostile.yaml <<'YAML'
 version: 1
 name: shop
@@ -134,4 +136,4 @@ export JAVA_TOOL_OPTIONS="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 expect 1 spark-render --pipeline hostile.yaml --step hostile --late batch --check-run hostile.rows --python "$SPARK"
 assert_records 'map([.before, .after]) | sort == ([["1", "2"], ["1", "6"], ["late", null]] | sort)'
 [ -z "$(find . -name owned)" ] || fail "a name became code"
-proved "--check-run tells what differs and nothing else, and hostile names and values are data in a real Spark"
+proved "--check-run reports exactly the differences, and hostile names and values stay data in a real Spark"

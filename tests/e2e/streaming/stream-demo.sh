@@ -1,5 +1,6 @@
 #!/bin/bash
-# The demo of the stream, small: SQLite to windows to a lake, commands killed at random, every count judged.
+# A small run of the streaming demo: SQLite to windows to a lake, with commands killed at random and every count
+# verified.
 # Weight: 0.75
 . "$(dirname "$0")/../lib.sh"
 for script in demo stream-demo stream-up; do

@@ -1,5 +1,6 @@
 #!/bin/bash
-# warehouse-load on real PostgreSQL: types, hostile names, drift, and killed at random moments; the table is the source, nothing is there twice.
+# warehouse-load against a real PostgreSQL: column types, hostile names and schema drift. After kills at random moments,
+# the table matches the source without duplicates.
 # Weight: 0.75
 # Needs: need_databases
 . "$(dirname "$0")/../lib.sh"
@@ -7,14 +8,14 @@ uses databases
 need_databases || skip "PostgreSQL is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; end_test $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 PG=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
 pg() { postgres_do "$WORK/pg" -At "$@"; }
 load() { warehouse-load "$1" --url "$PG" --password file:pw "${@:2}"; }
 
-# Every kind of column, and names that would rather be something else.
+# Every column type, and names that attempt SQL injection.
 HOSTILE='order"; DROP TABLE canary; --'
 pg <<'END'
 CREATE SCHEMA "s'x" AUTHORIZATION app;
@@ -37,7 +38,7 @@ assert_records '.[0].record == "load-plan" and .[0].rows == 3 and (.[0].sql | le
 expect 0 merge apply --in kinds
 assert_records '.[0] | .rows == 3 and .inserted == 2 and .superseded == 1 and .already == false'
 pg -c "TABLE canary" >/dev/null || fail "a name became SQL"
-[ "$(pg -c "SELECT \"a \"\"b\"\"\", b, n IS NULL, twice FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" ORDER BY \"id'; --\" LIMIT 1")" = 'later|f|f|-1' ] || fail "the last row of a key is another, or what it does not say is lost"
+[ "$(pg -c "SELECT \"a \"\"b\"\"\", b, n IS NULL, twice FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" ORDER BY \"id'; --\" LIMIT 1")" = 'later|f|f|-1' ] || fail "the last row of a key did not win, or columns that it omits were lost"
 expect 0 merge plan --in kinds
 [ ! -s "$OUT" ] || fail "a plan of a load that was made prints: $(cat "$OUT")"
 expect 0 merge apply --in kinds
@@ -47,10 +48,10 @@ assert_records '.[0] | .unchanged == 2 and .superseded == 1 and .inserted + .upd
 head -1 kinds >first
 expect 0 merge apply --in first
 assert_records '.[0] | .updated == 1 and .inserted == 0'
-pg -c "SET TimeZone = 'UTC'" -c "SELECT row_to_json(t) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" t WHERE \"id'; --\" = 1" >there
+pg -c "SET TimeZone = 'UTC'" -c "SELECT row_to_json(t) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" t WHERE \"id'; --\" = 1" >loaded
 jq -e --slurpfile source first '. as $t | $source[0] | .["a \"b\""] == $t["a \"b\""] and .j == $t.j and .js == $t.js and $t.by == "\\x00ff"
-  and $t.r == 1e-7 and $t.n == 12345.6 and $t.v == "äöü" and $t.ts == "2025-12-31T22:00:00.5+00:00" and $t.d == "2026-02-28" and $t.u == .u' there >/dev/null ||
-  fail "values are others: $(cat there)"
+  and $t.r == 1e-7 and $t.n == 12345.6 and $t.v == "äöü" and $t.ts == "2025-12-31T22:00:00.5+00:00" and $t.d == "2026-02-28" and $t.u == .u' loaded >/dev/null ||
+  fail "the values differ: $(cat loaded)"
 proved "every kind of value arrives as it was, whatever tables and columns are called; the same again changes nothing"
 
 echo "{\"id'; --\":5}" >second
@@ -63,7 +64,7 @@ for bad in '{"id'\''; --":1,"n":1.005}|line 2: n: does not fit' '{"id'\''; --":1
   assert_stderr "${bad#*|}"
 done
 [ "$(pg -c "SELECT count(*) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" WHERE \"id'; --\" = 7")" = 0 ] || fail "half a load is there"
-proved "what does not fit is told with line and field, by us and by the server, and nothing of it is loaded"
+proved "a bad value is reported with its line and field, whether warehouse-load or the server finds it, and nothing is loaded"
 
 expect 2 load apply --table orders --in first
 assert_stderr no_such_table
@@ -86,10 +87,10 @@ expect 1 load apply --table canary --in five --reject aside --max-reject 1
 rm aside
 expect 0 load apply --table canary --in five --reject aside
 assert_records '.[0] | .rows == 5 and .inserted == 3 and .rejected == 2'
-[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "4 n type 5 m column" ] || fail "put aside: $(cat aside)"
+[ "$(jq -r '"\(.line) \(.field) \(.rule)"' aside | paste -sd' ')" = "4 n type 5 m column" ] || fail "unexpected rejects: $(cat aside)"
 proved "guards: wrong password, no table, no unique key, swallowed rows, too many rejects"
 
-# Killed at random moments: until the ledger has every load.
+# Kill at random moments until the ledger has every load.
 ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 pg -c 'SET ROLE app' -c 'CREATE TABLE orders(id bigint PRIMARY KEY, customer text NOT NULL, amount numeric(12,2), at timestamptz)' \
@@ -106,28 +107,28 @@ for part in range(int(sys.argv[1])):
 END
 orders() { load apply --table orders --mode merge --key id --in "part-$1"; }
 events() { load apply --table events --in "part-$1"; }
-killed=0 most=200
+killed=0 max_delay_ms=200
 for ((part = 0; part < ROUNDS; part++)); do
-  for into in orders events; do
-    # Longer and longer, so that it comes through however slow the machine is; then a little shorter again.
-    for (( ; ; most += most / 2 + 1)); do
-      $into "$part" >"$OUT" 2>"$ERR" &
+  for loader in orders events; do
+    # Increase the delay until the load finishes, however slow the machine is. Then reduce it a little.
+    for (( ; ; max_delay_ms += max_delay_ms / 2 + 1)); do
+      $loader "$part" >"$OUT" 2>"$ERR" &
       pid=$!
-      random_sleep "$most"
-      # The function runs in a shell of its own: its child is the command.
+      random_sleep "$max_delay_ms"
+      # The function runs in a subshell, so the command is its child.
       command=$(pgrep -P "$pid" -x warehouse-load || true)
       [ -z "$command" ] || kill -KILL "$command" 2>/dev/null || true
       status=0
       wait "$pid" 2>/dev/null || status=$?
       case $status in
-        0) most=$((most * 2 / 3)) && break ;;
+        0) max_delay_ms=$((max_delay_ms * 2 / 3)) && break ;;
         137) killed=$((killed + 1)) ;;
-        # The server may not have seen yet that the killed one is gone.
+        # The server may not have released the killed run's lock yet.
         3) assert_stderr locked ;;
         *) fail "status $status" ;;
       esac
     done
-    expect 0 $into "$part"
+    expect 0 $loader "$part"
     assert_records '.[0].already and .[0].rows == 20000'
   done
 done
@@ -135,12 +136,12 @@ done
 for ((part = 0; part < ROUNDS; part++)); do cat "part-$part"; done >all
 jq -r '[.id, .customer, (.amount * 100 | round), .at] | join(" ")' all >rows
 sort rows >events.want
-# Of each key the last.
+# Keep the last row of each key.
 awk '{last[$1] = $0} END {for (id in last) print last[id]}' rows | sort >orders.want
 for table in orders events; do
   pg -F ' ' -c "SET TimeZone = 'UTC'" -c "SELECT id, customer, round(amount * 100), to_char(at, 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') FROM $table" | sort >$table.got
-  cmp $table.want $table.got || fail "$table is not the source after $killed kills"
+  cmp $table.want $table.got || fail "$table differs from the source after $killed kills"
 done
 [ "$(pg -c "SELECT count(*), sum(rows) FROM bareplane_loads WHERE target IN ('public.orders', 'public.events')")" = "$((2 * ROUNDS))|$((2 * ROUNDS * 20000))" ] ||
   fail "the ledger has $(pg -c 'SELECT count(*), sum(rows) FROM bareplane_loads')"
-proved "killed $killed times in $((2 * ROUNDS)) loads: the tables are the source, nothing is there twice"
+proved "killed $killed times in $((2 * ROUNDS)) loads: the tables match the source, nothing is there twice"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# A lake's commits become rows of PostgreSQL, each once: folder and bucket, by arguments and by the document, killed in between.
+# warehouse-load loads each commit of a lake once into a real PostgreSQL: from a directory and from S3 (moto), by
+# options and by a pipeline document, and across kills.
 # Weight: 0.75
 # Needs: need_databases, need_moto
 . "$(dirname "$0")/../lib.sh"
@@ -8,7 +9,7 @@ need_databases || skip "PostgreSQL is missing"
 need_moto || skip "moto is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $ended' EXIT
+trap 'ended=$?; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 s3_up "$WORK"
 s3_bucket lake
@@ -18,7 +19,7 @@ pg() { postgres_do "$WORK/pg" -At "$@"; }
 columns='(id bigint PRIMARY KEY, country text, amount numeric(12,2), ts timestamptz, d date, ok boolean, note jsonb)'
 pg -c 'SET ROLE app' -c "CREATE TABLE folder$columns" -c "CREATE TABLE bucket$columns" -c "CREATE TABLE step$columns"
 echo '{"id":"int","country":"string","amount":"decimal(12,2)","ts":"timestamp","d":"date","ok":"bool","note":"json"}' >row-schema
-# part FROM TO
+# part FROM TO: prints the rows with these numbers.
 part() {
   python3 - "$@" <<'END'
 import json, sys
@@ -27,9 +28,9 @@ for n in range(int(sys.argv[1]), int(sys.argv[2])):
                       "d": None if n % 7 == 0 else "2026-02-28", "ok": n % 2 == 0, "note": {"n": n, "é": ["\"'\\", None]}}, ensure_ascii=False))
 END
 }
-into() { lake-sink --url "$1" --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "$2" --in "$3"; }
+write_lake() { lake-sink --url "$1" --topic P --row-schema row-schema --partition 'dt=day(ts),country' --spool "$WORK" --source "$2" --in "$3"; }
 load() { warehouse-load apply --url "$URL" --password file:pw --mode merge --key id "$@"; }
-# The newest row of each key, as the source has it.
+# Prints the source's newest row of each key.
 want() { cat "$@" | jq -Sc . | awk -F'"id":' '{id = $2; sub(/,.*/, "", id); last[id] = $0} END {for (id in last) print last[id]}' | sort; }
 got() {
   pg -c "SET TimeZone = 'UTC'" -c "SELECT json_build_object('id', id, 'country', country, 'amount', amount, 'ts', to_char(ts, 'YYYY-MM-DD\"T\"HH24:MI:SS.MS\"Z\"'), 'd', d, 'ok', ok, 'note', note) FROM $1" |
@@ -38,29 +39,29 @@ got() {
 
 part 0 5000 >one
 part 5000 20000 >two
-for place in folder bucket; do
+for table in folder bucket; do
   lake=file:lake
-  [ "$place" = folder ] || lake=s3://lake/agg
-  expect 0 into "$lake" a one
-  expect 1 warehouse-load plan --url "$URL" --password file:pw --table $place --mode merge --key id --lake "$lake" --topic P
+  [ "$table" = folder ] || lake=s3://lake/agg
+  expect 0 write_lake "$lake" a one
+  expect 1 warehouse-load plan --url "$URL" --password file:pw --table $table --mode merge --key id --lake "$lake" --topic P
   assert_records '.[0] | .load_id == "lake:P/a/0-4999" and .rows == 5000 and (.sql | length) > 3'
-  expect 0 load --table $place --lake "$lake"
+  expect 0 load --table $table --lake "$lake"
   assert_records 'length == 1 and (.[0] | .load_id == "lake:P/a/0-4999" and .inserted == 5000)'
-  expect 0 into "$lake" b two
-  expect 0 load --table $place --lake "$lake"
+  expect 0 write_lake "$lake" b two
+  expect 0 load --table $table --lake "$lake"
   assert_records 'length == 1 and (.[0] | .load_id == "lake:P/b/0-14999" and .rows == 15000 and .superseded == 6000 and .inserted + .updated == 9000)'
-  expect 0 load --table $place --lake "$lake"
-  [ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
-  # Folders have an order of their own within a commit, so of two rows with one key in one
-  # commit the last of its files counts; across commits the later.
-  [ "$(pg -c "SELECT count(*), count(DISTINCT id) FROM $place")" = "9000|9000" ] || fail "$place has $(pg -c "SELECT count(*) FROM $place")"
+  expect 0 load --table $table --lake "$lake"
+  [ ! -s "$OUT" ] || fail "unexpected load: $(cat "$OUT")"
+  # Within a commit, files are ordered by partition directory, and the last file wins for a repeated key. Across
+  # commits, the later commit wins.
+  [ "$(pg -c "SELECT count(*), count(DISTINCT id) FROM $table")" = "9000|9000" ] || fail "$table has $(pg -c "SELECT count(*) FROM $table")"
 done
 got folder >folder.got
 got bucket >bucket.got
 cmp folder.got bucket.got || fail "folder and bucket differ"
 cat one two | jq -Sc . | sort >source
-[ "$(comm -23 folder.got source | wc -l)" = 0 ] || fail "rows nobody wrote: $(comm -23 folder.got source | head -2)"
-proved "a lake in a folder and one in a bucket are loaded commit by commit, what is new alone, and every value is one of the source's"
+[ "$(comm -23 folder.got source | wc -l)" = 0 ] || fail "rows that are not in the source: $(comm -23 folder.got source | head -2)"
+proved "a local lake and one in a bucket are loaded incrementally, commit by commit, and every value comes from the source"
 
 cat >pipeline.yaml <<END
 version: 1
@@ -81,20 +82,20 @@ commit() {
 }
 for ((n = 0; n < ROUNDS; n++)); do commit; done
 killed=0
-for ((most = 100; ; most += most / 3)); do
+for ((max_delay_ms = 100; ; max_delay_ms += max_delay_ms / 3)); do
   warehouse-load apply --pipeline pipeline.yaml --step wh >"$OUT" 2>"$ERR" &
   pid=$!
-  random_sleep "$most"
+  random_sleep "$max_delay_ms"
   kill -KILL "$pid" 2>/dev/null || true
   status=0
   wait "$pid" 2>/dev/null || status=$?
   case $status in
     0)
       [ "$killed" -lt "$ROUNDS" ] || break
-      # It was through: more to do, and the moments come sooner.
+      # The run finished before the kill, so add work and shorten the delay.
       commit
       commit
-      most=$((most / 3 + 1))
+      max_delay_ms=$((max_delay_ms / 3 + 1))
       ;;
     137) killed=$((killed + 1)) ;;
     3) assert_stderr locked ;;
@@ -102,13 +103,13 @@ for ((most = 100; ; most += most / 3)); do
   esac
 done
 expect 0 warehouse-load apply -v --pipeline pipeline.yaml --step wh
-[ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
+[ ! -s "$OUT" ] || fail "unexpected load: $(cat "$OUT")"
 got step >step.got
 for ((n = 0; n < commits; n++)); do cat "lines-$n"; done | jq -Sc . |
   jq -nc 'reduce inputs as $row ({}; .[$row.id | tostring] = $row) | .[]' | sort >step.want
-cmp step.want step.got || fail "the table is not the source after $killed kills"
-[ "$(pg -c "SELECT count(*), sum(rows) FROM bareplane_loads WHERE target = 'public.step'")" = "$commits|$((commits * 1500))" ] || fail "the ledger has other loads"
-proved "killed $killed times, by the document: the table is the source, each commit is in the ledger once"
+cmp step.want step.got || fail "the table differs from the source after $killed kills"
+[ "$(pg -c "SELECT count(*), sum(rows) FROM bareplane_loads WHERE target = 'public.step'")" = "$commits|$((commits * 1500))" ] || fail "the ledger has unexpected loads"
+proved "killed $killed times, by the document: the table matches the source, each commit is in the ledger once"
 
 pg -c 'CREATE TABLE gone(id bigint, country text)' -c 'ALTER TABLE gone OWNER TO app'
 expect 2 warehouse-load apply --url "$URL" --password file:pw --table gone --lake file:lines
@@ -121,4 +122,4 @@ rm lines/P-s0-*.parquet
 expect 2 warehouse-load apply --pipeline pipeline.yaml --step wh
 assert_stderr "it no longer exists"
 [ "$(pg -c 'SELECT count(*) FROM step')" = 0 ] || fail "rows of a broken commit are there"
-proved "a column too many, a file cut short and one that is gone are told, and nothing of them is loaded"
+proved "an extra column, a truncated file and a missing file are reported, and nothing of them is loaded"

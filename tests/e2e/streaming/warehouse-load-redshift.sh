@@ -1,5 +1,6 @@
 #!/bin/bash
-# warehouse-load into Redshift: the SQL by its grammar and on a real PostgreSQL, the Data API by stand-ins that lose answers, copy half and break off; killed, nothing is there twice.
+# warehouse-load into Redshift. sqlglot parses the SQL, and a real PostgreSQL runs it behind a stand-in for the Data API
+# that loses responses, copies half the rows and aborts. Kills cause no duplicates.
 # Weight: 0.75
 # Needs: need_databases, need_moto, need_duckdb, need_sqlglot
 . "$(dirname "$0")/../lib.sh"
@@ -10,7 +11,7 @@ need_duckdb || skip "DuckDB is missing"
 need_sqlglot || skip "sqlglot is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'ended=$?; redshift_down "$WORK"; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $ended' EXIT
+trap 'ended=$?; redshift_down "$WORK"; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $status' EXIT
 postgres_up "$WORK/pg"
 s3_up "$WORK"
 s3_bucket lake
@@ -18,11 +19,11 @@ redshift_up "$WORK" "$WORK/pg"
 pg() { postgres_do "$WORK/pg" -At "$@"; }
 load() { warehouse-load "$1" --url redshift://app@prod/shop --lake s3://lake/agg --topic P "${@:2}"; }
 merge() { load apply --table orders --mode merge --key id "$@"; }
-fails() { redshift_faults "$WORK" "$@"; }
+set_faults() { redshift_faults "$WORK" "$@"; }
 pg -c 'SET ROLE app' -c 'CREATE TABLE orders(made timestamp DEFAULT now(), note super, id bigint, country varchar(2), amount numeric(12,2), ts timestamptz, d date, ok boolean)' \
   -c 'CREATE TABLE events(id bigint NOT NULL, country text, amount numeric(12,2), ts timestamp, d date, ok boolean, note text)'
 echo '{"id":"int","country":"string","amount":"decimal(18,2)","ts":"timestamp","d":"date","ok":"bool","note":"json"}' >row-schema
-# part FROM TO: rows, whose keys are those before 900 again and again.
+# part FROM TO: prints rows whose keys repeat modulo 900.
 part() {
   python3 - "$@" <<'END'
 import json, sys
@@ -41,7 +42,7 @@ got() {
   pg -c "SET TimeZone = 'UTC'" -c "SELECT json_build_object('id', id, 'country', country, 'amount', amount, 'ts', to_char(ts, 'YYYY-MM-DD\"T\"HH24:MI:SS.MS\"Z\"'), 'd', d, 'ok', ok, 'note', note::jsonb) FROM $1" |
     jq -Sc . | sort
 }
-# The newest row of each key, as the source has it.
+# Prints the source's newest row of each key.
 want() { cat lines-* | jq -nSc 'reduce inputs as $row ({}; if .[$row.id | tostring].note.n > $row.note.n then . else .[$row.id | tostring] = $row end) | .[]' | sort; }
 
 commit 0 800
@@ -53,13 +54,13 @@ cat "$OUT" >>plan
 expect 1 load plan --table events
 cat "$OUT" >>plan
 [ "$(pg -c "SELECT count(*) FROM pg_tables WHERE tablename = 'bareplane_loads'")" = 0 ] || fail "plan made a ledger"
-"$SQLGLOT" - plan <<'END' || fail "not what Redshift's dialect reads: $(cat plan)"
+"$SQLGLOT" - plan <<'END' || fail "not valid Redshift SQL: $(cat plan)"
 import json, sys, sqlglot
 from sqlglot import exp
 kinds = set()
 for line in open(sys.argv[1]):
     for sql in json.loads(line)["sql"]:
-        # It knows no LOCK; Redshift's manual has LOCK [TABLE] NAME.
+        # sqlglot cannot parse LOCK. Redshift's manual gives the syntax as LOCK [TABLE] NAME.
         if sql.startswith('LOCK TABLE "public"."'):
             continue
         tree = sqlglot.parse_one(sql, read="redshift", error_level=sqlglot.ErrorLevel.RAISE)
@@ -75,54 +76,54 @@ commit 800 1700
 expect 0 merge
 assert_records 'length == 1 and (.[0] | .load_id == "lake:P/s1/0-899" and .inserted == 100 and .updated == 800)'
 expect 0 merge
-[ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
+[ ! -s "$OUT" ] || fail "unexpected load: $(cat "$OUT")"
 want >source
 got orders >table
-cmp source table || fail "the table is not the source: $(diff source table | head -4)"
+cmp source table || fail "the table differs from the source: $(diff source table | head -4)"
 expect 0 load apply --table events
 assert_records 'length == 2 and map(.inserted) == [800, 900]'
 [ "$(got events | uniq | wc -l)" = 1700 ] || fail "events has $(pg -c 'SELECT count(*) FROM events') rows"
 expect 0 load plan --table events
-manifests() { rm -rf there && s3_get lake there && find there/agg/_load -type f 2>/dev/null | wc -l; }
+manifests() { rm -rf bucket && s3_get lake bucket && find bucket/agg/_load -type f 2>/dev/null | wc -l; }
 [ "$(manifests)" = 0 ] || fail "a manifest was left"
-proved "what is new is merged or added, commit by commit; every value arrives; the same again does nothing"
+proved "new commits are merged or appended one by one, every value arrives, and a repeat changes nothing"
 
-# Two rows with one key in a commit, and nobody knows which came first.
+# One commit has two rows with the same key, in no defined order.
 commit 1700 2700
 expect 2 merge
 assert_stderr "100 keys occur twice"
 expect 0 merge --newer-by note
 assert_records '.[0] | .rows == 1000 and .superseded == 100 and .inserted == 0 and .updated == 900'
-proved "of two rows with one key the newer stays, if somebody says which that is"
+proved "of two rows with the same key, the newer one wins if --newer-by is given"
 
-# What Redshift and its API do on bad days.
+# Faults of Redshift and its Data API.
 commit 2700 3500
-fails half
+set_faults half
 expect 1 merge
 assert_stderr "counts differ: the lake has 800 rows, [0-9]* were copied; nothing was loaded"
-[ ! -s "$OUT" ] || fail "a load whose counts differ is told as one"
+[ ! -s "$OUT" ] || fail "a load whose counts differ was reported as loaded"
 pg -c "INSERT INTO sys_load_error_detail SELECT q, now(), 's3://lake/agg/x.parquet', 7, 'amount', 1207, 'Invalid digit' FROM generate_series(1, 1000) q"
-fails bad-file
+set_faults bad-file
 expect 2 merge
 assert_stderr "load_errors: ERROR: Load into table"
 assert_stderr "s3://lake/agg/x.parquet line 7: amount: Invalid digit (1207)"
-fails aborted
+set_faults aborted
 expect 3 merge
 assert_stderr "was cancelled"
 [ "$(pg -c 'SELECT count(*) FROM bareplane_loads')" = 5 ] || fail "the ledger has $(pg -c 'SELECT count(*) FROM bareplane_loads') loads"
 before=$(redshift_batch_count "$WORK")
-fails lost throttled
+set_faults lost throttled
 expect 0 merge
 assert_records 'length == 1 and .[0].updated == 800'
-fails
-[ "$(redshift_batch_count "$WORK")" = $((before + 1)) ] || fail "a lost answer made a second load"
-fails throttled
+set_faults
+[ "$(redshift_batch_count "$WORK")" = $((before + 1)) ] || fail "a lost response caused a second load"
+set_faults throttled
 expect 3 merge --tries 0
 assert_stderr "throttled: ThrottlingException"
-fails
-proved "half a COPY is found and undone, its errors are shown, an answer that is lost runs nothing twice"
+set_faults
+proved "a partial COPY is detected and rolled back, load errors are shown, and a lost response runs nothing twice"
 
-# The table drifts, keys are null, numbers would be rounded.
+# Schema drift, null keys, and numbers that would be rounded.
 pg -c 'SET ROLE app' -c 'CREATE TABLE narrow(id int, country text, amount numeric(12,1), ts timestamp, d date, ok boolean, note text)' \
   -c 'CREATE TABLE other(id bigint, amount text, must text NOT NULL)' -c 'CREATE TABLE twice AS TABLE orders' -c 'INSERT INTO twice TABLE orders'
 expect 2 load apply --table narrow
@@ -138,9 +139,9 @@ assert_stderr "counts differ: .* of its keys are in the table"
 expect 2 load apply --table nowhere
 assert_stderr no_such_table
 [ "$(pg -c 'SELECT count(*) FROM narrow')" = 0 ] || fail "half a load is there"
-proved "what does not fit is told, and nothing of it is loaded"
+proved "rows that do not fit the table are reported, and nothing is loaded"
 
-# By the document, killed at random moments; what Redshift was given goes on without us.
+# Load by a pipeline document, with kills at random moments. Submitted statements keep running in Redshift after a kill.
 cat >pipeline.yaml <<'END'
 version: 1
 name: shop
@@ -154,12 +155,12 @@ ROUNDS=10
 [ -z "${SOAK:-}" ] || ROUNDS=100
 killed=0
 step() { warehouse-load apply --pipeline pipeline.yaml --step wh; }
-next() { commit $((commits * 1000)) $((commits * 1000 + 300)); }
-next
-for ((most = 100; ; most += most / 3)); do
+next_commit() { commit $((commits * 1000)) $((commits * 1000 + 300)); }
+next_commit
+for ((max_delay_ms = 100; ; max_delay_ms += max_delay_ms / 3)); do
   step >"$OUT" 2>"$ERR" &
   pid=$!
-  random_sleep "$most"
+  random_sleep "$max_delay_ms"
   command=$(pgrep -P "$pid" -x warehouse-load || true)
   [ -z "$command" ] || kill -KILL "$command" 2>/dev/null || true
   status=0
@@ -167,25 +168,25 @@ for ((most = 100; ; most += most / 3)); do
   case $status in
     0)
       [ "$killed" -lt "$ROUNDS" ] || break
-      next
-      most=$((most / 3 + 1))
+      next_commit
+      max_delay_ms=$((max_delay_ms / 3 + 1))
       ;;
     137) killed=$((killed + 1)) ;;
     *) fail "status $status" ;;
   esac
 done
 expect 0 step
-[ ! -s "$OUT" ] || fail "nothing is new, and yet: $(cat "$OUT")"
+[ ! -s "$OUT" ] || fail "unexpected load: $(cat "$OUT")"
 want >source
 got orders >table
-cmp source table || fail "the table is not the source after $killed kills"
-[ "$(pg -c "SELECT count(*), count(DISTINCT load_id) FROM bareplane_loads WHERE target = 'public.orders'")" = "$commits|$commits" ] || fail "the ledger has other loads"
+cmp source table || fail "the table differs from the source after $killed kills"
+[ "$(pg -c "SELECT count(*), count(DISTINCT load_id) FROM bareplane_loads WHERE target = 'public.orders'")" = "$commits|$commits" ] || fail "the ledger has unexpected loads"
 [ "$(manifests)" = 0 ] || fail "killed runs left manifests"
-proved "killed $killed times: the table is the source, each of $commits commits is in the ledger once"
+proved "killed $killed times: the table matches the source, each of $commits commits is in the ledger once"
 
-# A signal cancels what is on its way.
-next
-fails slow
+# A signal cancels the running statement.
+next_commit
+set_faults slow
 before=$(redshift_batch_count "$WORK")
 step >"$OUT" 2>"$ERR" &
 pid=$!
@@ -193,11 +194,12 @@ within 20 eval '[ "$(redshift_batch_count "$WORK")" -gt '"$before"' ]'
 kill "$(pgrep -P "$pid" -x warehouse-load)"
 status=0
 wait "$pid" || status=$?
-fails
+set_faults
 [ "$status" = 3 ] || fail "status $status, not 3, after a signal"
 assert_stderr interrupted
 [ "$(pg -c "SELECT count(*) FROM bareplane_loads WHERE target = 'public.orders'")" = $((commits - 1)) ] || fail "a cancelled load is there"
-# Amazon's names and signatures, by somebody else's reading: moto takes statements and never ends them.
+# moto is an independent implementation of the API's names and signatures. It accepts statements but never finishes
+# them.
 AWS_ENDPOINT_URL_REDSHIFT_DATA=$S3 expect 3 load plan --table orders --timeout 1s
 assert_stderr "deadline: --timeout reached"
-proved "a signal or the end of the time cancels the statement"
+proved "a signal or the timeout cancels the statement"
