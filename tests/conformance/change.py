@@ -193,12 +193,12 @@ class ChangeCommand(Plugin):
         document = self.generate(rng)
         self.reset()
         self.apply_as_other_owner(document)
-        theirs = self.managed_state()
-        require(theirs, "the plug-in's other owner created nothing")
+        other_state = self.managed_state()
+        require(other_state, "the plug-in's other owner created nothing")
         self._expect_from_checks([1, 2], document, "another owner's objects pass")
         applied = self.expect([1, 2], "apply", document, "another owner's objects are not refused")
         after = self.managed_state()
-        require_equal({key: after[key] for key in theirs if key in after}, theirs, f"another owner's objects changed{applied}")
+        require_equal({key: after[key] for key in other_state if key in after}, other_state, f"another owner's objects changed{applied}")
 
     def undo_target(self, rng: Random) -> None:
         """undo refuses a copy of its target, and still works with a journal that names no target."""

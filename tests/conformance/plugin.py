@@ -1,4 +1,4 @@
-"""What the plug-ins of both suites share, and how they are found."""
+"""Code shared by the plug-ins of both suites, and plug-in discovery."""
 
 import importlib
 import inspect

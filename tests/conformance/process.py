@@ -69,13 +69,13 @@ def run(
     argv: Sequence[str | Path], cwd: Path | None = None, env: Mapping[str, str] | None = None, stdin: str = "", failure: str | None = None
 ) -> Result:
     """Runs a command. `failure` breaks its standard output: `full-disk` or `closed-pipe`."""
-    words = [str(word) for word in argv]
+    args = [str(arg) for arg in argv]
     with open_output(failure) as output:
         done = subprocess.run(
-            words, cwd=cwd, env={**os.environ, **(env or {})}, input=stdin, stdout=output, stderr=subprocess.PIPE,
+            args, cwd=cwd, env={**os.environ, **(env or {})}, input=stdin, stdout=output, stderr=subprocess.PIPE,
             encoding="utf-8", errors="replace", timeout=TIMEOUT_SECONDS, check=False,
         )
-    return Result(words, done.returncode, done.stdout or "", done.stderr)
+    return Result(args, done.returncode, done.stdout or "", done.stderr)
 
 
 @dataclass(frozen=True)
@@ -86,7 +86,7 @@ class Step:
     number: int
 
     def killing_prefix(self) -> list[str]:
-        """Returns the words that run a command and kill it as it enters this step."""
+        """Returns the arguments that run a command and kill it as it enters this step."""
         return [*STRACE, "--output=/dev/null", f"--trace={self.call}", f"--inject={self.call}:signal=KILL:when={self.number}"]
 
 

@@ -1,7 +1,7 @@
-"""Argo CD's server, as far as it is asked about one application: argocd.py PORT FOLDER
+"""Mock Argo CD API server for a single application: argocd.py PORT FOLDER
 
-What it says was recorded from a real one (tests/slow-oracles/argocd). FOLDER/now is the application as it is, and may be
-replaced at any time; FOLDER/busy is how many questions are refused before the next is answered; FOLDER/cut ends streams.
+Its responses were recorded from a real server (tests/slow-oracles/argocd). FOLDER/now holds the current application and
+may be replaced at any time; FOLDER/busy is the number of requests still to reject with 503; FOLDER/cut ends watch streams.
 """
 
 import json
@@ -15,13 +15,13 @@ FOLDER = Path(sys.argv[2])
 RECORDED = Path(__file__).parent.parent / "fixtures/argocd"
 
 
-class Server(BaseHTTPRequestHandler):
+class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
     def log_message(self, format: str, *args: object) -> None:
         pass
 
-    def answer(self, status: int, body: bytes) -> None:
+    def respond(self, status: int, body: bytes) -> None:
         self.send_response(status)
         self.send_header("content-type", "application/json")
         self.send_header("content-length", str(len(body)))
@@ -31,37 +31,37 @@ class Server(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         url = urlsplit(self.path)
         busy = FOLDER / "busy"
-        if busy.exists() and (left := int(busy.read_text())) > 0:
-            busy.write_text(str(left - 1))
-            return self.answer(503, b"upstream connect error")
+        if busy.exists() and (remaining := int(busy.read_text())) > 0:
+            busy.write_text(str(remaining - 1))
+            return self.respond(503, b"upstream connect error")
         if self.headers.get("authorization") != "Bearer of-the-tests":
-            return self.answer(401, b'{"error":"no session information","code":16,"message":"no session information"}')
+            return self.respond(401, b'{"error":"no session information","code":16,"message":"no session information"}')
         if url.path == "/api/v1/stream/applications" and parse_qs(url.query).get("name") == ["shop"]:
             return self.stream()
         if url.path == "/api/v1/applications/shop":
-            return self.answer(200, (FOLDER / "now").read_bytes())
-        return self.answer(403, (RECORDED / "unknown.json").read_bytes())
+            return self.respond(200, (FOLDER / "now").read_bytes())
+        return self.respond(403, (RECORDED / "unknown.json").read_bytes())
 
     def stream(self) -> None:
-        """Tells how it is, and then every change; a quiet application says nothing for ever."""
+        """Streams the current state, then every change; sends nothing while the application is unchanged."""
         self.send_response(200)
         self.send_header("content-type", "application/json")
         self.send_header("transfer-encoding", "chunked")
         self.end_headers()
-        told = b""
+        last_sent = b""
         while not (FOLDER / "cut").exists():
-            now = (FOLDER / "now").read_bytes()
-            if now != told:
-                kind = "MODIFIED" if told else "ADDED"
-                line = json.dumps({"result": {"type": kind, "application": json.loads(now)}}).encode() + b"\n"
+            current = (FOLDER / "now").read_bytes()
+            if current != last_sent:
+                kind = "MODIFIED" if last_sent else "ADDED"
+                line = json.dumps({"result": {"type": kind, "application": json.loads(current)}}).encode() + b"\n"
                 try:
                     self.wfile.write(b"%x\r\n%s\r\n" % (len(line), line))
                 except OSError:
                     break
-                told = now
+                last_sent = current
             time.sleep(0.05)
-        # In the middle of a chunk.
+        # Close without the final chunk, so that the client sees a truncated stream.
         self.close_connection = True
 
 
-ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Server).serve_forever()
+ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()

@@ -1,7 +1,7 @@
-"""Who gives a machine or a container its role's credentials, on loopback: aws_roles.py PORT LOG
+"""Mock AWS credential providers on loopback: aws_roles.py PORT LOG
 
-An instance's metadata service (IMDSv2: without its token nothing is told) is at /, a container's agent at
-/container. LOG has a line for each request that was answered well.
+Serves the instance metadata service (IMDSv2, which requires its token) at /, and the container credentials
+endpoint at /container. LOG gets one line per successful request.
 """
 
 import http.server
@@ -14,23 +14,23 @@ ROLE = "/latest/meta-data/iam/security-credentials/"
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    def log_message(self, form, *words):
+    def log_message(self, format, *args):
         pass
 
     def do_PUT(self):
-        fine = self.path == "/latest/api/token" and self.headers.get("x-aws-ec2-metadata-token-ttl-seconds")
-        self.give(TOKEN if fine else None)
+        is_valid = self.path == "/latest/api/token" and self.headers.get("x-aws-ec2-metadata-token-ttl-seconds")
+        self.respond(TOKEN if is_valid else None)
 
     def do_GET(self):
-        keys = json.dumps({"Code": "Success", "AccessKeyId": "ROLE", "SecretAccessKey": "secret", "Token": "session"})
+        credentials = json.dumps({"Code": "Success", "AccessKeyId": "ROLE", "SecretAccessKey": "secret", "Token": "session"})
         if self.path == "/container":
-            return self.give(keys if self.headers.get("authorization") == TOKEN else None)
+            return self.respond(credentials if self.headers.get("authorization") == TOKEN else None)
         if self.headers.get("x-aws-ec2-metadata-token") != TOKEN:
-            return self.give(None)
-        told = {ROLE: "builder", f"{ROLE}builder": keys, "/latest/meta-data/placement/region": "eu-west-1"}
-        return self.give(told.get(self.path))
+            return self.respond(None)
+        responses = {ROLE: "builder", f"{ROLE}builder": credentials, "/latest/meta-data/placement/region": "eu-west-1"}
+        return self.respond(responses.get(self.path))
 
-    def give(self, text):
+    def respond(self, text):
         self.send_response(200 if text else 401)
         self.send_header("content-length", str(len(text or "")))
         self.end_headers()

@@ -1,21 +1,21 @@
-"""A management controller for stories: bmc.py PORT [NAME=VALUE…]
+"""Mock Redfish BMC for end-to-end tests: bmc.py PORT [NAME=VALUE…]
 
-It serves a saved Redfish tree (tree=DIR) or one of its own, and misbehaves as real ones do:
+Serves a saved Redfish tree (tree=DIR) or a generated one, and reproduces the faults of real BMCs:
+  user, password    the accepted credentials [root, calvin]
+  sessions=N        at most N sessions; further logins get 503, as with iDRAC
+  expire=N          a session expires after N requests
+  expand=no|500     $expand is not advertised; or it is, and fails
+  basic=no          Basic authentication is rejected, so a session is required
+  hang=PATH         this resource never responds
+  broken=PATH       its response is truncated; html=PATH returns a web page; busy=PATH returns 503 twice
+  page=N            collections have pages of N members
+  shuffle=yes       the order of members changes with each request
+  single=yes        serves one connection at a time; the others wait
+  delay=SECONDS     delays each response
+  tls=PREFIX        serves HTTPS with PREFIX.pem and PREFIX.key
 
-  user, password    who may log in [root, calvin]
-  sessions=N        so many at a time; the next is told 503, as iDRAC does
-  expire=N          a session ends after N requests
-  expand=no|500     $expand is not offered; it is, and fails
-  basic=no          only sessions are taken
-  hang=PATH         this resource never answers
-  broken=PATH       it is cut off; html=PATH, it is a web page; busy=PATH, it is busy twice
-  page=N            collections come in pages of N
-  shuffle=yes       members come in another order each time
-  single=yes        one connection at a time, others wait
-  delay=SECONDS     each answer takes so long
-  tls=PREFIX        PREFIX.pem and PREFIX.key make it HTTPS
-
-PUT of JSON to a resource changes these fields of it. GET /counts says what happened: {"sessions": open now, "logins": N, "requests": N, "most": connections at once}.
+A PUT of JSON to a resource updates those fields. GET /counts returns statistics:
+{"sessions": open sessions, "logins": N, "requests": N, "most": peak concurrent connections}.
 """
 
 import base64
@@ -30,15 +30,15 @@ import threading
 import time
 import urllib.parse
 
-OPTIONS = dict(word.split("=", 1) for word in sys.argv[2:])
+OPTIONS = dict(arg.split("=", 1) for arg in sys.argv[2:])
 USER, PASSWORD = OPTIONS.get("user", "root"), OPTIONS.get("password", "calvin")
-LOGIN = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
+BASIC_AUTH = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
 ROOT = "/redfish/v1"
 SESSIONS: dict[str, int] = {}
 COUNTS = {"logins": 0, "requests": 0, "most": 0}
 BUSY = {OPTIONS.get("busy", ""): 2}
 LOCK = threading.Lock()
-ONE_AT_A_TIME = threading.Lock()
+CONNECTION_LOCK = threading.Lock()
 
 
 def link(path: str) -> dict:
@@ -49,8 +49,8 @@ def collection(path: str, members: list[str]) -> dict:
     return {**link(path), "Members": [link(f"{path}/{name}") for name in members], "Members@odata.count": len(members)}
 
 
-def made() -> dict[str, dict]:
-    """A machine of two chassis with 86 sensors."""
+def generate_tree() -> dict[str, dict]:
+    """Builds the tree of a server with two chassis and 86 sensors."""
     ok = {"State": "Enabled", "Health": "OK"}
     tree: dict[str, dict] = {
         "": {"Chassis": link("/Chassis"), "Systems": link("/Systems"), "Managers": link("/Managers")},
@@ -81,45 +81,46 @@ def made() -> dict[str, dict]:
     return tree
 
 
-def saved(folder: str) -> dict[str, dict]:
+def load_tree(directory: str) -> dict[str, dict]:
     tree = {}
-    for place, _, files in os.walk(folder):
+    for parent, _, files in os.walk(directory):
         if "index.json" in files:
-            with open(os.path.join(place, "index.json"), encoding="utf-8") as file:
-                tree[place.removeprefix(folder).rstrip("/")] = json.load(file)
+            with open(os.path.join(parent, "index.json"), encoding="utf-8") as file:
+                tree[parent.removeprefix(directory).rstrip("/")] = json.load(file)
     return tree
 
 
-TREE = saved(OPTIONS["tree"].rstrip("/")) if "tree" in OPTIONS else made()
+TREE = load_tree(OPTIONS["tree"].rstrip("/")) if "tree" in OPTIONS else generate_tree()
 TREE[""]["Links"] = {"Sessions": link("/SessionService/Sessions")}
 if OPTIONS.get("expand") != "no":
     TREE[""]["ProtocolFeaturesSupported"] = {"ExpandQuery": {"NoLinks": True, "Levels": True, "MaxLevels": 2}}
 
 
-def expanded(value: object, levels: int) -> object:
-    """What a link leads to in its place, so many levels down; what is below Links stays as it is."""
+def expand_links(value: object, levels: int) -> object:
+    """Replaces links with their resources, `levels` deep, as $expand does; leaves `Links` unexpanded."""
     if isinstance(value, list):
-        return [expanded(item, levels) for item in value]
+        return [expand_links(item, levels) for item in value]
     if not isinstance(value, dict):
         return value
     path = value.get("@odata.id", "").removeprefix(ROOT).rstrip("/")
     if set(value) == {"@odata.id"}:
-        return expanded(TREE[path], levels - 1) if levels and path in TREE else value
-    return {name: item if name == "Links" else expanded(item, levels) for name, item in value.items()}
+        return expand_links(TREE[path], levels - 1) if levels and path in TREE else value
+    return {name: item if name == "Links" else expand_links(item, levels) for name, item in value.items()}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    # Head and body go out together: apart, the second waits for the first's receipt.
+    # Send headers and body in one write: otherwise Nagle's algorithm delays the body until the headers are
+    # acknowledged.
     wbufsize = 1 << 16
 
-    def log_message(self, form: str, *words: object) -> None:
-        print(form % words, flush=True)
+    def log_message(self, format: str, *args: object) -> None:
+        print(format % args, flush=True)
 
     def setup(self) -> None:
         super().setup()
         if "single" in OPTIONS:
-            ONE_AT_A_TIME.acquire()
+            CONNECTION_LOCK.acquire()
         with LOCK:
             COUNTS["open"] = COUNTS.get("open", 0) + 1
             COUNTS["most"] = max(COUNTS["most"], COUNTS["open"])
@@ -129,22 +130,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with LOCK:
             COUNTS["open"] -= 1
         if "single" in OPTIONS:
-            ONE_AT_A_TIME.release()
+            CONNECTION_LOCK.release()
 
-    def give(self, status: int, body: object, headers: dict[str, str] | None = None, cut: int = 0) -> None:
+    def respond(self, status: int, body: object, headers: dict[str, str] | None = None, truncate_bytes: int = 0) -> None:
         text = body if isinstance(body, bytes) else json.dumps(body).encode()
         self.send_response(status)
         for name, value in (headers or {}).items():
             self.send_header(name, value)
         self.send_header("content-length", str(len(text)))
         self.end_headers()
-        self.wfile.write(text[: len(text) - cut])
-        self.close_connection = bool(cut)
+        self.wfile.write(text[: len(text) - truncate_bytes])
+        self.close_connection = bool(truncate_bytes)
 
-    def is_known(self) -> bool:
+    def is_authenticated(self) -> bool:
         token = self.headers.get("x-auth-token")
         if token is None:
-            return OPTIONS.get("basic") != "no" and self.headers.get("authorization") == LOGIN
+            return OPTIONS.get("basic") != "no" and self.headers.get("authorization") == BASIC_AUTH
         with LOCK:
             if token not in SESSIONS:
                 return False
@@ -155,67 +156,67 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return True
 
     def do_POST(self) -> None:
-        said = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        credentials = json.loads(self.rfile.read(int(self.headers["content-length"])))
         with LOCK:
             COUNTS["requests"] += 1
             COUNTS["logins"] += 1
-        if (said.get("UserName"), said.get("Password")) != (USER, PASSWORD):
-            return self.give(401, {"error": {"message": "no"}})
+        if (credentials.get("UserName"), credentials.get("Password")) != (USER, PASSWORD):
+            return self.respond(401, {"error": {"message": "no"}})
         with LOCK:
             if len(SESSIONS) >= int(OPTIONS.get("sessions", 1 << 30)):
-                return self.give(503, {"error": {"message": "RAC0218: The maximum number of user sessions is reached."}})
+                return self.respond(503, {"error": {"message": "RAC0218: The maximum number of user sessions is reached."}})
             token = secrets.token_hex(8)
             SESSIONS[token] = 0
-        place = f"https://bmc.invalid{ROOT}/SessionService/Sessions/{token}"
-        return self.give(201, {"Id": token}, {"x-auth-token": token, "location": place})
+        location = f"https://bmc.invalid{ROOT}/SessionService/Sessions/{token}"
+        return self.respond(201, {"Id": token}, {"x-auth-token": token, "location": location})
 
     def do_PUT(self) -> None:
         path = self.path.removeprefix(ROOT)
         TREE[path].update(json.loads(self.rfile.read(int(self.headers["content-length"]))))
-        return self.give(200, {})
+        return self.respond(200, {})
 
     def do_DELETE(self) -> None:
         with LOCK:
             COUNTS["requests"] += 1
-            gone = SESSIONS.pop(self.path.rsplit("/", 1)[1], None)
-        self.give(200 if gone is not None else 404, {})
+            session = SESSIONS.pop(self.path.rsplit("/", 1)[1], None)
+        self.respond(200 if session is not None else 404, {})
 
     def do_GET(self) -> None:
         if self.path == "/counts":
-            return self.give(200, {**COUNTS, "sessions": len(SESSIONS)})
+            return self.respond(200, {**COUNTS, "sessions": len(SESSIONS)})
         time.sleep(float(OPTIONS.get("delay", 0)))
         with LOCK:
             COUNTS["requests"] += 1
         url = urllib.parse.urlsplit(self.path)
         path, query = url.path.removeprefix(ROOT).rstrip("/"), urllib.parse.parse_qs(url.query)
-        if path and not self.is_known():
-            return self.give(401, {"error": {"message": "who are you?"}})
+        if path and not self.is_authenticated():
+            return self.respond(401, {"error": {"message": "who are you?"}})
         if path == OPTIONS.get("hang"):
             time.sleep(3600)
         with LOCK:
             if BUSY.get(path or "-", 0) > 0:
                 BUSY[path] -= 1
-                return self.give(503, {"error": {"message": "busy"}}, {"retry-after": "0"})
+                return self.respond(503, {"error": {"message": "busy"}}, {"retry-after": "0"})
         if path == OPTIONS.get("html"):
-            return self.give(200, b"<html>Please log in</html>")
+            return self.respond(200, b"<html>Please log in</html>")
         if path not in TREE:
-            return self.give(404, {"error": {"message": "no such resource"}})
+            return self.respond(404, {"error": {"message": "no such resource"}})
         resource = dict(TREE[path])
         if "$expand" in query:
             if OPTIONS.get("expand") == "500":
-                return self.give(500, {"error": {"message": "GeneralError"}})
+                return self.respond(500, {"error": {"message": "GeneralError"}})
             levels = int(query["$expand"][0].partition("$levels=")[2].rstrip(")") or 1)
-            resource = {name: expanded(value, levels) for name, value in resource.items()}
+            resource = {name: expand_links(value, levels) for name, value in resource.items()}
         if isinstance(resource.get("Members"), list):
             members = list(resource["Members"])
             size, skip = int(OPTIONS.get("page", 1 << 30)), int(query.get("$skip", ["0"])[0])
             if "shuffle" in OPTIONS:
-                # (Over several pages the order has to last.)
+                # With paging, the order must be the same for all pages.
                 random.Random(path if "page" in OPTIONS else None).shuffle(members)
             resource["Members"] = members[skip : skip + size]
             if skip + size < len(members):
                 resource["Members@odata.nextLink"] = f"{ROOT}{path}?$skip={skip + size}"
-        return self.give(200, resource, cut=20 if path == OPTIONS.get("broken") else 0)
+        return self.respond(200, resource, truncate_bytes=20 if path == OPTIONS.get("broken") else 0)
 
 
 class Server(http.server.ThreadingHTTPServer):

@@ -1,4 +1,4 @@
-"""A server that takes documents by the thousand and keeps none: bulk_sink.py PORT. GET / tells how many came."""
+"""Mock bulk API that counts documents and discards them: bulk_sink.py PORT. GET / returns the count."""
 
 import http.server
 import sys
@@ -11,7 +11,7 @@ count, lock = 0, threading.Lock()
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def log_message(self, form: str, *words: object) -> None:
+    def log_message(self, format: str, *args: object) -> None:
         pass
 
     def body(self) -> bytes:
@@ -32,16 +32,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         documents = body.count(b"\n") // 2
         with lock:
             count += documents
-        # A server leaves out what it was not asked for.
+        # A real server omits the fields that `filter_path` does not select.
         head = b"{" if "filter_path" in self.path else b'{"took":1,"errors":false,'
-        self.give(head + b'"items":[' + b",".join([b'{"create":{"status":201}}'] * documents) + b"]}")
+        self.respond(head + b'"items":[' + b",".join([b'{"create":{"status":201}}'] * documents) + b"]}")
 
     def do_GET(self) -> None:
-        self.give(b'{"version":{"number":"8.19.0"},"count":%d}' % count)
+        self.respond(b'{"version":{"number":"8.19.0"},"count":%d}' % count)
 
     do_HEAD = do_GET
 
-    def give(self, text: bytes) -> None:
+    def respond(self, text: bytes) -> None:
         self.send_response(200)
         self.send_header("content-type", "application/json")
         self.send_header("content-length", str(len(text)))

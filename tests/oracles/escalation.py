@@ -1,8 +1,8 @@
-"""What Cloudsplaining says of ways to more rights: python escalation.py FINDINGS FOLDER
+"""Compares privilege-escalation findings with Cloudsplaining's: python escalation.py FINDINGS FOLDER
 
-It leaves out statements that have a condition or name resources, and takes a denial under a condition for
-one that always counts. So all that it finds has to be found, and it has to find the rest once conditions,
-resources and denials are gone.
+Cloudsplaining skips statements that have a condition or name resources, and treats a conditional Deny as
+unconditional. So FINDINGS must include everything that it finds, and it must find the rest once conditions,
+resources and Deny statements are removed.
 """
 
 import json
@@ -11,34 +11,34 @@ import sys
 
 from cloudsplaining.scan.policy_document import PolicyDocument
 
-# Ways that it does not know.
-UNKNOWN = ("ssm:StartAutomationExecution", "ec2:AssociateIam", "imagebuilder:", "states:", "autoscaling:", "cloudformation:UpdateStack")
+# Escalation methods that Cloudsplaining does not detect.
+UNSUPPORTED_METHODS = ("ssm:StartAutomationExecution", "ec2:AssociateIam", "imagebuilder:", "states:", "autoscaling:", "cloudformation:UpdateStack")
 
-sure: dict[str, set] = {}
-any_way = set()
+definite_methods: dict[str, set] = {}
+flagged_policies = set()
 for line in open(sys.argv[1]):
     record = json.loads(line)
     if record["check"] in ("escalation", "full-access"):
         name = pathlib.Path(record["file"]).stem
-        any_way.add(name)
+        flagged_policies.add(name)
         if record["status"] == "fail":
-            ways = record["current"].partition(" (by ")[0].split("; ")
-            sure.setdefault(name, set()).update(way for way in ways if not any(word in way for word in UNKNOWN))
+            methods = record["current"].partition(" (by ")[0].split("; ")
+            definite_methods.setdefault(name, set()).update(method for method in methods if not any(prefix in method for prefix in UNSUPPORTED_METHODS))
 
-wrong = []
+mismatches = []
 for path in sorted(pathlib.Path(sys.argv[2]).iterdir()):
     document = json.loads(path.read_text())
-    theirs = [way["type"] for way in PolicyDocument(document).allows_privilege_escalation]
-    if theirs and path.stem not in any_way:
-        wrong.append(f"{path.stem}: only Cloudsplaining finds {theirs}")
-    if sure.get(path.stem) and not theirs:
+    reference_methods = [method["type"] for method in PolicyDocument(document).allows_privilege_escalation]
+    if reference_methods and path.stem not in flagged_policies:
+        mismatches.append(f"{path.stem}: only Cloudsplaining finds {reference_methods}")
+    if definite_methods.get(path.stem) and not reference_methods:
         statements = document["Statement"]
         document["Statement"] = [
-            {"Effect": "Allow", "Resource": "*", **{key: one[key] for key in ("Action", "NotAction") if key in one}}
-            for one in ([statements] if isinstance(statements, dict) else statements)
-            if one["Effect"] == "Allow"
+            {"Effect": "Allow", "Resource": "*", **{key: statement[key] for key in ("Action", "NotAction") if key in statement}}
+            for statement in ([statements] if isinstance(statements, dict) else statements)
+            if statement["Effect"] == "Allow"
         ]
         if not PolicyDocument(document).allows_privilege_escalation:
-            wrong.append(f"{path.stem}: Cloudsplaining does not find {sure[path.stem]}")
-print("\n".join(wrong))
-sys.exit(bool(wrong))
+            mismatches.append(f"{path.stem}: Cloudsplaining does not find {definite_methods[path.stem]}")
+print("\n".join(mismatches))
+sys.exit(bool(mismatches))

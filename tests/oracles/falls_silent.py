@@ -1,22 +1,22 @@
-"""A server that answers one request for each path, and no later one: falls_silent.py PORT ANSWER"""
+"""HTTP server that responds to the first request for each path and hangs on later ones: respond_once.py PORT BODY"""
 
 import http.server
 import sys
 import threading
 
-PORT, ANSWER = sys.argv[1:]
-ASKED: set[str] = set()
+PORT, BODY = sys.argv[1:]
+SERVED_PATHS: set[str] = set()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers.get("content-length") or 0))
-        if self.path in ASKED:
+        if self.path in SERVED_PATHS:
             threading.Event().wait()
-        ASKED.add(self.path)
+        SERVED_PATHS.add(self.path)
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(ANSWER.encode())
+        self.wfile.write(BODY.encode())
 
 
 http.server.ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()

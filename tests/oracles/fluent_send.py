@@ -1,4 +1,4 @@
-"""Sends events by PyPI's fluent-logger, which asks for no acknowledgement.
+"""Sends events with PyPI's fluent-logger, which requests no acknowledgements.
 
 fluent_send.py PORT COUNT
 """

@@ -7,12 +7,12 @@ import sys
 from rattler import VirtualPackage, install, solve  # type: ignore[import-not-found]
 
 
-async def main(folder: str, packages: list[str]) -> None:
-    found = await solve(["conda-forge"], packages, virtual_packages=VirtualPackage.detect())
-    await install(found, target_prefix=folder)
+async def main(prefix: str, packages: list[str]) -> None:
+    records = await solve(["conda-forge"], packages, virtual_packages=VirtualPackage.detect())
+    await install(records, target_prefix=prefix)
 
 
 asyncio.run(main(sys.argv[1], sys.argv[2:]))
-# Its threads may outlive Python's own end, and crash there.
+# rattler's threads may outlive the interpreter's shutdown and crash, so skip the shutdown.
 sys.stderr.flush()
 os._exit(0)

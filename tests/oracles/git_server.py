@@ -1,9 +1,9 @@
-"""Git repositories over HTTP, and the part of GitLab's API that is about merge requests: git_server.py PORT FOLDER USER TOKEN [FAULT…]
+"""Git over HTTP, with a mock of GitLab's merge request API: git_server.py PORT FOLDER USER TOKEN [FAULT…]
 
-FOLDER/GROUP/NAME.git is at /GROUP/NAME.git, served by `git http-backend`; whoever does not say who he is gets 401.
-Each FAULT answers one push before the repository sees it, or after: a status, `late` (the push is taken, and
-the connection cut before the answer), or `race`, by which a merge request is opened while somebody asks for it.
-A PUT of {"state_event": "close"} or "merge" ends a merge request, and leaves the repository as it is.
+`git http-backend` serves FOLDER/GROUP/NAME.git at /GROUP/NAME.git; unauthenticated requests get 401.
+Each FAULT fires once: an HTTP status rejects a push; `late` accepts a push and closes the connection without a
+response; `race` opens the merge request just before the client's own request to create it.
+A PUT of {"state_event": "close"} or "merge" ends a merge request and leaves the repository unchanged.
 """
 
 import base64
@@ -15,32 +15,32 @@ import sys
 import urllib.parse
 
 PORT, FOLDER, USER, TOKEN, *FAULTS = sys.argv[1:]
-LOGIN = "Basic " + base64.b64encode(f"{USER}:{TOKEN}".encode()).decode()
-REQUESTS: list[dict] = []
+BASIC_AUTH = "Basic " + base64.b64encode(f"{USER}:{TOKEN}".encode()).decode()
+MERGE_REQUESTS: list[dict] = []
 
 
-def open_request(project: str, wanted: dict) -> dict:
-    number = len(REQUESTS) + 1
+def open_merge_request(project: str, params: dict) -> dict:
+    number = len(MERGE_REQUESTS) + 1
     url = f"http://127.0.0.1:{PORT}/{project}/-/merge_requests/{number}"
-    REQUESTS.append({**wanted, "iid": number, "project": project, "state": "opened", "web_url": url})
-    return REQUESTS[-1]
+    MERGE_REQUESTS.append({**params, "iid": number, "project": project, "state": "opened", "web_url": url})
+    return MERGE_REQUESTS[-1]
 
 
-def shown(request: dict) -> dict:
+def with_current_sha(request: dict) -> dict:
     """The `sha` of a merge request follows its branch only while it is open."""
     if request["state"] == "opened":
-        words = ["git", "-C", f"{FOLDER}/{request['project']}.git", "rev-parse", "-q", "--verify", f"refs/heads/{request['source_branch']}"]
-        request["sha"] = subprocess.run(words, check=False, capture_output=True, text=True).stdout.strip()
+        argv = ["git", "-C", f"{FOLDER}/{request['project']}.git", "rev-parse", "-q", "--verify", f"refs/heads/{request['source_branch']}"]
+        request["sha"] = subprocess.run(argv, check=False, capture_output=True, text=True).stdout.strip()
     return request
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def log_message(self, form: str, *words: object) -> None:
-        print(form % words, flush=True)
+    def log_message(self, format: str, *args: object) -> None:
+        print(format % args, flush=True)
 
-    def give(self, status: int, body: object) -> None:
+    def respond(self, status: int, body: object) -> None:
         text = json.dumps(body).encode()
         self.send_response(status)
         if status == 401:
@@ -52,25 +52,25 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def body(self) -> bytes:
         if self.headers.get("transfer-encoding") != "chunked":
             return self.rfile.read(int(self.headers.get("content-length") or 0))
-        pieces = []
+        chunks = []
         while size := int(self.rfile.readline(), 16):
-            pieces.append(self.rfile.read(size))
+            chunks.append(self.rfile.read(size))
             self.rfile.readline()
         self.rfile.readline()
-        return b"".join(pieces)
+        return b"".join(chunks)
 
-    def answer(self) -> None:
+    def handle_request(self) -> None:
         content, url = self.body(), urllib.parse.urlsplit(self.path)
         if url.path.startswith("/api/v4/"):
             return self.api(url, content)
-        if self.headers.get("authorization") != LOGIN:
-            return self.give(401, "who are you?")
+        if self.headers.get("authorization") != BASIC_AUTH:
+            return self.respond(401, "who are you?")
         fault = ""
         if url.path.endswith("/git-receive-pack") and FAULTS and FAULTS[0] != "race":
             fault = FAULTS.pop(0)
             if fault.isdigit():
-                return self.give(int(fault), "no")
-        surroundings = {
+                return self.respond(int(fault), "no")
+        cgi_env = {
             "PATH": os.environ["PATH"],
             "GIT_PROJECT_ROOT": FOLDER,
             "GIT_HTTP_EXPORT_ALL": "1",
@@ -83,8 +83,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             "CONTENT_LENGTH": str(len(content)),
             "HTTP_CONTENT_ENCODING": self.headers.get("content-encoding", ""),
         }
-        done = subprocess.run(["git", "http-backend"], check=False, input=content, env=surroundings, capture_output=True)
-        head, _, body = done.stdout.partition(b"\r\n\r\n")
+        result = subprocess.run(["git", "http-backend"], check=False, input=content, env=cgi_env, capture_output=True)
+        head, _, body = result.stdout.partition(b"\r\n\r\n")
         if fault == "late":
             self.close_connection = True
             return
@@ -101,32 +101,32 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def api(self, url: urllib.parse.SplitResult, content: bytes) -> None:
         """https://docs.gitlab.com/api/merge_requests/"""
         if self.headers.get("authorization") != f"Bearer {TOKEN}":
-            return self.give(401, {"message": "401 Unauthorized"})
-        project, _, what = url.path.removeprefix("/api/v4/projects/").partition("/")
+            return self.respond(401, {"message": "401 Unauthorized"})
+        project, _, resource = url.path.removeprefix("/api/v4/projects/").partition("/")
         project = urllib.parse.unquote(project)
-        what, _, number = what.partition("/")
-        if what != "merge_requests" or not os.path.isdir(f"{FOLDER}/{project}.git"):
-            return self.give(404, {"message": "404 Project Not Found"})
-        wanted = json.loads(content) if content else dict(urllib.parse.parse_qsl(url.query))
+        resource, _, number = resource.partition("/")
+        if resource != "merge_requests" or not os.path.isdir(f"{FOLDER}/{project}.git"):
+            return self.respond(404, {"message": "404 Project Not Found"})
+        params = json.loads(content) if content else dict(urllib.parse.parse_qsl(url.query))
         if self.command == "PUT":
-            request = shown(REQUESTS[int(number) - 1])
-            request["state"] = {"close": "closed", "merge": "merged"}[wanted["state_event"]]
-            return self.give(200, request)
+            request = with_current_sha(MERGE_REQUESTS[int(number) - 1])
+            request["state"] = {"close": "closed", "merge": "merged"}[params["state_event"]]
+            return self.respond(200, request)
         if self.command == "POST" and FAULTS == ["race"]:
             FAULTS.clear()
-            open_request(project, wanted)
-        filters = {name: wanted[name] for name in ("source_branch", "target_branch") if name in wanted} | {"project": project}
-        if (state := wanted.get("state", "opened" if self.command == "POST" else "all")) != "all":
+            open_merge_request(project, params)
+        filters = {name: params[name] for name in ("source_branch", "target_branch") if name in params} | {"project": project}
+        if (state := params.get("state", "opened" if self.command == "POST" else "all")) != "all":
             filters["state"] = state
-        there = [request for request in reversed(REQUESTS) if filters.items() <= request.items()]
+        matching = [request for request in reversed(MERGE_REQUESTS) if filters.items() <= request.items()]
         if self.command == "GET":
-            return self.give(200, [shown(request) for request in there])
-        if there:
-            why = f"Another open merge request already exists for this source branch: !{there[0]['iid']}"
-            return self.give(409, {"message": [why]})
-        self.give(201, open_request(project, wanted))
+            return self.respond(200, [with_current_sha(request) for request in matching])
+        if matching:
+            message = f"Another open merge request already exists for this source branch: !{matching[0]['iid']}"
+            return self.respond(409, {"message": [message]})
+        self.respond(201, open_merge_request(project, params))
 
-    do_GET = do_POST = do_PUT = answer
+    do_GET = do_POST = do_PUT = handle_request
 
 
 class Server(http.server.ThreadingHTTPServer):

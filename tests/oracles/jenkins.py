@@ -1,10 +1,10 @@
-"""Jenkins' API, as far as a build needs it, with Jenkins' moods: jenkins.py PORT STATE
+"""Mock of the Jenkins API for running builds, with injected faults: jenkins.py PORT STATE
 
-The jobs are shop/api, whose parameters RUN and END say how a build ends, shop/off, which is disabled, and plain, which has
-none. Requests that change something need a crumb, and the session it was made for. A place in the queue is held for
-a second and forgotten two seconds after its build began (Jenkins takes minutes). A log grows for some seconds; now and then its answer is 503, or
-breaks off, or its connection is closed without a word; what is asked for behind its end is the whole log. STATE/log has the whole log of
-the last build, STATE/asked each request that was made, STATE/built the parameters of each build.
+The jobs are shop/api, with the parameters RUN and END (the build's result), and shop/off, which is disabled. POST requests
+need a crumb and its session cookie. A queue item waits for a second, and expires two seconds after its build has started
+(minutes in Jenkins). The console log grows for some seconds; some requests for it get 503, a truncated body or a closed
+connection, and an offset past its end returns the entire log. STATE/log holds a build's complete log, STATE/asked every
+request, and STATE/built the parameters of each build.
 """
 
 import http.server
@@ -17,33 +17,33 @@ import urllib.parse
 
 PORT, STATE = int(sys.argv[1]), pathlib.Path(sys.argv[2])
 BUILDS: list[dict] = []
-RUNS_S = 4.0
-# Its last lines are written when its result is known already.
-WRITES_S = RUNS_S + 0.7
-ASKED: dict[tuple[int, int], int] = {}
+BUILD_SECONDS = 4.0
+# The last lines of the log are written after the result is available.
+LOG_SECONDS = BUILD_SECONDS + 0.7
+LOG_ATTEMPTS: dict[tuple[int, int], int] = {}
 LOG = "".join(f"{n}: grün → €€€ {'#' * (n % 97)}\n" for n in range(4000)).encode()
 (STATE / "log").write_bytes(LOG)
 
 
 def age(build: dict) -> float:
-    """Seconds since it began; less than 0 while it waits."""
+    """Returns the seconds since the build started; negative while it is queued."""
     return time.monotonic() - build["asked"] - 1
 
 
-def ended(build: dict) -> str | None:
+def build_result(build: dict) -> str | None:
     if build["end"] in ("ABORTED", "CANCELLED"):
         return build["end"]
-    return build["end"] if age(build) > RUNS_S else None
+    return build["end"] if age(build) > BUILD_SECONDS else None
 
 
-def shown(build: dict) -> dict:
-    result = ended(build)
+def build_json(build: dict) -> dict:
+    result = build_result(build)
     parameters = [{"name": name, "value": value} for name, value in build["parameters"].items()]
-    place = f"http://ci.example/job/shop/job/api/{build['number']}/"
+    url = f"http://ci.example/job/shop/job/api/{build['number']}/"
     return {
         "number": build["number"],
         "queueId": build["queue"],
-        "url": place,
+        "url": url,
         "building": result is None,
         "result": result,
         "duration": 6000 if result else 0,
@@ -54,10 +54,10 @@ def shown(build: dict) -> dict:
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def log_message(self, *words: object) -> None:
+    def log_message(self, *args: object) -> None:
         pass
 
-    def give(self, status: int, body: object = "", **headers: object) -> None:
+    def respond(self, status: int, body: object = "", **headers: object) -> None:
         text = body if isinstance(body, bytes) else json.dumps(body).encode()
         self.send_response(status)
         for name, value in headers.items():
@@ -66,91 +66,91 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(text)
 
-    def answer_log(self, build: dict, start: int) -> None:
-        share = min(1.0, age(build) / WRITES_S)
-        # Wherever it is cut: in the middle of a line, or of a letter. Lines end as they do for browsers.
-        size = int(len(LOG) * share)
+    def respond_with_log(self, build: dict, start: int) -> None:
+        progress = min(1.0, age(build) / LOG_SECONDS)
+        # The log may be cut inside a line or a UTF-8 character. Lines end with CRLF, as Jenkins sends them to browsers.
+        size = int(len(LOG) * progress)
         text = (LOG[start:size] if start <= size else LOG[:size]).replace(b"\n", b"\r\n")
-        more = {} if build["end"] in ("ABORTED", "CANCELLED") or share == 1.0 else {"x_more_data": "true"}
-        # No place of a log is refused more than twice, however many ask for it.
-        tried = ASKED[build["number"], start] = ASKED.get((build["number"], start), -1) + 1
-        mood = (start + tried) % 3 + 1 if tried < start % 3 else 0
-        if mood == 1:
-            return self.give(503, "Please wait while Jenkins is getting ready to work")
-        if mood == 2:
+        more_data_header = {} if build["end"] in ("ABORTED", "CANCELLED") or progress == 1.0 else {"x_more_data": "true"}
+        # Each offset of a log fails at most twice, however many clients request it.
+        attempt = LOG_ATTEMPTS[build["number"], start] = LOG_ATTEMPTS.get((build["number"], start), -1) + 1
+        fault = (start + attempt) % 3 + 1 if attempt < start % 3 else 0
+        if fault == 1:
+            return self.respond(503, "Please wait while Jenkins is getting ready to work")
+        if fault == 2:
             self.close_connection = True
             return None
-        if mood == 3 and len(text) > 2:
-            # It breaks off, and says so only by its length.
+        if fault == 3 and len(text) > 2:
+            # Truncate the body; only Content-Length reveals it.
             self.send_response(200)
-            for name, value in {"x-text-size": size, "content-length": len(text), **({"x-more-data": "true"} if more else {})}.items():
+            for name, value in {"x-text-size": size, "content-length": len(text), **({"x-more-data": "true"} if more_data_header else {})}.items():
                 self.send_header(name, str(value))
             self.end_headers()
             self.wfile.write(text[: len(text) // 2 + 1])
             self.close_connection = True
             return None
-        return self.give(200, text, x_text_size=size, **more)
+        return self.respond(200, text, x_text_size=size, **more_data_header)
 
-    def answer(self) -> None:
+    def handle_request(self) -> None:
         body = self.rfile.read(int(self.headers.get("content-length") or 0)).decode()
         url = urllib.parse.urlsplit(self.path)
-        with (STATE / "asked").open("a") as asked:
-            print(self.command, self.path, body, file=asked)
+        with (STATE / "asked").open("a") as request_log:
+            print(self.command, self.path, body, file=request_log)
         if self.headers.get("authorization") is None:
-            return self.give(401, "who are you?")
+            return self.respond(401, "who are you?")
         if url.path == "/crumbIssuer/api/json":
-            return self.give(200, {"crumb": "c1", "crumbRequestField": "Jenkins-Crumb"}, set_cookie="JSESSIONID=s1;Path=/;HttpOnly")
+            return self.respond(200, {"crumb": "c1", "crumbRequestField": "Jenkins-Crumb"}, set_cookie="JSESSIONID=s1;Path=/;HttpOnly")
         if self.command == "POST" and (self.headers.get("jenkins-crumb"), self.headers.get("cookie")) != ("c1", "JSESSIONID=s1"):
-            return self.give(403, "No valid crumb was included in the request")
-        waiting = [build for build in BUILDS if age(build) < 0 and not ended(build)]
-        begun = [build for build in BUILDS if build not in waiting and build["end"] != "CANCELLED"]
+            return self.respond(403, "No valid crumb was included in the request")
+        waiting = [build for build in BUILDS if age(build) < 0 and not build_result(build)]
+        started = [build for build in BUILDS if build not in waiting and build["end"] != "CANCELLED"]
         if url.path == "/queue/api/json":
             items = [
-                {"id": build["queue"], "task": {"url": "http://ci.example/job/shop/job/api/"}, "actions": shown(build)["actions"]}
+                {"id": build["queue"], "task": {"url": "http://ci.example/job/shop/job/api/"}, "actions": build_json(build)["actions"]}
                 for build in waiting
             ]
-            return self.give(200, {"items": items})
+            return self.respond(200, {"items": items})
         if url.path == "/queue/cancelItem":
             number = int(urllib.parse.parse_qs(url.query)["id"][0])
             next(build for build in BUILDS if build["queue"] == number)["end"] = "CANCELLED"
-            return self.give(302, "", location="/queue/")
-        if found := re.fullmatch(r"/queue/item/(\d+)/api/json", url.path):
-            build = next((build for build in BUILDS if build["queue"] == int(found[1])), None)
+            return self.respond(302, "", location="/queue/")
+        if match := re.fullmatch(r"/queue/item/(\d+)/api/json", url.path):
+            build = next((build for build in BUILDS if build["queue"] == int(match[1])), None)
             if build is None or age(build) > 2:
-                return self.give(404, "no such item")
+                return self.respond(404, "no such item")
             item = {"cancelled": build["end"] == "CANCELLED", "why": "In the quiet period"}
-            return self.give(200, item | ({"executable": {"number": build["number"]}} if build in begun else {}))
+            return self.respond(200, item | ({"executable": {"number": build["number"]}} if build in started else {}))
         if url.path == "/job/shop/job/off/api/json":
-            return self.give(200, {"buildable": False, "property": []})
-        if not (found := re.fullmatch(r"/job/shop/job/api(?:/(\d+))?/(\w+/?\w*)", url.path)):
-            return self.give(404, "no such job")
-        number, what = found.groups()
-        if what == "buildWithParameters":
-            given = dict(urllib.parse.parse_qsl(body))
-            with (STATE / "built").open("a") as built:
-                print(body, file=built)
-            end = given.get("END", "SUCCESS")
-            build = {"number": len(BUILDS) + 1, "queue": len(BUILDS) + 101, "asked": time.monotonic(), "parameters": given}
+            return self.respond(200, {"buildable": False, "property": []})
+        if not (match := re.fullmatch(r"/job/shop/job/api(?:/(\d+))?/(\w+/?\w*)", url.path)):
+            return self.respond(404, "no such job")
+        number, action = match.groups()
+        if action == "buildWithParameters":
+            parameters_sent = dict(urllib.parse.parse_qsl(body))
+            with (STATE / "built").open("a") as build_log:
+                print(body, file=build_log)
+            end = parameters_sent.get("END", "SUCCESS")
+            build = {"number": len(BUILDS) + 1, "queue": len(BUILDS) + 101, "asked": time.monotonic(), "parameters": parameters_sent}
             BUILDS.append(build | {"end": "SUCCESS" if end == "LOST" else end})
             if end == "LOST":
-                # It was taken, and nobody hears of it.
+                # The build is queued, but the response is lost.
                 self.close_connection = True
                 return None
-            return self.give(201, "", location=f"http://ci.example/queue/item/{BUILDS[-1]['queue']}/")
+            return self.respond(201, "", location=f"http://ci.example/queue/item/{BUILDS[-1]['queue']}/")
         if number is None:
             parameters = [{"parameterDefinitions": [{"name": "RUN"}, {"name": "END"}]}]
-            return self.give(200, {"buildable": True, "property": [{}, *parameters], "builds": [shown(build) for build in reversed(begun)]})
-        build = next((build for build in begun if build["number"] == int(number)), None)
+            return self.respond(200, {"buildable": True, "property": [{}, *parameters], "builds": [build_json(build) for build in reversed(started)]})
+        build = next((build for build in started if build["number"] == int(number)), None)
         if build is None:
-            return self.give(404, "no such build")
-        if what == "stop":
+            return self.respond(404, "no such build")
+        if action == "stop":
             build["end"] = "ABORTED"
-            return self.give(302, "", location="..")
-        if what == "logText/progressiveText":
-            return self.answer_log(build, int(urllib.parse.parse_qs(url.query)["start"][0]))
-        return self.give(200, shown(build))
+            return self.respond(302, "", location="..")
+        if action == "logText/progressiveText":
+            return self.respond_with_log(build, int(urllib.parse.parse_qs(url.query)["start"][0]))
+        return self.respond(200, build_json(build))
 
-    do_GET = do_POST = answer
+    do_GET = do_POST = handle_request
 
 
 http.server.ThreadingHTTPServer(("127.0.0.1", PORT), Handler).serve_forever()

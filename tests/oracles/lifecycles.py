@@ -1,4 +1,4 @@
-"""Adds lifecycles to the servers that tests can have, which lack them. lifecycles.py PORT URL [CA]
+"""Adds index lifecycle APIs to the test servers, which lack them: lifecycles.py PORT URL [CA]
 
 A proxy for the server at URL that implements ILM and ISM as documented, except that no time passes:
 
@@ -22,11 +22,11 @@ import time
 import urllib.parse
 
 PORT, URL = int(sys.argv[1]), urllib.parse.urlsplit(sys.argv[2])
-TRUST = ssl.create_default_context(cafile=sys.argv[3]) if len(sys.argv) > 3 else None
+TLS_CONTEXT = ssl.create_default_context(cafile=sys.argv[3]) if len(sys.argv) > 3 else None
 ILM, ISM, TEMPLATE = "/_ilm/policy/", "/_plugins/_ism/policies/", "/_index_template/"
 POLICIES: dict[str, tuple[int, dict]] = {}
 # `index.lifecycle` by template.
-NAMED: dict[str, dict] = {}
+TEMPLATE_LIFECYCLES: dict[str, dict] = {}
 # By backing index: its `data_stream`, its `ilm` setting, its copy of an `ism` policy, and a `pending` policy ID.
 INDEXES: dict[str, dict] = {}
 CONTROL: dict = {}
@@ -66,10 +66,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
     upstream: http.client.HTTPConnection | None = None
 
-    def log_message(self, form: str, *words: object) -> None:
+    def log_message(self, format: str, *args: object) -> None:
         pass
 
-    def answer(self, status: int, body: bytes) -> None:
+    def respond(self, status: int, body: bytes) -> None:
         self.send_response(status)
         self.send_header("content-type", "application/json")
         self.send_header("content-length", str(len(body)))
@@ -78,20 +78,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def forward(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
         if self.upstream is None:
-            way = http.client.HTTPSConnection if TRUST else http.client.HTTPConnection
-            self.upstream = way(URL.hostname or "", URL.port, timeout=60, **({"context": TRUST} if TRUST else {}))
+            connection_class = http.client.HTTPSConnection if TLS_CONTEXT else http.client.HTTPConnection
+            self.upstream = connection_class(URL.hostname or "", URL.port, timeout=60, **({"context": TLS_CONTEXT} if TLS_CONTEXT else {}))
         names = ("authorization", "content-type")
         self.upstream.request(method, path, body or None, {name: self.headers[name] for name in names if self.headers[name]})
-        answer = self.upstream.getresponse()
-        return answer.status, answer.read()
+        response = self.upstream.getresponse()
+        return response.status, response.read()
 
     def get(self, path: str) -> dict:
         return json.loads(self.forward("GET", path)[1])
 
     def templates(self) -> list[tuple[str, dict]]:
-        return [(one["name"], one["index_template"]) for one in self.get(TEMPLATE + "*").get("index_templates", [])]
+        return [(entry["name"], entry["index_template"]) for entry in self.get(TEMPLATE + "*").get("index_templates", [])]
 
-    def catch_up(self) -> list[dict]:
+    def sync_indexes(self) -> list[dict]:
         """Attaches policies to the indexes that were created since the last call; returns the data streams."""
         streams = self.get("/_resolve/index/*").get("data_streams", [])
         existing = {index: stream["name"] for stream in streams for index in stream["backing_indices"]}
@@ -99,7 +99,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             del INDEXES[index]
         for index in existing.keys() - INDEXES.keys():
             stream, policy = existing[index], best_match(existing[index], ism_templates())
-            ilm = NAMED.get(best_match(stream, self.templates()) or "", {})
+            ilm = TEMPLATE_LIFECYCLES.get(best_match(stream, self.templates()) or "", {})
             INDEXES[index] = {"data_stream": stream, "ilm": ilm, "ism": policy and POLICIES[policy][1]}
         for state in INDEXES.values():
             if "pending" in state and not CONTROL.get("ism_paused"):
@@ -107,20 +107,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return streams
 
     def policy(self, path: str, query: dict[str, list[str]], body: bytes) -> tuple[int, dict]:
-        number, known = POLICIES.get(path, (0, None))
+        seq_no, stored = POLICIES.get(path, (0, None))
         name = path.rsplit("/", 1)[1]
         users = sorted({state["data_stream"] for state in INDEXES.values() if state["ilm"].get("name") == name})
         if self.command == "PUT":
-            if path.startswith(ISM) and known and query.get("if_seq_no") != [str(number)]:
+            if path.startswith(ISM) and stored and query.get("if_seq_no") != [str(seq_no)]:
                 return error(409, "version_conflict_engine_exception", f"[{name}]: already exists")
             policy = with_defaults(path, json.loads(body)["policy"])
-            for ours in policy.get("ism_template") or []:
-                rivals = [(other, it) for other, it in ism_templates() if other != path and it["priority"] == ours["priority"]]
-                if any(best_match(pattern, rivals) for pattern in ours["index_patterns"]):
+            for template in policy.get("ism_template") or []:
+                same_priority = [(other, existing) for other, existing in ism_templates() if other != path and existing["priority"] == template["priority"]]
+                if any(best_match(pattern, same_priority) for pattern in template["index_patterns"]):
                     return error(400, "index_management_exception", f"New policy {name} has an ISM template matching existing policy templates")
-            POLICIES[path] = (number + 1, policy)
+            POLICIES[path] = (seq_no + 1, policy)
             return 200, {"acknowledged": True}
-        if not known:
+        if not stored:
             return error(404, "resource_not_found_exception", f"no policy {name}")
         if self.command == "DELETE":
             if users:
@@ -128,8 +128,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             del POLICIES[path]
             return 200, {"acknowledged": True}
         if path.startswith(ILM):
-            return 200, {name: {"version": number, "modified_date": "2026-01-01T00:00:00.000Z", "policy": known, "in_use_by": {"data_streams": users}}}
-        return 200, {"_id": name, "_seq_no": number, "_primary_term": 1, "policy": known}
+            return 200, {name: {"version": seq_no, "modified_date": "2026-01-01T00:00:00.000Z", "policy": stored, "in_use_by": {"data_streams": users}}}
+        return 200, {"_id": name, "_seq_no": seq_no, "_primary_term": 1, "policy": stored}
 
     def managed_indexes(self, api: str, names: str, body: bytes) -> tuple[int, dict]:
         selected = {index: state for index, state in INDEXES.items() if {index, state["data_stream"]} & set(names.split(","))}
@@ -150,11 +150,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         status, text = self.forward(self.command, self.path, body and json.dumps(sent).encode())
         response = json.loads(text)
         if status == 200 and self.command != "GET":
-            NAMED[name] = lifecycle
-        for one in response.get("index_templates", []):
-            if NAMED.get(one["name"]):
-                settings = one["index_template"]["template"].setdefault("settings", {})
-                settings.setdefault("index", {})["lifecycle"] = NAMED[one["name"]]
+            TEMPLATE_LIFECYCLES[name] = lifecycle
+        for entry in response.get("index_templates", []):
+            if TEMPLATE_LIFECYCLES.get(entry["name"]):
+                settings = entry["index_template"]["template"].setdefault("settings", {})
+                settings.setdefault("index", {})["lifecycle"] = TEMPLATE_LIFECYCLES[entry["name"]]
         return status, response
 
     def settings(self, name: str, body: bytes) -> tuple[int, dict]:
@@ -172,7 +172,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def route(self, path: str, query: dict[str, list[str]], body: bytes) -> tuple[int, dict] | None:
         # Reading a template or an ISM policy does not depend on the indexes.
         if self.command != "GET" and path.startswith((ILM, ISM, TEMPLATE)) or path.startswith(ILM) or path.endswith("/_settings"):
-            self.catch_up()
+            self.sync_indexes()
         match self.command, path.split("/")[1:]:
             case "GET", [""]:
                 return 200, {"cluster_uuid": CONTROL.get("uuid") or self.get("/_cluster/state/version")["cluster_uuid"]}
@@ -180,7 +180,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 CONTROL.update(json.loads(body))
                 return 200, CONTROL
             case "GET", ["_data_stream", "*"]:
-                streams = self.catch_up()
+                streams = self.sync_indexes()
                 templates = self.templates() if streams else []
                 return 200, {"data_streams": [
                     {"name": stream["name"], "template": best_match(stream["name"], templates),
@@ -193,7 +193,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             case _, ["_ilm", "policy", _] | ["_plugins", "_ism", "policies", _]:
                 return self.policy(path, query, body)
             case _, ["_plugins", "_ism", api, names]:
-                self.catch_up()
+                self.sync_indexes()
                 return self.managed_indexes(api, names, body)
             case _, ["_index_template", name]:
                 return self.template(name, body)
@@ -207,9 +207,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         with LOCK:
             routed = copy.deepcopy(self.route(urllib.parse.unquote(url.path), urllib.parse.parse_qs(url.query), body))
         if routed:
-            self.answer(routed[0], json.dumps(routed[1]).encode())
+            self.respond(routed[0], json.dumps(routed[1]).encode())
         else:
-            self.answer(*self.forward(self.command, self.path, body))
+            self.respond(*self.forward(self.command, self.path, body))
 
     do_PUT = do_DELETE = do_POST = do_GET
 
@@ -218,7 +218,7 @@ class Server(http.server.ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, request: object, client_address: object) -> None:
-        # Who has its last answer may hang up.
+        # A client may disconnect after its last response.
         if not isinstance(sys.exc_info()[1], ConnectionError):
             super().handle_error(request, client_address)
 

@@ -1,40 +1,41 @@
-"""Asks a search server what the charts of saved objects ask. panels.py OBJECTS: prints a line a chart,
-{"title", "index", "fields", "question"}, as Kibana makes them of an aggregation-based visualization:
+"""Derives the search request behind each chart in a file of saved objects: panels.py OBJECTS
 
+Prints one line per chart, {"title", "index", "fields", "question"}, where "question" is the request body that Kibana
+builds for an aggregation-based visualization:
     elastic.co/guide/en/kibana/8.17/add-aggregation-based-visualization-panels.html
 """
 
 import json
 import sys
 
-UNITS = {"min": "min", "max": "max", "sum": "sum", "avg": "avg", "cardinality": "cardinality"}
+METRIC_TYPES = {"min": "min", "max": "max", "sum": "sum", "avg": "avg", "cardinality": "cardinality"}
 
 
-def bucket(one: dict, inner: dict) -> dict:
-    params = one["params"]
-    if one["type"] == "date_histogram":
-        found = {"date_histogram": {"field": params["field"], "fixed_interval": "30m", "min_doc_count": params["min_doc_count"]}}
+def bucket(agg: dict, sub_aggs: dict) -> dict:
+    params = agg["params"]
+    if agg["type"] == "date_histogram":
+        aggregation = {"date_histogram": {"field": params["field"], "fixed_interval": "30m", "min_doc_count": params["min_doc_count"]}}
     else:
-        order = {params["orderBy"] if params["orderBy"] in inner else "_count": params["order"]}
-        found = {"terms": {"field": params["field"], "size": params["size"], "order": order}}
-    return found | ({"aggs": inner} if inner else {})
+        order = {params["orderBy"] if params["orderBy"] in sub_aggs else "_count": params["order"]}
+        aggregation = {"terms": {"field": params["field"], "size": params["size"], "order": order}}
+    return aggregation | ({"aggs": sub_aggs} if sub_aggs else {})
 
 
 with open(sys.argv[1], encoding="utf-8") as lines:
-    objects = {one["id"]: one for one in map(json.loads, lines)}
-for found in objects.values():
-    if "kibanaSavedObjectMeta" not in found["attributes"] or found["type"] == "dashboard":
+    objects = {saved_object["id"]: saved_object for saved_object in map(json.loads, lines)}
+for saved_object in objects.values():
+    if "kibanaSavedObjectMeta" not in saved_object["attributes"] or saved_object["type"] == "dashboard":
         continue
-    source = json.loads(found["attributes"]["kibanaSavedObjectMeta"]["searchSourceJSON"])
-    view = next(objects[one["id"]]["attributes"] for one in found["references"] if one["name"] == source["indexRefName"])
+    source = json.loads(saved_object["attributes"]["kibanaSavedObjectMeta"]["searchSourceJSON"])
+    view = next(objects[reference["id"]]["attributes"] for reference in saved_object["references"] if reference["name"] == source["indexRefName"])
     query = {"query_string": {"query": source["query"]["query"] or "*", "analyze_wildcard": True}}
-    state = json.loads(found["attributes"].get("visState", '{"aggs": []}'))
-    aggregations = {one["id"]: {one["type"]: {"field": one["params"]["field"]}} for one in state["aggs"] if one["type"] in UNITS}
-    for one in reversed([one for one in state["aggs"] if one["schema"] != "metric"]):
-        aggregations = {one["id"]: bucket(one, aggregations)}
-    fields = [one["params"]["field"] for one in state["aggs"] if "field" in one["params"]]
-    question = {"size": 0, "track_total_hits": True, "query": query, "aggs": aggregations}
-    if found["type"] == "search":
-        fields = [view["timeFieldName"], *found["attributes"]["columns"]]
-        question = {"size": 5, "query": query, "sort": [{field: order} for field, order in found["attributes"]["sort"]]}
-    print(json.dumps({"title": found["attributes"]["title"], "index": view["title"], "fields": fields, "question": question}))
+    state = json.loads(saved_object["attributes"].get("visState", '{"aggs": []}'))
+    aggregations = {agg["id"]: {agg["type"]: {"field": agg["params"]["field"]}} for agg in state["aggs"] if agg["type"] in METRIC_TYPES}
+    for agg in reversed([agg for agg in state["aggs"] if agg["schema"] != "metric"]):
+        aggregations = {agg["id"]: bucket(agg, aggregations)}
+    fields = [agg["params"]["field"] for agg in state["aggs"] if "field" in agg["params"]]
+    request = {"size": 0, "track_total_hits": True, "query": query, "aggs": aggregations}
+    if saved_object["type"] == "search":
+        fields = [view["timeFieldName"], *saved_object["attributes"]["columns"]]
+        request = {"size": 5, "query": query, "sort": [{field: order} for field, order in saved_object["attributes"]["sort"]]}
+    print(json.dumps({"title": saved_object["attributes"]["title"], "index": view["title"], "fields": fields, "question": request}))

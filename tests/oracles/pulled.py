@@ -1,7 +1,7 @@
-"""Judges edits of pull policies beside PyYAML: pulled.py POLICY BEFORE AFTER
+"""Checks edits of image pull policies with PyYAML: check_pull_policies.py POLICY BEFORE AFTER
 
-Both are folders with files of the same names. Right is a file in which PyYAML reads the same as before but for policies,
-all of them POLICY now, and in which one line changed for each of them. Prints how many there were, and what was not right.
+BEFORE and AFTER are directories with the same file names. A file passes if it parses to the same data except for policies
+that changed to POLICY, with one changed line per policy. Prints the violations and the number of changed policies.
 """
 
 import pathlib
@@ -17,7 +17,7 @@ KEYS = ("imagePullPolicy", "pullPolicy")
 
 
 def differences(old: object, new: object, path: str = "") -> Iterator[str]:
-    """The places of policies that changed, and of anything else, marked as wrong."""
+    """Yields the paths of changed policies, and of any other difference with the prefix `wrong:`."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key in {**old, **new}:
             if key in KEYS and new.get(key) == POLICY != old.get(key):
@@ -27,25 +27,25 @@ def differences(old: object, new: object, path: str = "") -> Iterator[str]:
             else:
                 yield from differences(old[key], new[key], f"{path}.{key}")
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
-        for number, (one, other) in enumerate(zip(old, new, strict=True)):
-            yield from differences(one, other, f"{path}[{number}]")
+        for number, (old_item, new_item) in enumerate(zip(old, new, strict=True)):
+            yield from differences(old_item, new_item, f"{path}[{number}]")
     elif old != new:
         yield f"wrong: {path}"
 
 
 files = changed = 0
-wrong = []
+violations = []
 for file in sorted(BEFORE.glob("*.yaml")):
-    before, after = (folder.joinpath(file.name).read_bytes().decode() for folder in (BEFORE, AFTER))
+    before, after = (directory.joinpath(file.name).read_bytes().decode() for directory in (BEFORE, AFTER))
     files += 1
     if before == after:
         continue
     trees = [list(yaml.load_all(text, LOADER)) for text in (before, after)]
-    places = list(differences(*trees))
-    wrong += [f"{file.name}: {place}" for place in places if place.startswith("wrong")]
+    paths = list(differences(*trees))
+    violations += [f"{file.name}: {path}" for path in paths if path.startswith("wrong")]
     new = list((Counter(after.splitlines()) - Counter(before.splitlines())).elements())
-    if len(new) != len(places) or not all(any(key in line for key in KEYS) for line in new):
-        wrong.append(f"{file.name}: {len(new)} lines for {len(places)} policies")
-    changed += len(places)
-print(*wrong, f"{changed} policies in {files} files; wrong: {len(wrong)}", sep="\n")
-sys.exit(bool(wrong) or not changed)
+    if len(new) != len(paths) or not all(any(key in line for key in KEYS) for line in new):
+        violations.append(f"{file.name}: {len(new)} lines for {len(paths)} policies")
+    changed += len(paths)
+print(*violations, f"{changed} policies in {files} files; wrong: {len(violations)}", sep="\n")
+sys.exit(bool(violations) or not changed)

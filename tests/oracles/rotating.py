@@ -1,11 +1,11 @@
-"""Writes a log as fast as asked, and rotates it meanwhile.
+"""Writes a log at a given rate while rotating it.
 
-    rotating.py WAY FILE LINES BYTES KEEP [MB_A_SECOND]
+    rotating.py METHOD FILE LINES BYTES KEEP [MB_A_SECOND]
 
-Lines are the kubelet's, each with its number, from 1. The file is rotated whenever it has so many
-BYTES; KEEP older ones stay. Ways: `rename` (app.log.1, .2, …; the writer goes on in the renamed file
-for a while), `kubelet` (a time behind the name, older ones compressed), `recreate` (deleted, made
-anew, once the process READER has it open), `copytruncate`. Prints how often it rotated.
+Lines are in the CRI format and numbered from 1. The file is rotated when it reaches BYTES, and KEEP rotated files
+are retained. Methods: `rename` (app.log.1, .2, …; the writer briefly continues in the renamed file), `kubelet`
+(timestamp suffix, older files compressed), `recreate` (deleted and recreated once the process $READER has it
+open), `copytruncate`. Prints the number of rotations.
 """
 
 import glob
@@ -15,13 +15,13 @@ import shutil
 import sys
 import time
 
-way, path, lines, most, keep = sys.argv[1], sys.argv[2], *map(int, sys.argv[3:6])
+method, path, lines, max_bytes, keep = sys.argv[1], sys.argv[2], *map(int, sys.argv[3:6])
 rate = float(sys.argv[6]) * 1e6 if len(sys.argv) > 6 else 0
-older: list[str] = []
+rotated_paths: list[str] = []
 rotations = 0
 
 
-def rename_all() -> None:
+def shift_rotated_files() -> None:
     for n in range(keep, 0, -1):
         if os.path.exists(f"{path}.{n}"):
             os.rename(f"{path}.{n}", f"{path}.{n + 1}")
@@ -29,7 +29,7 @@ def rename_all() -> None:
         os.unlink(f"{path}.{keep + 1}")
 
 
-def is_open() -> bool:
+def is_open_in_reader() -> bool:
     links = glob.glob(f"/proc/{os.environ['READER']}/fd/*")
     return os.path.realpath(path) in map(os.path.realpath, links)
 
@@ -37,46 +37,46 @@ def is_open() -> bool:
 def rotate() -> None:
     global rotations
     rotations += 1
-    if way == "rename":
-        rename_all()
+    if method == "rename":
+        shift_rotated_files()
         os.rename(path, f"{path}.1")
-    elif way == "copytruncate":
-        rename_all()
+    elif method == "copytruncate":
+        shift_rotated_files()
         shutil.copy(path, f"{path}.1")
         os.truncate(path, 0)
-    elif way == "recreate":
-        until = time.monotonic() + 60
-        while not is_open() and time.monotonic() < until:
+    elif method == "recreate":
+        deadline = time.monotonic() + 60
+        while not is_open_in_reader() and time.monotonic() < deadline:
             time.sleep(0.01)
         os.unlink(path)
-    elif way == "kubelet":
-        if older and not older[-1].endswith(".gz"):
-            with open(older[-1], "rb") as plain, gzip.open(older[-1] + ".tmp", "wb", 1) as packed:
-                shutil.copyfileobj(plain, packed)
-            os.rename(older[-1] + ".tmp", older[-1] + ".gz")
-            os.unlink(older[-1])
-            older[-1] += ".gz"
-        while len(older) >= keep:
-            os.unlink(older.pop(0))
-        older.append(f"{path}.20260101-{rotations:06}")
-        os.rename(path, older[-1])
+    elif method == "kubelet":
+        if rotated_paths and not rotated_paths[-1].endswith(".gz"):
+            with open(rotated_paths[-1], "rb") as plain, gzip.open(rotated_paths[-1] + ".tmp", "wb", 1) as compressed:
+                shutil.copyfileobj(plain, compressed)
+            os.rename(rotated_paths[-1] + ".tmp", rotated_paths[-1] + ".gz")
+            os.unlink(rotated_paths[-1])
+            rotated_paths[-1] += ".gz"
+        while len(rotated_paths) >= keep:
+            os.unlink(rotated_paths.pop(0))
+        rotated_paths.append(f"{path}.20260101-{rotations:06}")
+        os.rename(path, rotated_paths[-1])
 
 
-def piece(first: int, last: int) -> bytes:
+def format_lines(first: int, last: int) -> bytes:
     head = "2026-01-01T00:00:00.%09dZ stdout F line %d of many, and what else a program has to say\n"
     return "".join(head % (n, n) for n in range(first, last)).encode()
 
 
-began, written = time.monotonic(), 0
+started_at, written = time.monotonic(), 0
 log = open(path, "ab", 0)
 first = 1
 while first <= lines:
     last = min(first + 500, lines + 1)
-    text = piece(first, last)
-    if log.tell() + len(text) > most and log.tell() > 0:
+    text = format_lines(first, last)
+    if log.tell() + len(text) > max_bytes and log.tell() > 0:
         rotate()
-        if way != "copytruncate":
-            # Nobody has told the writer yet.
+        if method != "copytruncate":
+            # The writer has not reopened the file yet, so half of this chunk goes to the rotated one.
             half = text.find(b"\n", len(text) // 2) + 1
             log.write(text[:half])
             text = text[half:]
@@ -86,5 +86,5 @@ while first <= lines:
     written += len(text)
     first = last
     if rate:
-        time.sleep(max(0, began + written / rate - time.monotonic()))
+        time.sleep(max(0, started_at + written / rate - time.monotonic()))
 print(rotations)

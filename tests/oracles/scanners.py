@@ -1,13 +1,13 @@
-"""Thirty images with known vulnerabilities, and what scanners say of them.
+"""Builds thirty images with known vulnerabilities, and scores scanners against the ground truth.
 
-    python3 scanners.py feed TABLE FOLDER          the advisories of a table, each as a file in the OSV format
-    python3 scanners.py grype TABLE DATABASE       the same in an empty database of Grype's
-    python3 scanners.py images FOLDER GO           FOLDER/NAME/root for each image, and in FOLDER/NAME/packages what is installed
-    python3 scanners.py archives FOLDER DATABASE   the archives of Java in them, as Trivy knows them
-    python3 scanners.py compare TABLE FOLDER       FOLDER/NAME/SCANNER.json against what is true
+    python3 scanners.py feed TABLE FOLDER          writes each advisory of TABLE as an OSV file
+    python3 scanners.py grype TABLE DATABASE       inserts the same advisories into an empty Grype database
+    python3 scanners.py images FOLDER GO           builds FOLDER/NAME/root for each image, and lists its packages in FOLDER/NAME/packages
+    python3 scanners.py archives FOLDER DATABASE   indexes the images' Java archives in a Trivy Java database
+    python3 scanners.py compare TABLE FOLDER       compares FOLDER/NAME/SCANNER.json with the ground truth
 
-What is installed is what the package managers say, and what is true is found with their own
-order of versions. A finding is a vulnerability in a version of a package, by whatever name.
+The ground truth comes from the package managers: their lists of installed packages and their version ordering.
+A finding is a vulnerability in a version of a package, under any of its aliases.
 """
 
 import collections
@@ -28,8 +28,8 @@ import zipfile
 
 from pip._vendor.packaging.version import Version
 
-# The types in package URLs, and what Grype calls them and their order of versions.
-KINDS = {
+# By ecosystem: package URL type, Grype's package type, Grype's version format.
+ECOSYSTEMS = {
     "Debian": ("deb", "deb", "deb"),
     "Alpine": ("apk", "apk", "apk"),
     "Wolfi": ("apk", "apk", "apk"),
@@ -91,91 +91,91 @@ GO = {
 }
 
 
-def run(*words, **more):
-    return subprocess.run([str(word) for word in words], check=True, stdout=subprocess.PIPE, text=True, **more).stdout
+def run(*argv, **options):
+    return subprocess.run([str(word) for word in argv], check=True, stdout=subprocess.PIPE, text=True, **options).stdout
 
 
 # The advisories
 
 
-def table(path):
-    """Ecosystem, package, ranges as pairs, and names; the CVEs are what is looked for, or else the advisory."""
+def read_advisories(path):
+    """Yields ecosystem, package, ranges as pairs, all IDs, and the IDs to expect: the CVEs, or else the advisory's own."""
     for line in pathlib.Path(path).read_text().splitlines():
         if not line.startswith("#"):
             ecosystem, package, ranges, *names = line.split("\t")
             cves = [name for name in names if name.startswith("CVE-")]
-            yield ecosystem, package, [one.split("..", 1) for one in ranges.split(",")], names, cves or names[:1]
+            yield ecosystem, package, [bounds.split("..", 1) for bounds in ranges.split(",")], names, cves or names[:1]
 
 
-def feed(path, folder):
-    found = {}
-    for ecosystem, package, ranges, names, _ in table(path):
+def feed(path, directory):
+    entries = {}
+    for ecosystem, package, ranges, names, _ in read_advisories(path):
         name = names[0].replace("CVE-", f"{ecosystem.split(':')[0].upper()}-CVE-") + (f"-{package}" if names[0].startswith("CVE-") else "")
-        entry = found.setdefault(name, {"id": name, "modified": "2026-12-01T00:00:00Z", "aliases": names, "affected": []})
+        entry = entries.setdefault(name, {"id": name, "modified": "2026-12-01T00:00:00Z", "aliases": names, "affected": []})
         events = []
         for start, end in ranges:
             events.append({"introduced": start})
             events += [{"last_affected": end[1:]}] if end.startswith("=") else [{"fixed": end}] if end else []
         kind = "SEMVER" if ecosystem in ("npm", "Go") else "ECOSYSTEM"
         entry["affected"].append({"package": {"ecosystem": ecosystem, "name": package}, "ranges": [{"type": kind, "events": events}]})
-    pathlib.Path(folder).mkdir()
-    for name, entry in found.items():
+    pathlib.Path(directory).mkdir()
+    for name, entry in entries.items():
         entry["aliases"] = [alias for alias in entry["aliases"] if alias != name]
-        (pathlib.Path(folder) / f"{name.replace(' ', '-')}.json").write_text(json.dumps(entry))
+        (pathlib.Path(directory) / f"{name.replace(' ', '-')}.json").write_text(json.dumps(entry))
 
 
 def grype(path, database):
-    """Its own database has a row for each vulnerability of a provider, each package and release, and what is affected."""
-    into = sqlite3.connect(database)
+    """Fills Grype's tables: vulnerabilities by provider, packages, OS releases and affected ranges."""
+    db = sqlite3.connect(database)
     count = itertools.count(1)
 
     def blob(value):
-        return into.execute("INSERT INTO blobs (value) VALUES (?)", [json.dumps(value)]).lastrowid
+        return db.execute("INSERT INTO blobs (value) VALUES (?)", [json.dumps(value)]).lastrowid
 
     @functools.cache
     def vulnerability(name, provider):
-        into.execute("INSERT OR IGNORE INTO providers (id, version, processor) VALUES (?, '1', 'table')", [provider])
+        db.execute("INSERT OR IGNORE INTO providers (id, version, processor) VALUES (?, '1', 'table')", [provider])
         row = [name, provider, blob({"id": name})]
-        return into.execute("INSERT INTO vulnerability_handles (name, status, provider_id, blob_id) VALUES (?, 'active', ?, ?)", row).lastrowid
+        return db.execute("INSERT INTO vulnerability_handles (name, status, provider_id, blob_id) VALUES (?, 'active', ?, ?)", row).lastrowid
 
     @functools.cache
     def package(kind, name):
-        return into.execute("INSERT INTO packages (ecosystem, name) VALUES (?, ?)", [kind, name]).lastrowid
+        return db.execute("INSERT INTO packages (ecosystem, name) VALUES (?, ?)", [kind, name]).lastrowid
 
     @functools.cache
     def system(name, release):
         major, _, minor = release.partition(".")
         row = [name, name, major, minor, "", {"debian": "bookworm"}.get(name, ""), ""]
         columns = "name, release_id, major_version, minor_version, label_version, codename, channel"
-        return into.execute(f"INSERT INTO operating_systems ({columns}) VALUES (?, ?, ?, ?, ?, ?, ?)", row).lastrowid
+        return db.execute(f"INSERT INTO operating_systems ({columns}) VALUES (?, ?, ?, ?, ?, ?, ?)", row).lastrowid
 
-    for ecosystem, name, ranges, _, cves in table(path):
+    for ecosystem, name, ranges, _, cves in read_advisories(path):
         system_name, _, release = ecosystem.partition(":")
-        _, kind, order = KINDS[system_name]
-        said = []
+        _, kind, order = ECOSYSTEMS[system_name]
+        affected_ranges = []
         for start, end in ranges:
             until = f"<= {end[1:]}" if end.startswith("=") else f"< {end}" if end else ""
             constraint = ", ".join(filter(None, [f">= {start}" if start != "0" else "", until]))
             fix = {"version": end, "state": "fixed"} if end and not end.startswith("=") else {"state": "not-fixed"}
-            said.append({"version": {"type": order, "constraint": constraint}, "fix": fix})
-        # To Grype, Rocky is Red Hat under another name.
-        place = {"Rocky Linux": "rhel"}.get(system_name, system_name.lower())
-        where = system(place, release.removeprefix("v")) if kind in ("deb", "apk", "rpm") else None
+            affected_ranges.append({"version": {"type": order, "constraint": constraint}, "fix": fix})
+        # Grype treats Rocky Linux as an alias of RHEL.
+        distro = {"Rocky Linux": "rhel"}.get(system_name, system_name.lower())
+        os_id = system(distro, release.removeprefix("v")) if kind in ("deb", "apk", "rpm") else None
         for cve in cves:
-            row = [next(count), vulnerability(cve, place if where else "github"), where, package(kind, name), blob({"cves": [cve], "ranges": said})]
-            into.execute(
+            row = [next(count), vulnerability(cve, distro if os_id else "github"), os_id, package(kind, name), blob({"cves": [cve], "ranges": affected_ranges})]
+            db.execute(
                 "INSERT INTO affected_package_handles (id, vulnerability_id, operating_system_id, package_id, blob_id) VALUES (?, ?, ?, ?, ?)", row
             )
     overrides = "INSERT INTO operating_system_specifier_overrides (alias, replacement, rolling) VALUES (?, ?, ?)"
-    into.executemany(overrides, [("rocky", "rhel", False), ("rockylinux", "rhel", False), ("wolfi", None, True)])
-    into.commit()
+    db.executemany(overrides, [("rocky", "rhel", False), ("rockylinux", "rhel", False), ("wolfi", None, True)])
+    db.commit()
 
 
 # The images
 
 
-def listed(text):
-    """Name, source, version and the source's version of each package in a list above."""
+def parse_packages(text):
+    """Yields name, source package, version and source version for each package of a list such as DEBIAN's."""
     for word in text.split():
         name, version = word.split("=")
         version, _, source_version = version.partition("@")
@@ -189,27 +189,27 @@ def write(path, text):
 
 
 def debian(root, case, text):
-    """dpkg installs a package of each name; -NAME is removed again, but for its configuration."""
+    """Installs a stub package for each name with dpkg; -NAME is then removed, leaving its configuration files."""
     write(root / "etc/os-release", 'ID=debian\nVERSION_ID="12"\nVERSION_CODENAME=bookworm\n')
     write(root / "etc/debian_version", "12.1\n")
     write(root / "var/lib/dpkg/status", "")
     dpkg = ["dpkg", f"--root={root.resolve()}", "--force-all"]
-    with tempfile.TemporaryDirectory() as top:
-        for name, source, version, source_version in listed(text):
-            tree, is_there = pathlib.Path(top) / name, not name.startswith("-")
+    with tempfile.TemporaryDirectory() as temp_dir:
+        for name, source, version, source_version in parse_packages(text):
+            tree, is_installed = pathlib.Path(temp_dir) / name, not name.startswith("-")
             name, source = name.removeprefix("-"), source.removeprefix("-")
             origin = f"{source} ({source_version})" if source_version != version else source
             control = f"Package: {name}\nVersion: {version}\nArchitecture: amd64\nSource: {origin}\nDescription: x\n"
             write(tree / "DEBIAN/control", f"{control}Maintainer: Debian <debian-devel@lists.debian.org>\n")
             write(tree / "DEBIAN/conffiles", f"/etc/{name}.conf\n")
             write(tree / f"etc/{name}.conf", "x\n")
-            if part := {"python3-urllib3": "urllib3", "python3-jinja2": "Jinja2", "python3-idna": "idna"}.get(name):
+            if python_name := {"python3-urllib3": "urllib3", "python3-jinja2": "Jinja2", "python3-idna": "idna"}.get(name):
                 number = version.split("-")[0]
-                place = tree / f"usr/lib/python3/dist-packages/{part}-{number}.egg-info/PKG-INFO"
-                write(place, f"Metadata-Version: 2.1\nName: {part}\nVersion: {number}\n")
-            run("dpkg-deb", "--build", tree, f"{top}/x.deb")
-            run(*dpkg, "--install", f"{top}/x.deb", stderr=subprocess.DEVNULL)
-            if is_there:
+                metadata_path = tree / f"usr/lib/python3/dist-packages/{python_name}-{number}.egg-info/PKG-INFO"
+                write(metadata_path, f"Metadata-Version: 2.1\nName: {python_name}\nVersion: {number}\n")
+            run("dpkg-deb", "--build", tree, f"{temp_dir}/x.deb")
+            run(*dpkg, "--install", f"{temp_dir}/x.deb", stderr=subprocess.DEVNULL)
+            if is_installed:
                 yield "Debian:12", name, version, source, source_version
             else:
                 run(*dpkg, "--remove", name, stderr=subprocess.DEVNULL)
@@ -225,7 +225,7 @@ def apk(root, system, release, ecosystem, text):
     if system == "alpine":
         write(root / "etc/alpine-release", f"{release}\n")
     entries = []
-    for name, source, version, _ in listed(text):
+    for name, source, version, _ in parse_packages(text):
         entries.append(f"C:Q1\nP:{name}\nV:{version}\nA:x86_64\nL:MIT\no:{source}\n")
         yield ecosystem, name, version, source, version
     write(root / "lib/apk/db/installed", "\n".join(entries) + "\n")
@@ -235,19 +235,19 @@ def rocky(root, release, text):
     """rpm builds an empty package of each name and installs it."""
     write(root / "etc/os-release", f'ID="rocky"\nID_LIKE="rhel centos fedora"\nVERSION_ID="{release}"\n')
     write(root / "etc/rocky-release", f"Rocky Linux release {release} (Blue Onyx)\n")
-    with tempfile.TemporaryDirectory() as top:
-        for name, source, version, _ in listed(text):
+    with tempfile.TemporaryDirectory() as temp_dir:
+        for name, source, version, _ in parse_packages(text):
             epoch, _, rest = version.rpartition(":")
-            number, part = rest.split("-")
+            number, rpm_release = rest.split("-")
             sub = f"%package -n {name}\nSummary: x\n%description -n {name}\n%files -n {name}\n" if name != source else "%files\n"
             epoch = f"Epoch: {epoch}\n" if epoch else ""
             write(
-                pathlib.Path(top) / "x.spec",
-                f"Name: {source}\n{epoch}Version: {number}\nRelease: {part}\nSummary: x\nLicense: MIT\nVendor: Rocky Enterprise Software Foundation\n%description\n{sub}",
+                pathlib.Path(temp_dir) / "x.spec",
+                f"Name: {source}\n{epoch}Version: {number}\nRelease: {rpm_release}\nSummary: x\nLicense: MIT\nVendor: Rocky Enterprise Software Foundation\n%description\n{sub}",
             )
-            run("rpmbuild", "--quiet", "--target", "x86_64", "-D", f"_topdir {top}", "-bb", f"{top}/x.spec", stderr=subprocess.DEVNULL)
+            run("rpmbuild", "--quiet", "--target", "x86_64", "-D", f"_topdir {temp_dir}", "-bb", f"{temp_dir}/x.spec", stderr=subprocess.DEVNULL)
             yield "Rocky Linux:9", name, version, source, version
-        built = sorted(pathlib.Path(top).rglob("*.rpm"))
+        built = sorted(pathlib.Path(temp_dir).rglob("*.rpm"))
         run(
             "rpm",
             "--root",
@@ -262,141 +262,141 @@ def rocky(root, release, text):
             "-i",
             *built,
         )
-    # Images have neither rpm's own idea of a database nor what SQLite has not written yet.
+    # Real images have neither rpm's files in /root nor a pending SQLite write-ahead log.
     shutil.rmtree(root / "root", ignore_errors=True)
     with sqlite3.connect(root / "var/lib/rpm/rpmdb.sqlite") as database:
         database.execute("PRAGMA journal_mode=DELETE")
 
 
 def python(root, text):
-    place = root / "usr/local/lib/python3.9/site-packages"
+    target_dir = root / "usr/local/lib/python3.9/site-packages"
     wheels = ["--only-binary=:all:", "--python-version=3.9", "--platform=manylinux2014_x86_64", "--no-deps"]
-    run(sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--target", place, *wheels, *text.split())
-    for package in json.loads(run(sys.executable, "-m", "pip", "list", "--disable-pip-version-check", "--path", place, "--format=json")):
+    run(sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check", "--target", target_dir, *wheels, *text.split())
+    for package in json.loads(run(sys.executable, "-m", "pip", "list", "--disable-pip-version-check", "--path", target_dir, "--format=json")):
         yield "PyPI", package["name"], package["version"], "", ""
 
 
 def node(root, text):
-    place = root / "app"
-    place.mkdir(parents=True)
-    run("npm", "install", "--prefix", place, "--ignore-scripts", "--no-audit", "--no-fund", "--silent", *text.split())
-    for path, package in json.loads((place / "package-lock.json").read_text())["packages"].items():
+    target_dir = root / "app"
+    target_dir.mkdir(parents=True)
+    run("npm", "install", "--prefix", target_dir, "--ignore-scripts", "--no-audit", "--no-fund", "--silent", *text.split())
+    for path, package in json.loads((target_dir / "package-lock.json").read_text())["packages"].items():
         if path:
             yield "npm", path.split("node_modules/")[-1], package["version"], "", ""
 
 
 def java(root, case, text):
-    place = root / "app/lib"
+    target_dir = root / "app/lib"
     for archive in text.split():
-        run("mvn", "-q", "-B", "dependency:copy", f"-Dartifact={archive}", f"-DoutputDirectory={place.resolve()}")
+        run("mvn", "-q", "-B", "dependency:copy", f"-Dartifact={archive}", f"-DoutputDirectory={target_dir.resolve()}")
         group, name, version = archive.split(":")
         yield "Maven", f"{group}:{name}", version, "", ""
     if case == "boot":
         with zipfile.ZipFile(root / "app/shop.jar", "w") as app:
-            for jar in sorted(place.iterdir()):
+            for jar in sorted(target_dir.iterdir()):
                 app.write(jar, f"BOOT-INF/lib/{jar.name}")
                 jar.unlink()
 
 
 def go(root, tool, modules):
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as directory:
         parts = [re.fullmatch("(.*)@([^/]*)(.*)", module).groups() for module in modules]
         write(
-            pathlib.Path(folder) / "main.go",
+            pathlib.Path(directory) / "main.go",
             "package main\nimport (\n" + "".join(f'_ "{name}{path}"\n' for name, _, path in parts) + ")\nfunc main() {}\n",
         )
-        wanted = "".join(f"require {name} {version}\n" for name, version, _ in parts)
-        write(pathlib.Path(folder) / "go.mod", f"module example.com/shop\ngo 1.20\n{wanted}")
+        requirements = "".join(f"require {name} {version}\n" for name, version, _ in parts)
+        write(pathlib.Path(directory) / "go.mod", f"module example.com/shop\ngo 1.20\n{requirements}")
         (root / "usr/bin").mkdir(parents=True)
         program = (root / "usr/bin/shop").resolve()
-        run(tool, "build", "-mod=mod", "-o", program, ".", cwd=folder, env={**os.environ, "CGO_ENABLED": "0"})
+        run(tool, "build", "-mod=mod", "-o", program, ".", cwd=directory, env={**os.environ, "CGO_ENABLED": "0"})
     for line in run(tool, "version", "-m", program).splitlines():
         if line.startswith("\tdep\t"):
             _, _, name, version, *_ = line.split("\t")
             yield "Go", name, version.removeprefix("v"), "", ""
 
 
-def images(folder, tool):
-    folder = pathlib.Path(folder)
-    makers = {f"debian-{case}": functools.partial(debian, case=case, text=text) for case, text in DEBIAN.items()}
-    makers |= {
+def images(directory, tool):
+    directory = pathlib.Path(directory)
+    builders = {f"debian-{case}": functools.partial(debian, case=case, text=text) for case, text in DEBIAN.items()}
+    builders |= {
         f"alpine-{case}": functools.partial(apk, system="alpine", release=case, ecosystem="Alpine:v3.18", text=text) for case, text in ALPINE.items()
     }
-    makers |= {
+    builders |= {
         f"wolfi-{case}": functools.partial(apk, system="wolfi", release="20230201", ecosystem="Wolfi", text=text) for case, text in WOLFI.items()
     }
-    makers |= {f"rocky-{case}": functools.partial(rocky, release=case, text=text) for case, text in ROCKY.items()}
-    makers |= {f"python-{case}": functools.partial(python, text=text) for case, text in PYTHON.items()}
-    makers |= {f"node-{case}": functools.partial(node, text=text) for case, text in NODE.items()}
-    makers |= {f"java-{case}": functools.partial(java, case=case, text=text) for case, text in JAVA.items()}
-    makers |= {f"go-{case}": functools.partial(go, tool=tool, modules=modules) for case, modules in GO.items()}
-    for name, make in makers.items():
-        root = folder / name / "root"
+    builders |= {f"rocky-{case}": functools.partial(rocky, release=case, text=text) for case, text in ROCKY.items()}
+    builders |= {f"python-{case}": functools.partial(python, text=text) for case, text in PYTHON.items()}
+    builders |= {f"node-{case}": functools.partial(node, text=text) for case, text in NODE.items()}
+    builders |= {f"java-{case}": functools.partial(java, case=case, text=text) for case, text in JAVA.items()}
+    builders |= {f"go-{case}": functools.partial(go, tool=tool, modules=modules) for case, modules in GO.items()}
+    for name, build in builders.items():
+        root = directory / name / "root"
         root.mkdir(parents=True)
-        (folder / name / "packages").write_text(json.dumps(list(make(root))))
+        (directory / name / "packages").write_text(json.dumps(list(build(root))))
 
 
-def archives(folder, database):
-    """Trivy knows Java's archives by their checksums. Its own database has all of Maven Central."""
-    into = sqlite3.connect(database)
-    into.execute("CREATE TABLE artifacts(id INTEGER PRIMARY KEY, group_id TEXT, artifact_id TEXT)")
-    into.execute("CREATE TABLE indices(artifact_id INTEGER, version TEXT, sha1 BLOB, archive_type TEXT)")
-    for image in sorted(pathlib.Path(folder).glob("java-*")):
+def archives(directory, database):
+    """Indexes the JAR files by SHA-1, which is how Trivy identifies them. Its real database covers all of Maven Central."""
+    db = sqlite3.connect(database)
+    db.execute("CREATE TABLE artifacts(id INTEGER PRIMARY KEY, group_id TEXT, artifact_id TEXT)")
+    db.execute("CREATE TABLE indices(artifact_id INTEGER, version TEXT, sha1 BLOB, archive_type TEXT)")
+    for image in sorted(pathlib.Path(directory).glob("java-*")):
         jars = {jar.name: jar.read_bytes() for jar in image.rglob("lib/*.jar")}
         for app in image.rglob("shop.jar"):
-            with zipfile.ZipFile(app) as inside:
-                jars |= {pathlib.Path(name).name: inside.read(name) for name in inside.namelist()}
+            with zipfile.ZipFile(app) as archive:
+                jars |= {pathlib.Path(name).name: archive.read(name) for name in archive.namelist()}
         for _, name, version, *_ in json.loads((image / "packages").read_text()):
             group, artifact = name.split(":")
-            row = into.execute("INSERT INTO artifacts (group_id, artifact_id) VALUES (?, ?)", [group, artifact]).lastrowid
+            row = db.execute("INSERT INTO artifacts (group_id, artifact_id) VALUES (?, ?)", [group, artifact]).lastrowid
             sha1 = hashlib.sha1(jars[f"{artifact}-{version}.jar"]).digest()
-            into.execute("INSERT INTO indices VALUES (?, ?, ?, 'jar')", [row, version, sha1])
-    into.commit()
+            db.execute("INSERT INTO indices VALUES (?, ?, ?, 'jar')", [row, version, sha1])
+    db.commit()
 
 
-# What is true
+# The ground truth
 
 
 def semver(version):
-    numbers, _, early = version.split("+")[0].partition("-")
-    parts = [(0, int(part), "") if part.isdigit() else (1, 0, part) for part in early.split(".")]
-    return [int(part) for part in (numbers + ".0.0").split(".")[:3]], not early, parts
+    numbers, _, prerelease = version.split("+")[0].partition("-")
+    parts = [(0, int(part), "") if part.isdigit() else (1, 0, part) for part in prerelease.split(".")]
+    return [int(part) for part in (numbers + ".0.0").split(".")[:3]], not prerelease, parts
 
 
 @functools.cache
-def is_before(kind, one, other):
+def is_before(kind, left, right):
     if kind in ("deb", "apk"):
-        return subprocess.run(["dpkg", "--compare-versions", one, "lt", other], check=False).returncode == 0
+        return subprocess.run(["dpkg", "--compare-versions", left, "lt", right], check=False).returncode == 0
     if kind == "rpm":
-        return run("rpm", "--eval", f"%{{lua: print(rpm.vercmp('{one}', '{other}'))}}").strip() == "-1"
+        return run("rpm", "--eval", f"%{{lua: print(rpm.vercmp('{left}', '{right}'))}}").strip() == "-1"
     order = semver if kind in ("npm", "golang") else Version
-    return order(one) < order(other)
+    return order(left) < order(right)
 
 
-def same(kind, name):
+def normalize_name(kind, name):
     name = re.sub("[-_.]+", "-", name) if kind == "pypi" else name
-    # URLs of Go's modules have small letters alone.
+    # Package URLs of Go modules are lowercase.
     return name.lower() if kind in ("pypi", "golang") else name
 
 
-def true(advisories, packages):
-    """Each vulnerability of an image: package, version, name."""
-    found = set()
+def ground_truth(advisories, packages):
+    """Returns the image's vulnerabilities as pairs of `type/package@version` and vulnerability ID."""
+    findings = set()
     for ecosystem, name, version, source, source_version in packages:
-        kind = KINDS[ecosystem.split(":")[0]][0]
-        # Debian and Alpine speak of sources, Rocky of what is installed.
-        about, judged = (source, source_version) if kind in ("deb", "apk") else (name, version)
-        for _, _, ranges, _, cves in advisories[ecosystem, same(kind, about)]:
+        kind = ECOSYSTEMS[ecosystem.split(":")[0]][0]
+        # Debian and Alpine advisories name source packages; Rocky's name binary packages.
+        advisory_package, advisory_version = (source, source_version) if kind in ("deb", "apk") else (name, version)
+        for _, _, ranges, _, cves in advisories[ecosystem, normalize_name(kind, advisory_package)]:
             for start, end in ranges:
-                begun = start == "0" or not is_before(kind, judged, start)
-                over = end and (is_before(kind, end[1:], judged) if end.startswith("=") else not is_before(kind, judged, end))
-                if begun and not over:
-                    found |= {(f"{kind}/{same(kind, name)}@{version.split(':')[-1]}", cve) for cve in cves}
-    return found
+                is_introduced = start == "0" or not is_before(kind, advisory_version, start)
+                is_fixed = end and (is_before(kind, end[1:], advisory_version) if end.startswith("=") else not is_before(kind, advisory_version, end))
+                if is_introduced and not is_fixed:
+                    findings |= {(f"{kind}/{normalize_name(kind, name)}@{version.split(':')[-1]}", cve) for cve in cves}
+    return findings
 
 
-def plain(purl):
-    """A package URL without what others do not say: `deb/libssl3@3.0.9-1`."""
+def normalize_purl(purl):
+    """Reduces a package URL to the parts that all scanners report: `deb/libssl3@3.0.9-1`."""
     path = urllib.parse.unquote(purl.removeprefix("pkg:").split("?")[0].split("#")[0])
     path, _, version = path.rpartition("@")
     kind, _, name = path.partition("/")
@@ -404,45 +404,45 @@ def plain(purl):
         name = name.rsplit("/", 1)[-1]
     elif kind == "maven":
         name = name.replace("/", ":")
-    return f"{kind}/{same(kind, name)}@{version.split(':')[-1].removeprefix('v')}"
+    return f"{kind}/{normalize_name(kind, name)}@{version.split(':')[-1].removeprefix('v')}"
 
 
-def said(scanner, file):
-    """What a scanner has found: packages and all names of the vulnerability."""
+def read_findings(scanner, file):
+    """Yields each finding of a scanner's report as the package and all IDs of the vulnerability."""
     if scanner == "img-scan":
-        for found in map(json.loads, file.read_text().splitlines()):
-            if found["record"] == "finding" and found["status"] != "not_applicable":
-                yield plain(found["package"]["purl"]), {found["check"], *found["aliases"]}
+        for finding in map(json.loads, file.read_text().splitlines()):
+            if finding["record"] == "finding" and finding["status"] != "not_applicable":
+                yield normalize_purl(finding["package"]["purl"]), {finding["check"], *finding["aliases"]}
         return
     report = json.loads(file.read_text())
     if scanner == "trivy":
-        for found in (found for result in report.get("Results", []) for found in result.get("Vulnerabilities", [])):
-            yield plain(found["PkgIdentifier"]["PURL"]), {found["VulnerabilityID"], *found.get("VendorIDs", [])}
+        for finding in (finding for result in report.get("Results", []) for finding in result.get("Vulnerabilities", [])):
+            yield normalize_purl(finding["PkgIdentifier"]["PURL"]), {finding["VulnerabilityID"], *finding.get("VendorIDs", [])}
     else:
         for match in report["matches"]:
             names = [match["vulnerability"], *match["relatedVulnerabilities"]]
-            yield plain(match["artifact"]["purl"]), {name["id"] for name in names}
+            yield normalize_purl(match["artifact"]["purl"]), {name["id"] for name in names}
 
 
-def compare(path, folder):
-    advisories, known = collections.defaultdict(list), collections.defaultdict(set)
-    for advisory in table(path):
+def compare(path, directory):
+    advisories, cves_by_alias = collections.defaultdict(list), collections.defaultdict(set)
+    for advisory in read_advisories(path):
         ecosystem, package, _, names, cves = advisory
-        advisories[ecosystem, same(KINDS[ecosystem.split(":")[0]][0], package)].append(advisory)
+        advisories[ecosystem, normalize_name(ECOSYSTEMS[ecosystem.split(":")[0]][0], package)].append(advisory)
         for name in names:
-            known[name] |= {name} if name in cves else set(cves)
+            cves_by_alias[name] |= {name} if name in cves else set(cves)
     counts = collections.defaultdict(collections.Counter)
-    for image in sorted(pathlib.Path(folder).iterdir()):
-        truth = true(advisories, json.loads((image / "packages").read_text()))
+    for image in sorted(pathlib.Path(directory).iterdir()):
+        truth = ground_truth(advisories, json.loads((image / "packages").read_text()))
         for scanner in ("img-scan", "trivy", "grype"):
-            heard = {(package, cve) for package, names in said(scanner, image / f"{scanner}.json") for name in names for cve in known[name]}
-            # A part of a distribution's package may be named beside it.
-            twice = {(package, cve) for package, cve in heard - truth if package.startswith("pypi/") and any(cve == other for _, other in truth)}
-            for what, findings in (("found", truth & heard), ("missed", truth - heard), ("false", heard - truth - twice)):
-                counts[scanner][what] += len(findings)
-                if what != "found":
+            reported = {(package, cve) for package, names in read_findings(scanner, image / f"{scanner}.json") for name in names for cve in cves_by_alias[name]}
+            # A scanner may also report the Python package inside a vulnerable OS package; that is no false positive.
+            duplicates = {(package, cve) for package, cve in reported - truth if package.startswith("pypi/") and any(cve == other for _, other in truth)}
+            for outcome, findings in (("found", truth & reported), ("missed", truth - reported), ("false", reported - truth - duplicates)):
+                counts[scanner][outcome] += len(findings)
+                if outcome != "found":
                     for package, cve in sorted(findings):
-                        print(f"{scanner} {what} {image.name} {package} {cve}", file=sys.stderr)
+                        print(f"{scanner} {outcome} {image.name} {package} {cve}", file=sys.stderr)
     for scanner, count in counts.items():
         print(scanner, count["found"], count["missed"], count["false"])
 

@@ -1,8 +1,8 @@
-"""Stands in for SonarQube: sonar.py PORT TOKEN
+"""Mock SonarQube: sonar.py PORT TOKEN
 
-Its answers were recorded from a real one (tests/slow-oracles/sonarqube). The first request meets a server that is
-starting, the second an answer that breaks off. A task is called after what becomes of it; it is waiting and worked
-at before. The project's last analysis is a good one.
+Its responses were recorded from a real server (tests/slow-oracles/sonarqube). The first request gets 503, as during
+startup, and the second a truncated response. A task's ID names its outcome, which follows one poll as pending and one
+as in progress. The project's latest analysis passes the quality gate.
 """
 
 import http.server
@@ -14,56 +14,56 @@ import urllib.parse
 PORT, TOKEN = sys.argv[1:]
 RECORDED = pathlib.Path(__file__).parent.parent / "fixtures/sonarqube"
 FAULTS = ["503", "cut"]
-LOOKS: dict[str, int] = {}
+POLL_COUNTS: dict[str, int] = {}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def log_message(self, form: str, *words: object) -> None:
-        print(form % words, flush=True)
+    def log_message(self, format: str, *args: object) -> None:
+        print(format % args, flush=True)
 
-    def give(self, status: int, body: object = None, cut: int = 0) -> None:
+    def respond(self, status: int, body: object = None, missing_bytes: int = 0) -> None:
         text = b"" if body is None else json.dumps(body).encode()
         self.send_response(status)
         self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(text) + cut))
+        self.send_header("content-length", str(len(text) + missing_bytes))
         self.end_headers()
         self.wfile.write(text)
-        self.close_connection = bool(cut)
+        self.close_connection = bool(missing_bytes)
 
-    def say(self, name: str, **task: str) -> None:
-        """What the real one said; of a task with these fields."""
+    def replay(self, name: str, **task: str) -> None:
+        """Sends the recorded response `name`, overriding these fields of its task."""
         recorded = json.loads((RECORDED / f"{name}.json").read_text())
         if task:
             recorded["body"]["task"].update(task)
-        self.give(recorded["status"], recorded["body"])
+        self.respond(recorded["status"], recorded["body"])
 
     def do_GET(self) -> None:
         if FAULTS:
-            return self.give(503) if FAULTS.pop(0) == "503" else self.give(200, {"task": {}}, cut=100)
+            return self.respond(503) if FAULTS.pop(0) == "503" else self.respond(200, {"task": {}}, missing_bytes=100)
         if self.headers.get("authorization") != f"Bearer {TOKEN}":
-            return self.say("no-token")
+            return self.replay("no-token")
         url = urllib.parse.urlsplit(self.path)
         query = dict(urllib.parse.parse_qsl(url.query))
-        # Behind a proxy its name may be a path.
+        # Behind a proxy the server may have a path prefix.
         path = url.path.removeprefix("/sonar")
         if path == "/api/ce/task":
             return self.task(query["id"])
         if path == "/api/qualitygates/project_status":
             gates = {"shop": "good", "new": "unjudged", "secret": "no-permission"}
-            return self.say(query.get("analysisId") or gates.get(query["projectKey"], "no-project"))
-        return self.give(404, {"errors": [{"msg": f"Unknown url : {url.path}"}]})
+            return self.replay(query.get("analysisId") or gates.get(query["projectKey"], "no-project"))
+        return self.respond(404, {"errors": [{"msg": f"Unknown url : {url.path}"}]})
 
     def task(self, name: str) -> None:
         if name not in ["good", "bad", "unjudged", "failed", "canceled", "endless"]:
-            return self.say("no-task")
-        LOOKS[name] = LOOKS.get(name, 0) + 1
-        if name == "endless" or LOOKS[name] <= 2:
-            return self.say("pending" if LOOKS[name] == 1 else "busy", id=name)
+            return self.replay("no-task")
+        POLL_COUNTS[name] = POLL_COUNTS.get(name, 0) + 1
+        if name == "endless" or POLL_COUNTS[name] <= 2:
+            return self.replay("pending" if POLL_COUNTS[name] == 1 else "busy", id=name)
         if name in ["failed", "canceled"]:
-            return self.say(name, id=name)
-        return self.say("ended", id=name, analysisId=name)
+            return self.replay(name, id=name)
+        return self.replay("ended", id=name, analysisId=name)
 
 
 http.server.ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()

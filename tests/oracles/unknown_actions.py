@@ -1,4 +1,4 @@
-"""Which actions Parliament does not know: python unknown_actions.py FINDINGS FOLDER"""
+"""Compares unknown-action findings with Parliament's: python unknown_actions.py FINDINGS FOLDER"""
 
 import importlib.util
 import json
@@ -7,19 +7,19 @@ import sys
 import types
 
 
-def beside(module, name):
+def resource_filename(module, name):
     return f"{importlib.util.find_spec(module).submodule_search_locations[0]}/{name}"
 
 
-# It asks for a module that setuptools has no longer.
-sys.modules["pkg_resources"] = types.SimpleNamespace(resource_filename=beside)  # type: ignore[assignment]
+# Parliament imports pkg_resources, which setuptools no longer ships.
+sys.modules["pkg_resources"] = types.SimpleNamespace(resource_filename=resource_filename)  # type: ignore[assignment]
 import parliament
 
-ours: dict[str, set] = {}
+reported: dict[str, set] = {}
 for line in open(sys.argv[1]):
     record = json.loads(line)
     if record["check"] == "unknown-action":
-        ours.setdefault(pathlib.Path(record["file"]).stem, set()).add(record["current"].lower())
+        reported.setdefault(pathlib.Path(record["file"]).stem, set()).add(record["current"].lower())
 
 
 def is_known(action):
@@ -29,10 +29,10 @@ def is_known(action):
         return False
 
 
-wrong = []
+mismatches = []
 cache: dict[str, bool] = {}
 for path in sorted(pathlib.Path(sys.argv[2]).iterdir()):
-    theirs = set()
+    expected = set()
     statements = json.loads(path.read_text())["Statement"]
     for statement in [statements] if isinstance(statements, dict) else statements:
         actions = statement.get("Action", statement.get("NotAction"))
@@ -40,8 +40,8 @@ for path in sorted(pathlib.Path(sys.argv[2]).iterdir()):
             if action != "*" and action not in cache:
                 cache[action] = is_known(action)
             if not cache.get(action, True):
-                theirs.add(action.lower())
-    if theirs != ours.get(path.stem, set()):
-        wrong.append(f"{path.stem}: {sorted(theirs ^ ours.get(path.stem, set()))}")
-print("\n".join(wrong[:20]))
-sys.exit(bool(wrong))
+                expected.add(action.lower())
+    if expected != reported.get(path.stem, set()):
+        mismatches.append(f"{path.stem}: {sorted(expected ^ reported.get(path.stem, set()))}")
+print("\n".join(mismatches[:20]))
+sys.exit(bool(mismatches))

@@ -54,9 +54,9 @@ def create(broker: str, topic: str, partitions: int) -> None:
 
 def delete(broker: str, topics: list[str]) -> None:
     errors = request(broker, DELETE_TOPICS, 1, strings(topics) + struct.pack(">i", TIMEOUT_MS)).errors()
-    listed = request(broker, LIST_GROUPS, 0, b"")
-    errors.append(("the list of groups", listed.number(2)))
-    groups = [(listed.string(), listed.string())[0] for _ in range(listed.number(4))]
+    response = request(broker, LIST_GROUPS, 0, b"")
+    errors.append(("the list of groups", response.number(2)))
+    groups = [(response.string(), response.string())[0] for _ in range(response.number(4))]
     errors += request(broker, DELETE_GROUPS, 0, strings(groups)).errors()
     if failed := [f"{name}: error {error}" for name, error in errors if error not in (0, GROUP_ID_NOT_FOUND)]:
         sys.exit("; ".join(failed))

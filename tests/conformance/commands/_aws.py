@@ -1,4 +1,4 @@
-"""What the plug-ins of the AWS commands share: the simulated account at $AWS_ENDPOINT_URL."""
+"""Code shared by the plug-ins of the AWS commands: the simulated account at $AWS_ENDPOINT_URL."""
 
 import json
 import os

@@ -80,8 +80,8 @@ class Repository:
         self.template = plugin.work / "template.git"
         self.git(plugin.work, "clone", "-q", "--bare", "--template=", "--config=http.receivepack=true", self.clone, self.template)
 
-    def git(self, directory, *words):
-        return subprocess.check_output(["git", "-C", directory, *words], env=os.environ | self.env, text=True)
+    def git(self, directory, *args):
+        return subprocess.check_output(["git", "-C", directory, *args], env=os.environ | self.env, text=True)
 
     def reset(self):
         shutil.rmtree(self.path, ignore_errors=True)

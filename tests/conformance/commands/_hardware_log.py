@@ -1,4 +1,4 @@
-"""What the readers of a management controller's log share."""
+"""Code shared by the plug-ins of the commands that read a BMC's event log."""
 
 from conformance import ScheduledCommand, require, run
 

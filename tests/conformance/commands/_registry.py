@@ -1,4 +1,4 @@
-"""What the plug-ins of img-push and img-sign share: small images, and the registry at $PLAIN_REGISTRY."""
+"""Code shared by the plug-ins of img-push and img-sign: small images, and the registry at $PLAIN_REGISTRY."""
 
 import hashlib
 import json

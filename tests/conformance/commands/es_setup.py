@@ -89,7 +89,7 @@ class EsSetup(ChangeCommand):
 
     @staticmethod
     def lifecycle(policy):
-        """What an ISM policy does to an index."""
+        """Returns the effect of an ISM policy on an index."""
         return {state["name"]: {"actions": [{kind: action[kind]} for action in state["actions"] for kind in ("rollover", "delete") if kind in action],
                                 "transitions": state["transitions"]} for state in policy["states"]}
 

@@ -86,12 +86,12 @@ class SaveAndPrune(ScheduledCommand):
         path = self.work / "shared.db"
         path.unlink(missing_ok=True)
         save(path, "OTHER_ETCD_URL")
-        theirs = save(path, "OTHER_ETCD_URL")
+        other_backup = save(path, "OTHER_ETCD_URL")
         command = [self.command, "save", "--endpoints", os.environ["ETCD_URL"], "--out", path]
         refused = run(command)
-        require(refused.status == 1 and path.read_bytes() == theirs, f"another cluster's backup was replaced{refused}")
+        require(refused.status == 1 and path.read_bytes() == other_backup, f"another cluster's backup was replaced{refused}")
         forced = run([*command, "--force"])
-        require(forced.status == 0 and path.read_bytes() != theirs, f"--force is refused{forced}")
+        require(forced.status == 0 and path.read_bytes() != other_backup, f"--force is refused{forced}")
 
 
 class Prune(ChangeCommand):

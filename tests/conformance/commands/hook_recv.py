@@ -12,10 +12,10 @@ TOKEN = "token-of-the-tests"
 BUILD = 'event=$(cat); test ! -e unavailable || exit 3; printf "%s\\n" "$event" >>built'
 
 
-def wait_until(condition, what):
+def wait_until(condition, description):
     deadline = time.monotonic() + 120
     while not condition():
-        require(time.monotonic() < deadline, f"timed out: {what}")
+        require(time.monotonic() < deadline, f"timed out: {description}")
         time.sleep(0.05)
 
 

@@ -58,7 +58,7 @@ class HostsRender(TreeCommand):
         document = self.generate(rng)
         self.reset()
         self.apply_as_other_owner(document)
-        theirs = self.foreign_state()
+        foreign = self.foreign_state()
         applied = self.expect([1], "apply", document)
         assert [finding["check"] for finding in applied.failures()] == ["hosts-conflict"], applied
-        assert self.foreign_state() == theirs
+        assert self.foreign_state() == foreign

@@ -45,8 +45,8 @@ class ImagebuilderRender(_AwsCommand):
         for number in (1, 2):
             (self.work / f"{number}.sh").write_text(f"echo {number}\n")
         components = [component | {"name": f"{self.name}-{component['name']}"} for component in document["components"]]
-        place = {"name": self.name, "account": "123456789012", "region": self.region, "components": components}
-        return [self.command, verb, *self.options(verb), *self.write_document(verb, document | place)]
+        identity = {"name": self.name, "account": "123456789012", "region": self.region, "components": components}
+        return [self.command, verb, *self.options(verb), *self.write_document(verb, document | identity)]
 
     def call(self, method, path, body):
         return json.loads(self.request("imagebuilder", json.dumps(body), path, method))

@@ -11,9 +11,9 @@ class IpmiMetrics(_HardwareLog):
     field = "id"
     examples = 2
 
-    def ipmitool(self, *words):
+    def ipmitool(self, *args):
         host, port = os.environ["IPMI"].split(":")
-        result = run(["ipmitool", "-I", "lanplus", "-C", "3", "-H", host, "-p", port, "-U", "admin", "-E", *words], env={"IPMI_PASSWORD": "adminpw"})
+        result = run(["ipmitool", "-I", "lanplus", "-C", "3", "-H", host, "-p", port, "-U", "admin", "-E", *args], env={"IPMI_PASSWORD": "adminpw"})
         require(result.status == 0, f"ipmitool failed{result}")
         return result.stdout
 

@@ -98,9 +98,9 @@ class KafkaTopics(ChangeCommand):
         return {"name": "shop", "topics": topics}
 
     def omit(self, rng, document):
-        kept = {name: topic for name, topic in document["topics"].items() if name == "orders" or rng.random() < 0.5}
-        some = {name: dict(rng.sample(list(topic["config"].items()), len(topic["config"]) // 2)) for name, topic in kept.items()}
-        topics = {name: topic | {"config": some[name]} for name, topic in kept.items()}
+        retained = {name: topic for name, topic in document["topics"].items() if name == "orders" or rng.random() < 0.5}
+        some = {name: dict(rng.sample(list(topic["config"].items()), len(topic["config"]) // 2)) for name, topic in retained.items()}
+        topics = {name: topic | {"config": some[name]} for name, topic in retained.items()}
         if "clicks" in topics and rng.random() < 0.5:
             del topics["clicks"]["partitions"]
         return document | {"topics": topics}

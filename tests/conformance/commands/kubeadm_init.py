@@ -44,14 +44,14 @@ class KubeadmInit(KubeadmCommand):
     def argv(self, verb, document):
         self.write_platform(document)
         options = {"endpoint": "--endpoint", "san": "--san", "image_repository": "--image-repository", "validity": "--certificate-validity"}
-        words = [word for name, option in options.items() if name in document for word in (option, document[name])]
+        args = [arg for name, option in options.items() if name in document for arg in (option, document[name])]
         components = {name: document[name] for name in ("apiServer", "controllerManager", "scheduler", "etcd") if name in document}
-        words += self.extra("kubeadm.k8s.io/v1beta4", "ClusterConfiguration", components)
-        words += self.extra("kubeadm.k8s.io/v1beta4", "InitConfiguration", {"nodeRegistration": document.get("registration", {})})
+        args += self.extra("kubeadm.k8s.io/v1beta4", "ClusterConfiguration", components)
+        args += self.extra("kubeadm.k8s.io/v1beta4", "InitConfiguration", {"nodeRegistration": document.get("registration", {})})
         if "proxy" in document:
-            words += self.extra("kubeproxy.config.k8s.io/v1alpha1", "KubeProxyConfiguration", document["proxy"])
+            args += self.extra("kubeproxy.config.k8s.io/v1alpha1", "KubeProxyConfiguration", document["proxy"])
         # RSA keys take seconds to generate.
-        return [self.command, verb, "--encryption-algorithm", "ECDSA-P256", *self.node_options(document), *words, "platform.json"]
+        return [self.command, verb, "--encryption-algorithm", "ECDSA-P256", *self.node_options(document), *args, "platform.json"]
 
     def edits(self):
         return [

@@ -3,8 +3,8 @@ import os
 from ._streaming import _Streaming, new_topic, output, produce
 
 
-def redis(*words):
-    return output("redis-cli", "-p", os.environ["REDIS_PORT"], *words).split()
+def redis(*args):
+    return output("redis-cli", "-p", os.environ["REDIS_PORT"], *args).split()
 
 
 class TopicToRedis(_Streaming):

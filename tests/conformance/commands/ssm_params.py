@@ -21,8 +21,8 @@ class SsmParams(_AwsCommand):
 
     def omit(self, rng, document):
         keys = ["about", "pattern", "key", "data", *(["tier"] if rng.random() < 0.3 else [])]
-        kept = {name: item for name, item in document.items() if name != "deep/text"}
-        return {name: without_some(rng, item, keys) if isinstance(item, dict) else item for name, item in kept.items()}
+        retained = {name: item for name, item in document.items() if name != "deep/text"}
+        return {name: without_some(rng, item, keys) if isinstance(item, dict) else item for name, item in retained.items()}
 
     def is_reachable(self, old, new):
         return "tier" in new["costly"]

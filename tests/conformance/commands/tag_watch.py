@@ -7,7 +7,7 @@ from pathlib import Path
 
 from conformance import ScheduledCommand, require, run
 
-TAGGED = Path(__file__).parents[2] / "oracles/tagged.py"
+PUSH_EMPTY_IMAGES = Path(__file__).parents[2] / "oracles/tagged.py"
 
 
 class TagWatch(ScheduledCommand):
@@ -28,7 +28,7 @@ class TagWatch(ScheduledCommand):
         for tag in tags:
             self.number += 1
             lines += f"{tag} {2000 + self.number}-01-01T00:00:00Z linux/amd64\n"
-        pushed = run([sys.executable, TAGGED, os.environ["PLAIN_REGISTRY"], self.repository], stdin=lines)
+        pushed = run([sys.executable, PUSH_EMPTY_IMAGES, os.environ["PLAIN_REGISTRY"], self.repository], stdin=lines)
         require(pushed.status == 0, f"the registry refuses an image{pushed}")
 
     def add_input(self, rng):
@@ -60,5 +60,5 @@ class TagWatchByDigest(TagWatch):
         return ["edge"]
 
     def argv(self):
-        *words, image = super().argv()
-        return [*words, "--strategy", "digest", f"{image}:stable", f"{image}:edge"]
+        *args, image = super().argv()
+        return [*args, "--strategy", "digest", f"{image}:stable", f"{image}:edge"]

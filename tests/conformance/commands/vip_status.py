@@ -12,8 +12,8 @@ from conformance import ChangeCommand, require, run
 VIPS = [f"10.77.0.{number}" for number in (100, 101, 102)]
 
 
-def ip(*words):
-    result = run(["ip", "-json", *words])
+def ip(*args):
+    result = run(["ip", "-json", *args])
     require(result.status == 0, f"ip failed{result}")
     return result.stdout
 

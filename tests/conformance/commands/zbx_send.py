@@ -16,12 +16,12 @@ class Trapper(socketserver.StreamRequestHandler):
         values = json.loads(self.rfile.read(length))["data"]
         if self.server.failure == "connection-lost":
             return
-        known = [value for value in values if not value["key"].startswith("unknown") and self.server.failure != "no-items"]
+        accepted = [value for value in values if not value["key"].startswith("unknown") and self.server.failure != "no-items"]
         reply = {"response": "failed", "info": "the server is starting"}
         if self.server.failure != "refused":
             # zbx-send probes for unknown items with entries that have no value.
-            self.server.received += [value["value"] for value in known if "value" in value]
-            info = f"processed: {len(known)}; failed: {len(values) - len(known)}; total: {len(values)}; seconds spent: 0.1"
+            self.server.received += [value["value"] for value in accepted if "value" in value]
+            info = f"processed: {len(accepted)}; failed: {len(values) - len(accepted)}; total: {len(values)}; seconds spent: 0.1"
             reply = {"response": "success", "info": info}
         body = json.dumps(reply).encode()
         self.wfile.write(struct.pack("<5sII", b"ZBXD\1", len(body), 0) + body)

@@ -22,10 +22,10 @@ IDS = {"root": 0, "ops": 1000, "second": 1001}
 
 
 def run(*argv, check=True, **options):
-    return subprocess.run([str(word) for word in argv], check=check, capture_output=True, text=True, timeout=120, **options)
+    return subprocess.run([str(arg) for arg in argv], check=check, capture_output=True, text=True, timeout=120, **options)
 
 
-def public(name):
+def public_key(name):
     return (WORK / f"{name}.pub").read_text()
 
 
@@ -77,7 +77,7 @@ class System:
         self.path(path).write_text(self.path(path).read_text().replace(old, new))
 
     def authorize(self, options, key=None):
-        self.write(self.keys, f"{options} {key or public(self.identity)}".lstrip(), 0o600, IDS[self.user])
+        self.write(self.keys, f"{options} {key or public_key(self.identity)}".lstrip(), 0o600, IDS[self.user])
 
     def use(self, identity):
         self.identity = identity
@@ -90,13 +90,13 @@ class System:
     def move_keys(self, directory_mode):
         self.path(self.keys).unlink(missing_ok=True)
         self.keys = f"/etc/ssh/keys/{self.user}"
-        self.write(self.keys, public(self.identity))
+        self.write(self.keys, public_key(self.identity))
         self.set("/etc/ssh/keys", directory_mode)
         self.config.append("AuthorizedKeysFile /etc/ssh/keys/%u")
 
     def trust_authority(self, principals=None):
         self.authorize("#")
-        self.write("/etc/ssh/ca.pub", public("ca"))
+        self.write("/etc/ssh/ca.pub", public_key("ca"))
         self.config += ["TrustedUserCAKeys /etc/ssh/ca.pub"]
         # Only the account under test has a certificate.
         self.write(f"/etc/ssh/principals/{self.user}", f"{self.user}\n" if principals is None else principals)
@@ -104,7 +104,7 @@ class System:
 
     def key_command(self, mode):
         self.authorize("#")
-        self.write("/opt/keys", f"#!/bin/sh\necho {public('ed25519')}", mode)
+        self.write("/opt/keys", f"#!/bin/sh\necho {public_key('ed25519')}", mode)
         self.matches.append(f"Match User {self.user}\nAuthorizedKeysCommand /opt/keys\nAuthorizedKeysCommandUser nobody")
 
     def revoke(self, content):
@@ -123,9 +123,9 @@ class System:
             "/etc/passwd": [f"{name}:x:{number}:{number}::{homes[name]}:{shells[name]}" for name, number in IDS.items()],
             "/etc/shadow": [f"{name}:{self.hashes[name]}:{self.dates[name]}:" for name in IDS],
         }
-        for path, own in lines.items():
+        for path, account_lines in lines.items():
             others = [line for line in self.path(path).read_text().splitlines() if line.split(":")[0] not in IDS]
-            self.path(path).write_text("\n".join([*own, *others, ""]))
+            self.path(path).write_text("\n".join([*account_lines, *others, ""]))
 
     def finish(self):
         self.write_accounts(self.shells)
@@ -141,11 +141,11 @@ class System:
         command = "id -u" if name == "root" else f"sudo {'-S' if has_password else '-n'} /bin/sh -c 'id -u' || sudo -n /bin/bash -c 'id -u'"
         # The certificate and the key command belong to this key, whichever the account's file has.
         keys = ["-i", WORK / "ed25519"]
-        done = run(
+        result = run(
             "ssh", "-F/dev/null", *(f"-o{key}={value}" for key, value in options.items()), *keys, f"{name}@{ADDRESS}", command,
             check=False, input=PASSWORD + "\n", env={**os.environ, "SSH_ASKPASS": str(WORK / "askpass"), "SSH_ASKPASS_REQUIRE": "force"},
         )
-        return done.stdout.endswith("0\n")
+        return result.stdout.endswith("0\n")
 
     def has_administrator(self):
         """Starts the tree's sshd, and tries to get a root shell."""
@@ -179,7 +179,7 @@ def sudoers(*arguments):
     return lambda system: system.grant(*arguments)
 
 
-# They apply to any account.
+# Traits that apply to any account.
 TRAITS = {
     "plain key": lambda s: None,
     "key file of root's": lambda s: s.set(s.keys, 0o644, 0),
@@ -201,7 +201,7 @@ TRAITS = {
     "key that expires later": options('expiry-time="29990101"'),
     "key for this network": options('from="192.0.2.0/24"'),
     "key for localhost": options('from="127.0.0.1"'),
-    "truncated key": lambda s: s.authorize("", public("ed25519")[:60] + "\n"),
+    "truncated key": lambda s: s.authorize("", public_key("ed25519")[:60] + "\n"),
     "RSA key": lambda s: s.use("rsa"),
     "RSA key that is too short": lambda s: (s.use("rsa"), s.config.append("RequiredRSASize 3072")),
     "algorithm removed": config("PubkeyAcceptedAlgorithms -ssh-ed25519*,rsa*"),
@@ -213,7 +213,7 @@ TRAITS = {
     "certificate": lambda s: s.trust_authority(),
     "certificate without principals": lambda s: s.trust_authority("# nobody\n"),
     "certificate with a forced command": lambda s: s.trust_authority(f'command="true" {s.user}\n'),
-    "authority in the key file": lambda s: s.authorize("cert-authority", public("ca")),
+    "authority in the key file": lambda s: s.authorize("cert-authority", public_key("ca")),
     "key command": lambda s: s.key_command(0o755),
     "key command that cannot run": lambda s: s.key_command(0o644),
     "AllowUsers ops": config("AllowUsers op?"),
@@ -225,7 +225,7 @@ TRAITS = {
     "passwords stay on for a network": match("Address 192.0.2.0/24 Group sudo", "PasswordAuthentication yes"),
     "two factors": match("User {}", "AuthenticationMethods publickey,password"),
 }
-# These would also shut ops out beforehand, so they apply to the other accounts.
+# These traits would lock ops out before os-harden runs, so they apply only to the other accounts.
 ACCOUNT_TRAITS = {
     "expired account": dates(f"{TODAY}:0:99999:7::{TODAY - 2}"),
     "account that expires later": dates(f"{TODAY}:0:99999:7::{TODAY + 400}"),

@@ -1,24 +1,23 @@
-"""Amazon's services on loopback: python amazon PORT MOTO DIR, with botocore's Python
+"""Mock AWS endpoint on loopback: python amazon PORT MOTO DIR, run with a Python that has botocore.
 
-Every request is judged by the service's own model, as botocore has it: what is required, types, names
-nobody knows, patterns, enumerations, least and most. moto answers what it has; State Manager, instance
-refreshes and Image Builder, which it lacks, are answered here.
+Validates every request against botocore's service model: required and unknown members, types, patterns,
+enums, minimums and maximums. Valid requests go to moto, except State Manager, instance refreshes and
+Image Builder, which moto lacks and this package implements.
 
-DIR/log has a line for each request: {"service", "operation", "input", "refused"}. DIR/mode holds words,
-each of which goes wrong once, or always where a word ends with a star; `OPERATION:` before it means that
-operation alone:
+DIR/log gets one line per request: {"service", "operation", "input", "refused"}. DIR/mode lists faults to
+inject. Each fires once, or always if it ends with `*`; an `OPERATION:` prefix limits it to that operation:
 
-    throttled   400 or 503, as the service does it
+    throttled   400 ThrottlingException
     failed      500
-    lost        the answer does not come, though the work is done
-    denied      the caller may not
-    skewed      the caller's clock is wrong
-    expired     the caller's session is over
-    unready     a document that was just made is not there yet
-    stale       what was changed last is not seen yet by who reads it
-    swallowed   the answer is good, and nothing is done
+    lost        the request takes effect, but no response is sent
+    denied      access denied
+    skewed      the signature is rejected for clock skew
+    expired     the session token has expired
+    unready     a newly created document is not visible yet
+    stale       reads do not reflect the latest write
+    swallowed   the response reports success, but the request has no effect
 
-Each region has resources of its own. The access key `account-123456789012` belongs to that account in moto.
+Each region has its own resources. The access key `account-123456789012` belongs to that account in moto.
 Requests with the key `observer` do not advance an instance refresh.
 """
 
@@ -40,8 +39,8 @@ import state_manager
 
 PORT, MOTO, DIR = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 LOCK = threading.RLock()
-OURS = {**state_manager.CALLS, **refreshes.CALLS, **image_builder.CALLS}
-REFUSALS = {
+HANDLERS = {**state_manager.CALLS, **refreshes.CALLS, **image_builder.CALLS}
+FAULT_ERRORS = {
     "throttled": (400, "ThrottlingException", "Rate exceeded"),
     "failed": (500, "InternalServerError", "The request processing has failed."),
     "denied": (400, "AccessDeniedException", "User: arn:aws:iam::123456789012:user/x is not authorized"),
@@ -51,21 +50,21 @@ REFUSALS = {
 }
 
 
-def going_wrong(operation):
-    """What is to go wrong now."""
+def next_fault(operation):
+    """Returns the fault from DIR/mode to inject into this request, if any, and removes a one-shot fault from the file."""
     path = f"{DIR}/mode"
     if not os.path.exists(path):
         return None
     with open(path) as file:
-        words = file.read().split()
-    for word in words:
-        of, _, what = word.rpartition(":")
-        if of in ("", operation):
-            if not what.endswith("*"):
-                words.remove(word)
+        entries = file.read().split()
+    for entry in entries:
+        target, _, fault_name = entry.rpartition(":")
+        if target in ("", operation):
+            if not fault_name.endswith("*"):
+                entries.remove(entry)
                 with open(path, "w") as file:
-                    file.write(" ".join(words))
-            return what.rstrip("*")
+                    file.write(" ".join(entries))
+            return fault_name.rstrip("*")
     return None
 
 
@@ -73,65 +72,65 @@ class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
-    def log_message(self, form, *words):
+    def log_message(self, format, *args):
         pass
 
-    def answer(self):
+    def handle_request(self):
         body = self.rfile.read(int(self.headers.get("content-length") or 0))
         if self.path == "/-/up":
-            return self.give(200, "text/plain", b"")
+            return self.respond(200, "text/plain", b"")
         scope = re.search(r"Credential=[^/]+/\d+/[^/]+/([^/]+)/aws4_request", self.headers.get("authorization") or "")
-        # Who has yet to become somebody signs nothing.
-        service = model.Service.of(scope[1] if scope else "sts")
-        call = service.read(self.command, self.path, self.headers, body)
+        # Unsigned requests are STS calls from clients that have no credentials yet.
+        service = model.Service.load(scope[1] if scope else "sts")
+        call = service.parse_request(self.command, self.path, self.headers, body)
         with LOCK:
-            wrong = going_wrong(call.operation)
+            fault = next_fault(call.operation)
             try:
-                if wrong in REFUSALS:
-                    raise model.Refused(*REFUSALS[wrong])
-                if call.faults:
-                    raise model.Refused(400, "ValidationException", "; ".join(call.faults))
-                answer = self.worked(service, call, body, wrong)
-                refused = None
-            except model.Refused as refusal:
-                answer, refused = service.refusal(refusal), refusal.code
-            record = {"service": service.name, "operation": call.operation, "input": call.input, "refused": refused}
+                if fault in FAULT_ERRORS:
+                    raise model.ApiError(*FAULT_ERRORS[fault])
+                if call.violations:
+                    raise model.ApiError(400, "ValidationException", "; ".join(call.violations))
+                response = self.dispatch(service, call, body, fault)
+                error_code = None
+            except model.ApiError as error:
+                response, error_code = service.error_response(error), error.code
+            record = {"service": service.name, "operation": call.operation, "input": call.input, "refused": error_code}
             with open(f"{DIR}/log", "a") as file:
                 file.write(json.dumps(record) + "\n")
-        if wrong == "lost":
+        if fault == "lost":
             self.close_connection = True
             return None
-        return self.give(*answer)
+        return self.respond(*response)
 
-    def worked(self, service, call, body, wrong):
-        """Status, type and text of an answer: ours, or moto's."""
-        if wrong == "swallowed":
-            return service.answer(call.operation, {})
+    def dispatch(self, service, call, body, fault):
+        """Returns status, content type and body from a local handler, or else from moto."""
+        if fault == "swallowed":
+            return service.success_response(call.operation, {})
         scope = re.search(r"Credential=([^/]+)/\d+/([^/]+)/", self.headers.get("authorization") or "")
         key, region = scope.groups() if scope else ("", "us-east-1")
-        ours = OURS.get((service.name, call.operation))
+        handler = HANDLERS.get((service.name, call.operation))
         if call.input.get("ResourceType") == "Association":
-            ours = state_manager.TAG_CALLS.get(call.operation)
-        if ours:
-            known = {"stale": wrong == "stale", "folder": DIR, "key": key, "region": region, "moto": MOTO}
-            return service.answer(call.operation, ours(call.input, known))
+            handler = state_manager.TAG_CALLS.get(call.operation)
+        if handler:
+            context = {"stale": fault == "stale", "folder": DIR, "key": key, "region": region, "moto": MOTO}
+            return service.success_response(call.operation, handler(call.input, context))
         upstream = http.client.HTTPConnection(MOTO, timeout=60)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "connection"}
         if key.startswith("account-"):
             headers["x-moto-account-id"] = key.removeprefix("account-")
         upstream.request(self.command, self.path, body, headers)
-        answer = upstream.getresponse()
-        return answer.status, answer.getheader("content-type") or "text/plain", answer.read()
+        response = upstream.getresponse()
+        return response.status, response.getheader("content-type") or "text/plain", response.read()
 
-    def give(self, status, kind, text):
+    def respond(self, status, content_type, text):
         self.send_response_only(status)
         self.send_header("date", email.utils.formatdate(time.time(), usegmt=True))
-        self.send_header("content-type", kind)
+        self.send_header("content-type", content_type)
         self.send_header("content-length", str(len(text)))
         self.end_headers()
         self.wfile.write(text)
 
-    do_GET = do_POST = do_PUT = do_DELETE = do_PATCH = answer
+    do_GET = do_POST = do_PUT = do_DELETE = do_PATCH = handle_request
 
 
 class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):

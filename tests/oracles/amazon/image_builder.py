@@ -1,23 +1,23 @@
-"""EC2 Image Builder: what is made, read, listed, changed and removed, by the names its model has."""
+"""Mock EC2 Image Builder: create, get, list, update and delete, driven by the names in its service model."""
 
 import datetime
 
-from model import Refused, Service, page
+from model import ApiError, Service, paginate
 
-KEPT: dict[str, dict] = {}
-TOKENS: dict[str, dict] = {}
-MODEL = Service.of("imagebuilder")
-# Versions of these stay as they are.
+RESOURCES: dict[str, dict] = {}
+RESPONSES_BY_TOKEN: dict[str, dict] = {}
+MODEL = Service.load("imagebuilder")
+# Resource types whose versions are immutable.
 VERSIONED = ("Component", "ContainerRecipe", "ImageRecipe")
 KINDS = (*VERSIONED, "DistributionConfiguration", "ImagePipeline", "InfrastructureConfiguration")
 
 
-def members(operation, side):
-    return MODEL.shapes[MODEL.operations[operation][side]["shape"]]["members"]
+def members(operation, direction):
+    return MODEL.shapes[MODEL.operations[operation][direction]["shape"]]["members"]
 
 
-def fitting(record, name):
-    """As much of a record as a shape has."""
+def project(record, name):
+    """Returns the fields of `record` that are members of the shape `name`."""
     return {key: record[key] for key in MODEL.shapes[name]["members"] if key in record}
 
 
@@ -26,86 +26,86 @@ def now():
 
 
 def create(kind):
-    answer_arn = next(key for key in members(f"Create{kind}", "output") if key.endswith("Arn"))
+    arn_key = next(key for key in members(f"Create{kind}", "output") if key.endswith("Arn"))
 
-    def made(asked, known):
-        if asked["clientToken"] in TOKENS:
-            return TOKENS[asked["clientToken"]]
+    def handler(request, context):
+        if request["clientToken"] in RESPONSES_BY_TOKEN:
+            return RESPONSES_BY_TOKEN[request["clientToken"]]
         slug = "".join(f"-{c.lower()}" if c.isupper() else c for c in kind).lstrip("-")
-        arn = f"arn:aws:imagebuilder:{known['region']}:123456789012:{slug}/{asked['name'].lower().replace(' ', '-').replace('_', '-')}"
+        arn = f"arn:aws:imagebuilder:{context['region']}:123456789012:{slug}/{request['name'].lower().replace(' ', '-').replace('_', '-')}"
         if kind in VERSIONED:
-            arn += f"/{asked['semanticVersion']}" + ("/1" if kind == "Component" else "")
-        if arn in KEPT:
-            raise Refused(400, "ResourceAlreadyExistsException", f"The following resource '{arn}' already exists.")
-        if asked.get("dryRun"):
-            raise Refused(400, "DryRunOperationException", "The dry run operation of the resource was successful")
-        KEPT[arn] = {**asked, "arn": arn, "kind": kind, "version": asked.get("semanticVersion"), "tags": asked.get("tags", {})}
-        KEPT[arn]["dateCreated"] = now()
-        TOKENS[asked["clientToken"]] = {"clientToken": asked["clientToken"], answer_arn: arn}
-        return TOKENS[asked["clientToken"]]
+            arn += f"/{request['semanticVersion']}" + ("/1" if kind == "Component" else "")
+        if arn in RESOURCES:
+            raise ApiError(400, "ResourceAlreadyExistsException", f"The following resource '{arn}' already exists.")
+        if request.get("dryRun"):
+            raise ApiError(400, "DryRunOperationException", "The dry run operation of the resource was successful")
+        RESOURCES[arn] = {**request, "arn": arn, "kind": kind, "version": request.get("semanticVersion"), "tags": request.get("tags", {})}
+        RESOURCES[arn]["dateCreated"] = now()
+        RESPONSES_BY_TOKEN[request["clientToken"]] = {"clientToken": request["clientToken"], arn_key: arn}
+        return RESPONSES_BY_TOKEN[request["clientToken"]]
 
-    return made
+    return handler
 
 
-def arn_of(asked):
-    arn = next(value for key, value in asked.items() if key.endswith("Arn"))
-    if arn not in KEPT:
-        raise Refused(404, "ResourceNotFoundException", f"The following resource '{arn}' does not exist.")
+def existing_arn(request):
+    arn = next(value for key, value in request.items() if key.endswith("Arn"))
+    if arn not in RESOURCES:
+        raise ApiError(404, "ResourceNotFoundException", f"The following resource '{arn}' does not exist.")
     return arn
 
 
 def get(kind):
-    key, member = next((key, it) for key, it in members(f"Get{kind}", "output").items() if "Arn" not in key and key != "requestId")
-    return lambda asked, known: {key: fitting(KEPT[arn_of(asked)], member["shape"])}
+    key, member = next((key, member) for key, member in members(f"Get{kind}", "output").items() if "Arn" not in key and key != "requestId")
+    return lambda request, context: {key: project(RESOURCES[existing_arn(request)], member["shape"])}
 
 
-def update(asked, known):
-    arn = arn_of(dict(sorted(asked.items(), key=lambda item: item[0] != "imagePipelineArn")))
-    # What is not repeated is gone.
-    old = {key: KEPT[arn][key] for key in ("arn", "kind", "name", "tags", "version", "dateCreated")}
-    KEPT[arn] = {**asked, **old, "dateUpdated": now()}
-    return {key: value for key, value in asked.items() if key == "clientToken" or key.endswith("Arn")}
+def update(request, context):
+    arn = existing_arn(dict(sorted(request.items(), key=lambda item: item[0] != "imagePipelineArn")))
+    # An update drops the fields that the request omits.
+    old = {key: RESOURCES[arn][key] for key in ("arn", "kind", "name", "tags", "version", "dateCreated")}
+    RESOURCES[arn] = {**request, **old, "dateUpdated": now()}
+    return {key: value for key, value in request.items() if key == "clientToken" or key.endswith("Arn")}
 
 
-def listed(kind):
-    key, member = next((key, it) for key, it in members(f"List{kind}s", "output").items() if MODEL.shapes[it["shape"]]["type"] == "list")
-    one = MODEL.shapes[member["shape"]]["member"]["shape"]
+def list_resources(kind):
+    key, member = next((key, member) for key, member in members(f"List{kind}s", "output").items() if MODEL.shapes[member["shape"]]["type"] == "list")
+    item_shape = MODEL.shapes[member["shape"]]["member"]["shape"]
 
-    def found(asked, known):
-        records = [record for record in KEPT.values() if record["kind"] == kind and record["arn"].split(":")[3] == known["region"]]
-        for given in asked.get("filters", []):
-            records = [record for record in records if record.get(given["name"]) in given["values"]]
-        return page([fitting(record, one) for record in records], asked, key, "nextToken", 25)
+    def handler(request, context):
+        records = [record for record in RESOURCES.values() if record["kind"] == kind and record["arn"].split(":")[3] == context["region"]]
+        for condition in request.get("filters", []):
+            records = [record for record in records if record.get(condition["name"]) in condition["values"]]
+        return paginate([project(record, item_shape) for record in records], request, key, "nextToken", 25)
 
-    return found
-
-
-def delete(asked, known):
-    arn = arn_of(asked)
-    del KEPT[arn]
-    return {key: arn for key in asked if key.endswith("Arn")}
+    return handler
 
 
-def tag(asked, known):
-    KEPT[arn_of(asked)]["tags"].update(asked["tags"])
+def delete(request, context):
+    arn = existing_arn(request)
+    del RESOURCES[arn]
+    return {key: arn for key in request if key.endswith("Arn")}
+
+
+def tag(request, context):
+    RESOURCES[existing_arn(request)]["tags"].update(request["tags"])
     return {}
 
 
-def untag(asked, known):
-    for key in asked["tagKeys"]:
-        KEPT[arn_of(asked)]["tags"].pop(key, None)
+def untag(request, context):
+    for key in request["tagKeys"]:
+        RESOURCES[existing_arn(request)]["tags"].pop(key, None)
     return {}
 
 
 CALLS = {
     ("imagebuilder", "UntagResource"): untag,
     ("imagebuilder", "TagResource"): tag,
-    ("imagebuilder", "ListTagsForResource"): lambda asked, known: {"tags": KEPT[arn_of(asked)]["tags"]},
+    ("imagebuilder", "ListTagsForResource"): lambda request, context: {"tags": RESOURCES[existing_arn(request)]["tags"]},
 }
 for KIND in KINDS:
     CALLS["imagebuilder", f"Create{KIND}"] = create(KIND)
     CALLS["imagebuilder", f"Get{KIND}"] = get(KIND)
-    CALLS["imagebuilder", f"List{KIND}s"] = listed(KIND)
+    CALLS["imagebuilder", f"List{KIND}s"] = list_resources(KIND)
     CALLS["imagebuilder", f"Delete{KIND}"] = delete
     if KIND not in VERSIONED:
         CALLS["imagebuilder", f"Update{KIND}"] = update

@@ -1,7 +1,7 @@
-"""Instance refreshes of Auto Scaling groups. Each look takes one a third further.
-The second look replaces the machines in moto, so that all are new before the refresh has succeeded.
+"""Mock instance refreshes of Auto Scaling groups. Each describe call advances a refresh by a third.
 
-A word `refresh-fails` in DIR/refreshes lets the next one fail halfway.
+The second call replaces the instances in moto, so all are new before the refresh has succeeded.
+If the file DIR/refreshes exists, the next refresh fails halfway.
 """
 
 import os
@@ -10,85 +10,85 @@ import urllib.parse
 import urllib.request
 import uuid
 
-from model import Refused, page
+from model import ApiError, paginate
 
 REFRESHES: dict[tuple[str, str], list] = {}
-RUNNING = ("Pending", "InProgress", "Cancelling", "RollbackInProgress")
+ACTIVE_STATUSES = ("Pending", "InProgress", "Cancelling", "RollbackInProgress")
 
 
-def of_group(asked, known):
-    return REFRESHES.setdefault((known["region"], asked["AutoScalingGroupName"]), [])
+def group_refreshes(request, context):
+    return REFRESHES.setdefault((context["region"], request["AutoScalingGroupName"]), [])
 
 
-def moto(known, action, form):
-    authorization = f"AWS4-HMAC-SHA256 Credential=key/20260101/{known['region']}/autoscaling/aws4_request, SignedHeaders=host, Signature=0"
+def call_moto(context, action, form):
+    authorization = f"AWS4-HMAC-SHA256 Credential=key/20260101/{context['region']}/autoscaling/aws4_request, SignedHeaders=host, Signature=0"
     body = urllib.parse.urlencode({"Action": action, "Version": "2011-01-01", **form}).encode()
-    with urllib.request.urlopen(urllib.request.Request(f"http://{known['moto']}/", body, {"Authorization": authorization}), timeout=60) as answer:
-        return answer.read().decode()
+    with urllib.request.urlopen(urllib.request.Request(f"http://{context['moto']}/", body, {"Authorization": authorization}), timeout=60) as response:
+        return response.read().decode()
 
 
-def replace_machines(group, known, most):
-    described = moto(known, "DescribeAutoScalingGroups", {"AutoScalingGroupNames.member.1": group})
-    for machine in re.findall(r"<InstanceId>(.*?)</InstanceId>", described)[:most]:
-        moto(known, "TerminateInstanceInAutoScalingGroup", {"InstanceId": machine, "ShouldDecrementDesiredCapacity": "false"})
+def replace_instances(group, context, max_count):
+    description = call_moto(context, "DescribeAutoScalingGroups", {"AutoScalingGroupNames.member.1": group})
+    for instance_id in re.findall(r"<InstanceId>(.*?)</InstanceId>", description)[:max_count]:
+        call_moto(context, "TerminateInstanceInAutoScalingGroup", {"InstanceId": instance_id, "ShouldDecrementDesiredCapacity": "false"})
 
 
-def running(asked, known):
-    return next((one for one in of_group(asked, known) if one["Status"] in RUNNING), None)
+def active_refresh(request, context):
+    return next((refresh for refresh in group_refreshes(request, context) if refresh["Status"] in ACTIVE_STATUSES), None)
 
 
-def start(asked, known):
-    if running(asked, known):
-        raise Refused(400, "InstanceRefreshInProgress", "An Instance Refresh is already in progress.")
-    one = {"InstanceRefreshId": str(uuid.uuid4()), "AutoScalingGroupName": asked["AutoScalingGroupName"]}
-    one |= {"Status": "Pending", "PercentageComplete": 0, "InstancesToUpdate": 3}
-    one |= {key: asked[key] for key in ("DesiredConfiguration", "Preferences") if key in asked}
-    of_group(asked, known).insert(0, one)
-    return {"InstanceRefreshId": one["InstanceRefreshId"]}
+def start(request, context):
+    if active_refresh(request, context):
+        raise ApiError(400, "InstanceRefreshInProgress", "An Instance Refresh is already in progress.")
+    refresh = {"InstanceRefreshId": str(uuid.uuid4()), "AutoScalingGroupName": request["AutoScalingGroupName"]}
+    refresh |= {"Status": "Pending", "PercentageComplete": 0, "InstancesToUpdate": 3}
+    refresh |= {key: request[key] for key in ("DesiredConfiguration", "Preferences") if key in request}
+    group_refreshes(request, context).insert(0, refresh)
+    return {"InstanceRefreshId": refresh["InstanceRefreshId"]}
 
 
-def further(one, fails, known):
-    ends = {"Cancelling": "Cancelled", "RollbackInProgress": "RollbackSuccessful"}
-    if one["Status"] in ends:
-        one["Status"] = ends[one["Status"]]
-    elif one["Status"] in RUNNING:
-        left = one["InstancesToUpdate"] - 1
-        one |= {"Status": "InProgress", "InstancesToUpdate": left, "PercentageComplete": 100 * (3 - left) // 3}
-        if left == 1:
-            replace_machines(one["AutoScalingGroupName"], known, 1 if fails else None)
-        if fails and left == 1:
-            one |= {"Status": "Failed", "StatusReason": "Timed out waiting for instances to be healthy"}
-        elif left == 0:
-            one["Status"] = "Successful"
+def advance(refresh, should_fail, context):
+    final_statuses = {"Cancelling": "Cancelled", "RollbackInProgress": "RollbackSuccessful"}
+    if refresh["Status"] in final_statuses:
+        refresh["Status"] = final_statuses[refresh["Status"]]
+    elif refresh["Status"] in ACTIVE_STATUSES:
+        remaining = refresh["InstancesToUpdate"] - 1
+        refresh |= {"Status": "InProgress", "InstancesToUpdate": remaining, "PercentageComplete": 100 * (3 - remaining) // 3}
+        if remaining == 1:
+            replace_instances(refresh["AutoScalingGroupName"], context, 1 if should_fail else None)
+        if should_fail and remaining == 1:
+            refresh |= {"Status": "Failed", "StatusReason": "Timed out waiting for instances to be healthy"}
+        elif remaining == 0:
+            refresh["Status"] = "Successful"
 
 
-def describe(asked, known):
-    path = f"{known['folder']}/refreshes"
-    found = of_group(asked, known)
-    wanted = asked.get("InstanceRefreshIds", [one["InstanceRefreshId"] for one in found])
-    found = [one for one in found if one["InstanceRefreshId"] in wanted]
-    for one in found if known["key"] != "observer" else []:
-        further(one, os.path.exists(path), known)
-        if one["Status"] == "Failed" and os.path.exists(path):
+def describe(request, context):
+    path = f"{context['folder']}/refreshes"
+    refreshes = group_refreshes(request, context)
+    requested_ids = request.get("InstanceRefreshIds", [refresh["InstanceRefreshId"] for refresh in refreshes])
+    refreshes = [refresh for refresh in refreshes if refresh["InstanceRefreshId"] in requested_ids]
+    for refresh in refreshes if context["key"] != "observer" else []:
+        advance(refresh, os.path.exists(path), context)
+        if refresh["Status"] == "Failed" and os.path.exists(path):
             os.remove(path)
-    asked = {**asked, "MaxResults": asked.get("MaxRecords", 50)}
-    return page(found, asked, "InstanceRefreshes")
+    request = {**request, "MaxResults": request.get("MaxRecords", 50)}
+    return paginate(refreshes, request, "InstanceRefreshes")
 
 
-def ended(status):
-    def end(asked, known):
-        one = running(asked, known)
-        if not one:
-            raise Refused(400, "ActiveInstanceRefreshNotFound", "No in progress or pending Instance Refresh found.")
-        one["Status"] = status
-        return {"InstanceRefreshId": one["InstanceRefreshId"]}
+def status_setter(status):
+    def handler(request, context):
+        refresh = active_refresh(request, context)
+        if not refresh:
+            raise ApiError(400, "ActiveInstanceRefreshNotFound", "No in progress or pending Instance Refresh found.")
+        refresh["Status"] = status
+        return {"InstanceRefreshId": refresh["InstanceRefreshId"]}
 
-    return end
+    return handler
 
 
 CALLS = {
     ("autoscaling", "StartInstanceRefresh"): start,
     ("autoscaling", "DescribeInstanceRefreshes"): describe,
-    ("autoscaling", "CancelInstanceRefresh"): ended("Cancelling"),
-    ("autoscaling", "RollbackInstanceRefresh"): ended("RollbackInProgress"),
+    ("autoscaling", "CancelInstanceRefresh"): status_setter("Cancelling"),
+    ("autoscaling", "RollbackInstanceRefresh"): status_setter("RollbackInProgress"),
 }

@@ -1,189 +1,189 @@
-"""State Manager, and the machines that Systems Manager knows.
+"""Mock State Manager, and the managed instances of Systems Manager.
 
-DIR/machines.json lists them: {"InstanceId", "Tags": {}, "PingStatus", "Result"}; Result is how an
-association ends there, Success if it is missing.
+DIR/machines.json lists the instances: {"InstanceId", "Tags": {}, "PingStatus", "Result"}. Result is the
+outcome of an association on that instance; the default is Success.
 """
 
 import json
 import time
 import uuid
 
-from model import Refused, page
+from model import ApiError, paginate
 
 ASSOCIATIONS: dict[str, dict] = {}
 EXECUTIONS: dict[str, list] = {}
 REGIONS: dict[str, str] = {}
 TAGS: dict[str, dict] = {}
-# What was changed last, as it was before.
-BEFORE: dict[str, dict | None] = {}
+# The previous state of the most recently changed association, for stale reads.
+PREVIOUS: dict[str, dict | None] = {}
 
 
-def machines(known):
+def load_instances(context):
     try:
-        with open(f"{known['folder']}/machines.json") as file:
-            found = json.load(file)
+        with open(f"{context['folder']}/machines.json") as file:
+            instances = json.load(file)
     except FileNotFoundError:
-        found = []
-    return [{"Tags": {}, "PingStatus": "Online", "Result": "Success", **machine} for machine in found]
+        instances = []
+    return [{"Tags": {}, "PingStatus": "Online", "Result": "Success", **instance} for instance in instances]
 
 
-def fits(machine, key, values):
+def matches_target(instance, key, values):
     if key in ("InstanceIds", "PingStatus"):
-        return "*" in values or machine[{"InstanceIds": "InstanceId"}.get(key, key)] in values
+        return "*" in values or instance[{"InstanceIds": "InstanceId"}.get(key, key)] in values
     if key == "tag-key":
-        return any(value in machine["Tags"] for value in values)
+        return any(value in instance["Tags"] for value in values)
     if key.startswith("tag:"):
-        return machine["Tags"].get(key.removeprefix("tag:")) in values
-    raise Refused(400, "InvalidTarget", f"{key} is no target here")
+        return instance["Tags"].get(key.removeprefix("tag:")) in values
+    raise ApiError(400, "InvalidTarget", f"{key} is no target here")
 
 
-def targeted(association, known):
+def target_instances(association, context):
     targets = association["Targets"]
-    return [one for one in machines(known) if all(fits(one, target["Key"], target["Values"]) for target in targets)]
+    return [instance for instance in load_instances(context) if all(matches_target(instance, target["Key"], target["Values"]) for target in targets)]
 
 
-def see(association_id):
-    """An association somebody names."""
+def get_association(association_id):
+    """Returns the association with this ID, or raises AssociationDoesNotExist."""
     if association_id not in ASSOCIATIONS:
-        raise Refused(400, "AssociationDoesNotExist", "The specified association does not exist.")
+        raise ApiError(400, "AssociationDoesNotExist", "The specified association does not exist.")
     return ASSOCIATIONS[association_id]
 
 
-def run(association, known):
-    results = [{"ResourceId": one["InstanceId"], "Result": one["Result"]} for one in targeted(association, known)]
+def run(association, context):
+    results = [{"ResourceId": instance["InstanceId"], "Result": instance["Result"]} for instance in target_instances(association, context)]
     execution = {"ExecutionId": str(uuid.uuid4()), "CreatedTime": time.time(), "results": results, "looks": 0}
     execution["AssociationVersion"] = association["AssociationVersion"]
     EXECUTIONS.setdefault(association["AssociationId"], []).insert(0, execution)
 
 
-def described(association):
+def without_nulls(association):
     return {key: value for key, value in association.items() if value is not None}
 
 
-def create(asked, known):
-    if "Targets" not in asked and "InstanceId" not in asked:
-        raise Refused(400, "InvalidTarget", "Targets or InstanceId is required")
-    judge(asked)
-    made = {**asked, "AssociationId": str(uuid.uuid4()), "AssociationVersion": "1", "Date": time.time()}
-    TAGS[made["AssociationId"]] = {tag["Key"]: tag["Value"] for tag in made.pop("Tags", [])}
-    REGIONS[made["AssociationId"]] = known["region"]
-    made.setdefault("Targets", [{"Key": "InstanceIds", "Values": [asked.get("InstanceId")]}])
-    BEFORE.clear()
-    BEFORE[made["AssociationId"]] = None
-    ASSOCIATIONS[made["AssociationId"]] = made
-    if not asked.get("ApplyOnlyAtCronInterval"):
-        run(made, known)
-    return {"AssociationDescription": described(made)}
+def create(request, context):
+    if "Targets" not in request and "InstanceId" not in request:
+        raise ApiError(400, "InvalidTarget", "Targets or InstanceId is required")
+    validate_schedule(request)
+    association = {**request, "AssociationId": str(uuid.uuid4()), "AssociationVersion": "1", "Date": time.time()}
+    TAGS[association["AssociationId"]] = {tag["Key"]: tag["Value"] for tag in association.pop("Tags", [])}
+    REGIONS[association["AssociationId"]] = context["region"]
+    association.setdefault("Targets", [{"Key": "InstanceIds", "Values": [request.get("InstanceId")]}])
+    PREVIOUS.clear()
+    PREVIOUS[association["AssociationId"]] = None
+    ASSOCIATIONS[association["AssociationId"]] = association
+    if not request.get("ApplyOnlyAtCronInterval"):
+        run(association, context)
+    return {"AssociationDescription": without_nulls(association)}
 
 
-def judge(asked):
-    """What the documentation says and the model does not."""
-    schedule = asked.get("ScheduleExpression", "")
-    if asked.get("ApplyOnlyAtCronInterval") and not schedule.startswith("cron("):
-        raise Refused(400, "InvalidSchedule", "ApplyOnlyAtCronInterval needs a cron expression")
+def validate_schedule(request):
+    """Checks the rules that are in the documentation but not in the service model."""
+    schedule = request.get("ScheduleExpression", "")
+    if request.get("ApplyOnlyAtCronInterval") and not schedule.startswith("cron("):
+        raise ApiError(400, "InvalidSchedule", "ApplyOnlyAtCronInterval needs a cron expression")
     if schedule and not schedule.startswith(("cron(", "rate(", "at(")):
-        raise Refused(400, "InvalidSchedule", "Invalid schedule expression")
+        raise ApiError(400, "InvalidSchedule", "Invalid schedule expression")
 
 
-def update(asked, known):
-    """What is not repeated is gone."""
-    old = see(asked["AssociationId"])
-    judge(asked)
-    kept = {key: old[key] for key in ("AssociationId", "Date", "Name", "Targets") if key in old}
+def update(request, context):
+    """Replaces the association; optional fields that the request omits are dropped."""
+    old = get_association(request["AssociationId"])
+    validate_schedule(request)
+    preserved = {key: old[key] for key in ("AssociationId", "Date", "Name", "Targets") if key in old}
     version = str(int(old["AssociationVersion"]) + 1)
-    new = {**kept, **asked, "AssociationVersion": version, "LastUpdateAssociationDate": time.time()}
-    BEFORE.clear()
-    BEFORE[asked["AssociationId"]] = old
-    ASSOCIATIONS[asked["AssociationId"]] = new
-    if not asked.get("ApplyOnlyAtCronInterval"):
-        run(new, known)
-    return {"AssociationDescription": described(new)}
+    new = {**preserved, **request, "AssociationVersion": version, "LastUpdateAssociationDate": time.time()}
+    PREVIOUS.clear()
+    PREVIOUS[request["AssociationId"]] = old
+    ASSOCIATIONS[request["AssociationId"]] = new
+    if not request.get("ApplyOnlyAtCronInterval"):
+        run(new, context)
+    return {"AssociationDescription": without_nulls(new)}
 
 
-def seen(known):
-    """All of them, or all as they were before the last change."""
-    old = BEFORE if known["stale"] else {}
-    found = [old.get(key, association) for key, association in ASSOCIATIONS.items() if REGIONS[key] == known["region"]]
-    return [association for association in found if association]
+def visible_associations(context):
+    """Returns the region's associations; for a stale read, as they were before the last change."""
+    old = PREVIOUS if context["stale"] else {}
+    associations = [old.get(key, association) for key, association in ASSOCIATIONS.items() if REGIONS[key] == context["region"]]
+    return [association for association in associations if association]
 
 
-def listed(asked, known):
+def list_associations(request, context):
     filters = {"AssociationName": "AssociationName", "Name": "Name", "AssociationId": "AssociationId"}
-    found = seen(known)
-    for one in asked.get("AssociationFilterList", []):
-        found = [association for association in found if association.get(filters[one["key"]]) == one["value"]]
+    associations = visible_associations(context)
+    for condition in request.get("AssociationFilterList", []):
+        associations = [association for association in associations if association.get(filters[condition["key"]]) == condition["value"]]
     fields = ("Name", "AssociationId", "AssociationVersion", "DocumentVersion", "Targets", "ScheduleExpression", "AssociationName")
-    short = [{key: one[key] for key in fields if key in one} for one in found]
-    return page(short, asked, "Associations")
+    summaries = [{key: association[key] for key in fields if key in association} for association in associations]
+    return paginate(summaries, request, "Associations")
 
 
-def describe(asked, known):
-    see(asked["AssociationId"])
-    return {"AssociationDescription": described(next(one for one in seen(known) if one["AssociationId"] == asked["AssociationId"]))}
+def describe(request, context):
+    get_association(request["AssociationId"])
+    return {"AssociationDescription": without_nulls(next(association for association in visible_associations(context) if association["AssociationId"] == request["AssociationId"]))}
 
 
-def delete(asked, known):
-    see(asked["AssociationId"])
-    del ASSOCIATIONS[asked["AssociationId"]]
+def delete(request, context):
+    get_association(request["AssociationId"])
+    del ASSOCIATIONS[request["AssociationId"]]
     return {}
 
 
-def start(asked, known):
-    for association_id in asked["AssociationIds"]:
-        run(see(association_id), known)
+def start(request, context):
+    for association_id in request["AssociationIds"]:
+        run(get_association(association_id), context)
     return {}
 
 
-def state(execution):
-    """Pending, then at work, then as its machines ended."""
+def execution_status(execution):
+    """Returns Pending, then InProgress, then the outcome on the instances, as the execution is polled."""
     if execution["looks"] < 3:
         return "Pending" if execution["looks"] < 2 else "InProgress"
-    results = [one["Result"] for one in execution["results"]]
+    results = [result["Result"] for result in execution["results"]]
     return "Failed" if any(result != "Success" for result in results) else "Success"
 
 
-def executions(asked, known):
-    see(asked["AssociationId"])
-    found = []
-    for one in EXECUTIONS.get(asked["AssociationId"], []):
-        one["looks"] += 1
+def describe_executions(request, context):
+    get_association(request["AssociationId"])
+    items = []
+    for execution in EXECUTIONS.get(request["AssociationId"], []):
+        execution["looks"] += 1
         counts: dict[str, int] = {}
-        for result in one["results"]:
+        for result in execution["results"]:
             counts[result["Result"]] = counts.get(result["Result"], 0) + 1
-        counted = ", ".join(f"{name}={count}" for name, count in counts.items())
-        record = {key: one[key] for key in ("ExecutionId", "CreatedTime", "AssociationVersion")}
-        status = {"Status": state(one), "DetailedStatus": state(one), "ResourceCountByStatus": f"{{{counted}}}"}
-        found.append({"AssociationId": asked["AssociationId"], **record, **status})
-    return page(found, asked, "AssociationExecutions")
+        counts_text = ", ".join(f"{name}={count}" for name, count in counts.items())
+        record = {key: execution[key] for key in ("ExecutionId", "CreatedTime", "AssociationVersion")}
+        status = {"Status": execution_status(execution), "DetailedStatus": execution_status(execution), "ResourceCountByStatus": f"{{{counts_text}}}"}
+        items.append({"AssociationId": request["AssociationId"], **record, **status})
+    return paginate(items, request, "AssociationExecutions")
 
 
-def execution_targets(asked, known):
-    for one in EXECUTIONS.get(asked["AssociationId"], []):
-        if one["ExecutionId"] == asked["ExecutionId"]:
-            kind = {"ResourceType": "ManagedInstance", "ExecutionId": one["ExecutionId"]}
-            found = [
-                {**kind, "ResourceId": it["ResourceId"], "Status": "Success" if it["Result"] == "Success" else "Failed", "DetailedStatus": it["Result"]}
-                for it in one["results"]
+def describe_execution_targets(request, context):
+    for execution in EXECUTIONS.get(request["AssociationId"], []):
+        if execution["ExecutionId"] == request["ExecutionId"]:
+            kind = {"ResourceType": "ManagedInstance", "ExecutionId": execution["ExecutionId"]}
+            items = [
+                {**kind, "ResourceId": result["ResourceId"], "Status": "Success" if result["Result"] == "Success" else "Failed", "DetailedStatus": result["Result"]}
+                for result in execution["results"]
             ]
-            return page(found, asked, "AssociationExecutionTargets")
-    raise Refused(400, "AssociationExecutionDoesNotExist", "The specified execution ID does not exist.")
+            return paginate(items, request, "AssociationExecutionTargets")
+    raise ApiError(400, "AssociationExecutionDoesNotExist", "The specified execution ID does not exist.")
 
 
-def information(asked, known):
-    found = machines(known)
-    for one in asked.get("Filters", []):
-        found = [machine for machine in found if fits(machine, one["Key"], one["Values"])]
-    short = [{"InstanceId": one["InstanceId"], "PingStatus": one["PingStatus"], "PlatformType": "Linux"} for one in found]
-    return page(short, asked, "InstanceInformationList")
+def describe_instances(request, context):
+    instances = load_instances(context)
+    for condition in request.get("Filters", []):
+        instances = [instance for instance in instances if matches_target(instance, condition["Key"], condition["Values"])]
+    summaries = [{"InstanceId": instance["InstanceId"], "PingStatus": instance["PingStatus"], "PlatformType": "Linux"} for instance in instances]
+    return paginate(summaries, request, "InstanceInformationList")
 
 
-def add_tags(asked, known):
-    TAGS[see(asked["ResourceId"])["AssociationId"]].update({tag["Key"]: tag["Value"] for tag in asked["Tags"]})
+def add_tags(request, context):
+    TAGS[get_association(request["ResourceId"])["AssociationId"]].update({tag["Key"]: tag["Value"] for tag in request["Tags"]})
     return {}
 
 
-def list_tags(asked, known):
-    tags = TAGS[see(asked["ResourceId"])["AssociationId"]]
+def list_tags(request, context):
+    tags = TAGS[get_association(request["ResourceId"])["AssociationId"]]
     return {"TagList": [{"Key": key, "Value": value} for key, value in tags.items()]}
 
 
@@ -191,11 +191,11 @@ TAG_CALLS = {"AddTagsToResource": add_tags, "ListTagsForResource": list_tags}
 CALLS = {
     ("ssm", "CreateAssociation"): create,
     ("ssm", "UpdateAssociation"): update,
-    ("ssm", "ListAssociations"): listed,
+    ("ssm", "ListAssociations"): list_associations,
     ("ssm", "DescribeAssociation"): describe,
     ("ssm", "DeleteAssociation"): delete,
     ("ssm", "StartAssociationsOnce"): start,
-    ("ssm", "DescribeAssociationExecutions"): executions,
-    ("ssm", "DescribeAssociationExecutionTargets"): execution_targets,
-    ("ssm", "DescribeInstanceInformation"): information,
+    ("ssm", "DescribeAssociationExecutions"): describe_executions,
+    ("ssm", "DescribeAssociationExecutionTargets"): describe_execution_targets,
+    ("ssm", "DescribeInstanceInformation"): describe_instances,
 }

@@ -1,134 +1,134 @@
-"""The databases, spoken with by their own clients."""
+"""Access to each database through its own client."""
 import pathlib
 import sqlite3
 import subprocess
 
-from values import parsed, written
+from values import from_client_text, parse_json
 
 
-def quoted(name, mark='"'):
-    """A name in SQL."""
-    return mark + name.replace(mark, mark * 2) + mark
+def quote_name(name, quote='"'):
+    """Quotes an SQL identifier."""
+    return quote + name.replace(quote, quote * 2) + quote
 
 
-def asked(words, text):
-    done = subprocess.run(words, input=text, capture_output=True, encoding="utf-8", check=False)
-    if done.returncode:
-        raise RuntimeError(f"{words[0]}: {done.stderr.strip()[:500]}: {text[:500]}")
-    return done.stdout
+def run_client(argv, text):
+    result = subprocess.run(argv, input=text, capture_output=True, encoding="utf-8", check=False)
+    if result.returncode:
+        raise RuntimeError(f"{argv[0]}: {result.stderr.strip()[:500]}: {text[:500]}")
+    return result.stdout
 
 
 class Postgres:
-    """In a folder as postgres_up makes it (tests/servers/databases.sh)."""
+    """A server in a directory created by postgres_up (tests/servers/databases.sh)."""
 
     name = types = "postgres"
 
-    def __init__(self, folder, database="postgres"):
-        port = pathlib.Path(folder, "port").read_text().strip()
+    def __init__(self, directory, database="postgres"):
+        port = pathlib.Path(directory, "port").read_text().strip()
         self.url = f"postgres://postgres@127.0.0.1:{port}/{database}"
-        self.client = ["psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", str(folder), "-p", port, "-U", "postgres", database]
-        self.words = ["--url", self.url]
+        self.client = ["psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", str(directory), "-p", port, "-U", "postgres", database]
+        self.extract_args = ["--url", self.url]
 
-    def do(self, sql):
-        return asked(self.client, "SET TimeZone = 'UTC';\n" + sql)
+    def execute(self, sql):
+        return run_client(self.client, "SET TimeZone = 'UTC';\n" + sql)
 
-    quoted = staticmethod(quoted)
+    quote_name = staticmethod(quote_name)
 
-    def literal(self, of, text):
+    def literal(self, sql_type, text):
         if text is None:
-            return f"NULL::{of}"
+            return f"NULL::{sql_type}"
         text = text.encode()
-        return rf"'\x{text.decode()}'::bytea" if of == "bytea" else rf"convert_from('\x{text.hex()}', 'UTF8')::{of}"
+        return rf"'\x{text.decode()}'::bytea" if sql_type == "bytea" else rf"convert_from('\x{text.hex()}', 'UTF8')::{sql_type}"
 
     def rows(self, table, columns):
         """All rows; columns are (name, SQL type, kind)."""
 
-        def text(name, of):
-            # As text char would lose its blanks, and an address would gain a mask.
-            if of.endswith("[]") or of.startswith(("char(", "inet")):
-                return f"to_json({quoted(name)})::text"
-            return f"encode({quoted(name)}, 'hex')" if of == "bytea" else f"{quoted(name)}::text"
+        def text(name, sql_type):
+            # A cast to text would strip the padding of char and add a netmask to inet.
+            if sql_type.endswith("[]") or sql_type.startswith(("char(", "inet")):
+                return f"to_json({quote_name(name)})::text"
+            return f"encode({quote_name(name)}, 'hex')" if sql_type == "bytea" else f"{quote_name(name)}::text"
 
-        said = self.do(f"SELECT json_build_array({', '.join(text(name, of) for name, of, _ in columns)}) FROM {table}")
-        for line in said.split("\n")[:-1]:
-            yield tuple(written(kind, value) for (_, _, kind), value in zip(columns, parsed(line)))
+        output = self.execute(f"SELECT json_build_array({', '.join(text(name, sql_type) for name, sql_type, _ in columns)}) FROM {table}")
+        for line in output.split("\n")[:-1]:
+            yield tuple(from_client_text(kind, value) for (_, _, kind), value in zip(columns, parse_json(line)))
 
 
 class Mariadb:
-    """In a folder as mariadb_up makes it."""
+    """A server in a directory created by mariadb_up."""
 
     name = types = "mariadb"
 
-    def __init__(self, folder):
-        port = pathlib.Path(folder, "port").read_text().strip()
-        password = pathlib.Path(folder, "password")
+    def __init__(self, directory):
+        port = pathlib.Path(directory, "port").read_text().strip()
+        password = pathlib.Path(directory, "password")
         if not password.exists():
             password.write_text("app-secret\n")
-        self.client = ["mariadb", "--no-defaults", f"--socket={folder}/s.sock", "-u", "root", "-N", "-B", "--default-character-set=utf8mb4", "shop"]
-        self.words = ["--url", f"mysql://app@127.0.0.1:{port}/shop", "--password", f"file:{password}"]
+        self.client = ["mariadb", "--no-defaults", f"--socket={directory}/s.sock", "-u", "root", "-N", "-B", "--default-character-set=utf8mb4", "shop"]
+        self.extract_args = ["--url", f"mysql://app@127.0.0.1:{port}/shop", "--password", f"file:{password}"]
 
-    def do(self, sql):
-        return asked(self.client, "SET time_zone = '+00:00';\n" + sql)
+    def execute(self, sql):
+        return run_client(self.client, "SET time_zone = '+00:00';\n" + sql)
 
-    def quoted(self, name):
-        return quoted(name, "`")
+    def quote_name(self, name):
+        return quote_name(name, "`")
 
-    def literal(self, of, text):
+    def literal(self, sql_type, text):
         if text is None:
             return "NULL"
-        if of == "blob":
+        if sql_type == "blob":
             return f"x'{text}'"
         return f"CONVERT(x'{text.encode().hex()}' USING utf8mb4)" if text else "''"
 
     def rows(self, table, columns):
-        def text(name, of):
-            name = self.quoted(name)
-            inner = {"blob": name, "float": f"CAST(CAST({name} AS double) AS char)"}.get(of, f"CONVERT(CAST({name} AS char) USING utf8mb4)")
+        def text(name, sql_type):
+            name = self.quote_name(name)
+            inner = {"blob": name, "float": f"CAST(CAST({name} AS double) AS char)"}.get(sql_type, f"CONVERT(CAST({name} AS char) USING utf8mb4)")
             return f"HEX({inner})"
 
-        said = self.do(f"SELECT {', '.join(text(name, of) for name, of, _ in columns)} FROM {table}")
-        for line in said.split("\n")[:-1]:
+        output = self.execute(f"SELECT {', '.join(text(name, sql_type) for name, sql_type, _ in columns)} FROM {table}")
+        for line in output.split("\n")[:-1]:
             cells = (None if cell == "NULL" else cell.lower() for cell in line.split("\t"))
-            yield tuple(written(kind, cell if cell is None or kind == "bytes" else bytes.fromhex(cell).decode()) for (_, _, kind), cell in zip(columns, cells))
+            yield tuple(from_client_text(kind, cell if cell is None or kind == "bytes" else bytes.fromhex(cell).decode()) for (_, _, kind), cell in zip(columns, cells))
 
 
 class Mysql(Mariadb):
-    """In a folder as mysql_up makes it; it has MariaDB's types, and answers its client."""
+    """A server in a directory created by mysql_up; it uses MariaDB's types and client."""
 
     name = "mysql"
 
 
 class Sqlite:
-    """A file; writers and readers do not wait for each other."""
+    """A database file in WAL mode, so that writers and readers do not block each other."""
 
     name = types = "sqlite"
 
     def __init__(self, path):
         self.path = path
-        self.words = ["--url", f"sqlite:{path}"]
-        self.do("PRAGMA journal_mode = wal")
+        self.extract_args = ["--url", f"sqlite:{path}"]
+        self.execute("PRAGMA journal_mode = wal")
 
-    def do(self, sql):
-        link = sqlite3.connect(self.path, timeout=60)
+    def execute(self, sql):
+        connection = sqlite3.connect(self.path, timeout=60)
         try:
-            link.executescript(sql)
+            connection.executescript(sql)
         finally:
-            link.close()
+            connection.close()
 
-    quoted = staticmethod(quoted)
+    quote_name = staticmethod(quote_name)
 
-    def literal(self, of, text):
+    def literal(self, sql_type, text):
         if text is None:
             return "NULL"
-        if of in ("INTEGER", "REAL"):
+        if sql_type in ("INTEGER", "REAL"):
             return text
-        return f"x'{text}'" if of == "BLOB" else f"CAST(x'{text.encode().hex()}' AS text)"
+        return f"x'{text}'" if sql_type == "BLOB" else f"CAST(x'{text.encode().hex()}' AS text)"
 
     def rows(self, table, columns):
-        link = sqlite3.connect(self.path)
-        for row in link.execute(f"SELECT {', '.join(quoted(name) for name, _, _ in columns)} FROM {table}"):
-            yield tuple(written(kind, text(value)) for (_, _, kind), value in zip(columns, row))
-        link.close()
+        connection = sqlite3.connect(self.path)
+        for row in connection.execute(f"SELECT {', '.join(quote_name(name) for name, _, _ in columns)} FROM {table}"):
+            yield tuple(from_client_text(kind, text(value)) for (_, _, kind), value in zip(columns, row))
+        connection.close()
 
 
 def text(value):

@@ -1,17 +1,17 @@
-"""One round: a table, a way of reading it, a path and a sink."""
+"""One round of the test: a table, an extraction mode, a path and a sink."""
 import functools
 import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from columns import EDGES
-from judge import Differs, Judge
+from checker import Mismatch, RowChecker
+from columns import EDGE_TYPES
 from sinks import File, Lake, Strict, Warehouse
 from stores import Mongo, Redis
 from tables import Table
-from values import given
+from values import from_json_value
 
-# Rules that leave a row what it is.
+# Sets of record-clean rules that leave a row unchanged.
 RULES = [
     ["require: [rev]"],
     ['jq: "."'],
@@ -21,47 +21,47 @@ RULES = [
 ]
 MODES = ["snapshot", "incremental", "cdc"]
 STORES = {"redis": Redis, "mongo": Mongo}
-# No number of so many digits goes into MongoDB, and what is at the edge of a type needs a column of this type.
-ONLY_THERE = [of.sql for some in EDGES.values() for of in some]
-LACKS = {"mongo": ["numeric(38,10)", "decimal(38,10)", *ONLY_THERE], "lake": ONLY_THERE, "lakehouse": ONLY_THERE}
-# warehouse-load refuses infinity, years BC and those after 9999, though its columns could hold them.
-LACKS["warehouse"] = ["timestamp(6)", "timestamptz(6)"]
-CHANGE = [("record", "text"), ("op", "text"), ("before", "raw"), ("after", "raw"), ("unchanged", "raw"), ("src", "raw")]
+# Types that each sink cannot store: MongoDB has no 38-digit numbers, and edge values need a column of their own type.
+EDGE_SQL_TYPES = [column_type.sql for types in EDGE_TYPES.values() for column_type in types]
+UNSUPPORTED_TYPES = {"mongo": ["numeric(38,10)", "decimal(38,10)", *EDGE_SQL_TYPES], "lake": EDGE_SQL_TYPES, "lakehouse": EDGE_SQL_TYPES}
+# warehouse-load rejects infinity, years BC and years after 9999, although its columns could hold them.
+UNSUPPORTED_TYPES["warehouse"] = ["timestamp(6)", "timestamptz(6)"]
+CHANGE_COLUMNS = [("record", "text"), ("op", "text"), ("before", "raw"), ("after", "raw"), ("unchanged", "raw"), ("src", "raw")]
 
 
-def kinds(servers):
-    """Every way there is: source, mode, path, sink."""
+def all_routes(servers):
+    """Returns every valid combination of source, mode, path and sink."""
     return [
         (source, mode, path, sink)
         for source in servers.sources
-        # SQLite has no log.
+        # SQLite has no change log, so no CDC.
         for mode in MODES[: 2 if source == "sqlite" else 3]
         for path in ["pipe", "clean", *(["kafka"] if servers.kafka else [])]
-        for sink in ["lake", "warehouse", "lakehouse", "file", *(name for name in STORES if getattr(servers.asked, name))]
-        # What has rows has no changes.
+        for sink in ["lake", "warehouse", "lakehouse", "file", *(name for name in STORES if getattr(servers.args, name))]
+        # Only the lake and files can store change events.
         if mode != "cdc" or sink in ("lake", "file")
     ] + [(source, "snapshot", "pipe", "strict") for source in servers.sources]
 
 
 class Round:
-    def __init__(self, servers, runner, name, kind, dice):
-        self.servers, self.runner, self.dice, self.folder = servers, runner, dice, runner.folder
-        self.source, self.mode, self.path, self.sink_name = kind
-        self.database = servers.source(self.source, self.folder)
-        key = dice.choice([["id"], ["name", "id"], *([] if self.sink_name in STORES else [[]])])
-        by_clock = self.mode == "incremental" and dice.random() < 0.5
-        self.table = Table(dice, self.database, name, key, by_clock, LACKS.get(self.sink_name, []))
-        self.judge = Judge(list(self.table.columns), key)
+    def __init__(self, servers, runner, name, route, rng):
+        self.servers, self.runner, self.rng, self.directory = servers, runner, rng, runner.directory
+        self.source, self.mode, self.path, self.sink_name = route
+        self.database = servers.source(self.source, self.directory)
+        key = rng.choice([["id"], ["name", "id"], *([] if self.sink_name in STORES else [[]])])
+        has_time_cursor = self.mode == "incremental" and rng.random() < 0.5
+        self.table = Table(rng, self.database, name, key, has_time_cursor, UNSUPPORTED_TYPES.get(self.sink_name, []))
+        self.checker = RowChecker(list(self.table.columns), key)
         if self.sink_name in STORES:
-            self.sink = STORES[self.sink_name](self.folder, self.table, getattr(servers.asked, self.sink_name))
+            self.sink = STORES[self.sink_name](self.directory, self.table, getattr(servers.args, self.sink_name))
         elif self.sink_name == "strict":
-            self.sink = Strict(self.folder, self.table, servers.warehouse)
+            self.sink = Strict(self.directory, self.table, servers.warehouse)
         elif self.sink_name in ("warehouse", "lakehouse"):
-            lake = Lake(self.folder, self.table, dice) if self.sink_name == "lakehouse" else None
-            self.sink = Warehouse(self.table, dice, servers.warehouse, lake)
+            lake = Lake(self.directory, self.table, rng) if self.sink_name == "lakehouse" else None
+            self.sink = Warehouse(self.table, rng, servers.warehouse, lake)
         else:
-            self.sink = {"lake": Lake, "file": File}[self.sink_name](self.folder, self.table, dice)
-        self.columns = [(column, of.kind) for column, of in self.table.columns.items()]
+            self.sink = {"lake": Lake, "file": File}[self.sink_name](self.directory, self.table, rng)
+        self.columns = [(column, column_type.kind) for column, column_type in self.table.columns.items()]
         self.count = 0
 
     def __str__(self):
@@ -69,160 +69,160 @@ class Round:
         return f"{self.source}, {self.mode} → {self.path} → {self.sink_name}{' (merge)' if self.sink.merges else ''}, {key}"
 
     @property
-    def is_plain(self):
-        """Whether a pipe of the shell has to do: it is run once, from beginning to end."""
+    def is_stateless(self):
+        """Whether the round must use a shell pipe, which runs once from start to end, without a state file."""
         return self.mode == "snapshot" and not self.table.key
 
     def clean(self):
-        rules = ['jq: "."'] if self.mode == "cdc" else self.dice.choice(RULES)
+        rules = ['jq: "."'] if self.mode == "cdc" else self.rng.choice(RULES)
         return "record-clean " + " ".join(f"--rule '{rule}'" for rule in rules)
 
     def commands(self):
-        """What takes rows from the source to the sink, one after the other."""
+        """Returns the commands that, run in order, move rows from the source to the sink."""
         name = self.table.name
         into = {"pipe": self.sink.command, "clean": f"{self.clean()} | {self.sink.command}"}.get(self.path)
         after = self.sink.after
         if self.path == "kafka":
-            into, relayed = self.through_topics()
+            into, relayed = self.kafka_commands()
             after = [*relayed, *after]
-        words = ["db-extract", *self.database.words, "--table", name, "--mode", self.mode, "--batch", str(self.dice.choice([3, 100, 10000]))]
-        if self.is_plain:
-            # Its rows cannot be told apart, so no state knows where it was.
-            return [["bash", "-o", "pipefail", "-c", f"{' '.join(words)} | {into}"], *after]
-        words += ["--state", "source.state", *self.rolls(), "--into", into]
+        argv = ["db-extract", *self.database.extract_args, "--table", name, "--mode", self.mode, "--batch", str(self.rng.choice([3, 100, 10000]))]
+        if self.is_stateless:
+            # Without a key, a checkpoint cannot identify a position in the table.
+            return [["bash", "-o", "pipefail", "-c", f"{' '.join(argv)} | {into}"], *after]
+        argv += ["--state", "source.state", *self.roll_args(), "--into", into]
         if self.mode == "incremental":
-            words += ["--cursor", ",".join(["rev", *self.dice.choice([[], self.table.key])])]
-            words += ["--overlap", "2s"] if self.table.by_clock else []
+            argv += ["--cursor", ",".join(["rev", *self.rng.choice([[], self.table.key])])]
+            argv += ["--overlap", "2s"] if self.table.has_time_cursor else []
         if self.mode == "cdc":
-            words += ["--until", "now", "--server-id", str(self.dice.randrange(1000, 2**31)), *(["--slot", name] if self.source == "postgres" else [])]
-        return [words, *after]
+            argv += ["--until", "now", "--server-id", str(self.rng.randrange(1000, 2**31)), *(["--slot", name] if self.source == "postgres" else [])]
+        return [argv, *after]
 
-    def through_topics(self):
-        """What puts rows into a topic, and the commands that bring them from there into the sink."""
+    def kafka_commands(self):
+        """Returns the command that produces rows to a topic, and the commands that move them on to the sink."""
         first = last = self.table.name
         brokers = ["--brokers", self.servers.kafka]
-        # Changes of one key have to stay behind each other.
+        # Changes of one key must stay in order.
         key = f"--key {','.join(self.table.key)}" if self.table.key and self.mode != "cdc" else ""
-        partitions, after = self.dice.choice([1, 3]) if key else 1, []
-        if self.dice.random() < 0.3:
+        partitions, after = self.rng.choice([1, 3]) if key else 1, []
+        if self.rng.random() < 0.3:
             last = f"{first}.copy"
             after = [["kafka-relay", "--from", f"topic:{first}", "--to", f"topic:{last}", "--group", first, "--eos", "--txn-id", last, "--until", "end", *brokers]]
-        self.servers.topics([first, last], partitions)
+        self.servers.create_topics([first, last], partitions)
         into = f"kafka-relay --raw {key} --to topic:{first} --eos --txn-id {first} {' '.join(brokers)}"
-        if self.sink_name in ("lake", "lakehouse") and first == last and self.dice.random() < 0.5:
+        if self.sink_name in ("lake", "lakehouse") and first == last and self.rng.random() < 0.5:
             return into, [*after, [*shlex.split(self.sink.command), "--in", f"topic:{last}", "--until", "end", *brokers]]
-        # A store may go by the messages' offsets.
-        whole = self.sink_name in STORES and self.dice.random() < 0.5
-        command = self.sink.command.replace("--newer-by rev", "--messages") if whole else self.sink.command
-        words = ["kafka-relay", "--from", f"topic:{last}", "--until", "end", *brokers, "--state", "relay.state", *self.rolls(), "--into", command]
-        return into, [*after, words if whole else [*words, "--raw"]]
+        # A key-value store may use message offsets as versions.
+        uses_offsets = self.sink_name in STORES and self.rng.random() < 0.5
+        command = self.sink.command.replace("--newer-by rev", "--messages") if uses_offsets else self.sink.command
+        argv = ["kafka-relay", "--from", f"topic:{last}", "--until", "end", *brokers, "--state", "relay.state", *self.roll_args(), "--into", command]
+        return into, [*after, argv if uses_offsets else [*argv, "--raw"]]
 
-    def rolls(self):
-        return ["--roll-age", "100ms", "--roll-bytes", self.dice.choice(["4KiB", "64KiB", "64MiB"])]
+    def roll_args(self):
+        return ["--roll-age", "100ms", "--roll-bytes", self.rng.choice(["4KiB", "64KiB", "64MiB"])]
 
-    def changes(self):
+    def change_kinds(self):
         if self.mode != "incremental":
             return ["insert", "update", "delete", "rename"]
-        return ["insert", "insert"] + ["update"] * bool(self.table.key) + ["late"] * self.table.by_clock
+        return ["insert", "insert"] + ["update"] * bool(self.table.key) + ["late"] * self.table.has_time_cursor
 
     def run(self):
         if self.mode == "cdc" and self.source == "postgres":
-            self.database.do(f"CREATE PUBLICATION {self.table.name} FOR TABLE {self.table.name}")
+            self.database.execute(f"CREATE PUBLICATION {self.table.name} FOR TABLE {self.table.name}")
             if not self.table.key:
-                self.database.do(f"ALTER TABLE {self.table.name} REPLICA IDENTITY FULL")
-        self.table.insert(self.dice.choice([0, 5, 300, 1500]))
+                self.database.execute(f"ALTER TABLE {self.table.name} REPLICA IDENTITY FULL")
+        self.table.insert(self.rng.choice([0, 5, 300, 1500]))
         commands = self.commands()
         if self.mode == "snapshot":
-            self.snapshots(commands)
+            self.run_snapshots(commands)
         else:
-            self.followed(commands)
+            self.run_continuous(commands)
 
-    def snapshots(self, commands):
-        """The table as it is, each time."""
-        want = []
-        for _ in range(1 if self.is_plain else self.dice.randint(1, 3)):
-            (self.folder / "source.state").unlink(missing_ok=True)
-            moments = [self.table.rows()]
-            # A run that was killed may put rows aside again.
-            if not self.is_plain and self.sink_name != "strict" and self.dice.random() < 0.5:
-                self.runner.struck(commands[0], 0.5)
-                self.carried(commands)
+    def run_snapshots(self, commands):
+        """Takes up to three snapshots, and checks the sink after each."""
+        expected = []
+        for _ in range(1 if self.is_stateless else self.rng.randint(1, 3)):
+            (self.directory / "source.state").unlink(missing_ok=True)
+            table_states = [self.table.rows()]
+            # A rerun after a kill may write rejected rows twice, so the strict sink is never killed.
+            if not self.is_stateless and self.sink_name != "strict" and self.rng.random() < 0.5:
+                self.runner.run_and_kill(commands[0], 0.5)
+                self.run_all(commands)
             else:
-                with ThreadPoolExecutor() as others:
-                    busy = others.submit(self.change, 3, moments)
-                    self.carried(commands)
-                    busy.result()
-            want = self.agreed(commands, functools.partial(self.of_one_moment, want, moments))
-            self.count += len(want)
-            for _ in range(self.dice.randrange(4)):
-                self.table.change(self.changes())
+                with ThreadPoolExecutor() as executor:
+                    writer = executor.submit(self.change, 3, table_states)
+                    self.run_all(commands)
+                    writer.result()
+            expected = self.check_with_retries(commands, functools.partial(self.check_snapshot, expected, table_states))
+            self.count += len(expected)
+            for _ in range(self.rng.randrange(4)):
+                self.table.change(self.change_kinds())
 
-    def of_one_moment(self, before, moments):
-        """What the sink has now: what it had, and the table as it was at one of these moments."""
-        have, wrong = self.arrived(), None
-        for rows in moments:
-            want = list({self.judge.key(row): row for row in [*before, *rows]}.values()) if self.sink.merges else before + rows
+    def check_snapshot(self, before, table_states):
+        """Checks that the sink has its earlier rows plus one of `table_states`, and returns those rows."""
+        actual, first_mismatch = self.sink_rows(), None
+        for rows in table_states:
+            expected = list({self.checker.key(row): row for row in [*before, *rows]}.values()) if self.sink.merges else before + rows
             try:
-                self.judge.same(want, have)
-            except Differs as differs:
-                wrong = wrong or differs
+                self.checker.assert_same(expected, actual)
+            except Mismatch as mismatch:
+                first_mismatch = first_mismatch or mismatch
             else:
-                return want
-        raise wrong
+                return expected
+        raise first_mismatch
 
-    def followed(self, commands):
-        """What is new, while more comes and things are killed."""
-        for _ in range(self.dice.randint(1, 4)):
-            with ThreadPoolExecutor() as others:
-                busy = others.submit(self.change, self.dice.randrange(1, 6))
-                for words in commands:
-                    self.runner.struck(words, 0.8)
-                busy.result()
-            if self.dice.random() < 0.5:
-                self.carried(commands)
-                self.agreed(commands, self.compared)
-        self.carried(commands)
-        self.agreed(commands, self.compared)
+    def run_continuous(self, commands):
+        """Extracts incrementally or by CDC while the table changes and processes are killed."""
+        for _ in range(self.rng.randint(1, 4)):
+            with ThreadPoolExecutor() as executor:
+                writer = executor.submit(self.change, self.rng.randrange(1, 6))
+                for argv in commands:
+                    self.runner.run_and_kill(argv, 0.8)
+                writer.result()
+            if self.rng.random() < 0.5:
+                self.run_all(commands)
+                self.check_with_retries(commands, self.check_sink)
+        self.run_all(commands)
+        self.check_with_retries(commands, self.check_sink)
         self.count += len(self.table.rows())
 
-    def change(self, often, moments=None):
-        for _ in range(often):
-            self.table.change(self.changes())
-            if moments is not None:
-                moments.append(self.table.rows())
+    def change(self, count, table_states=None):
+        for _ in range(count):
+            self.table.change(self.change_kinds())
+            if table_states is not None:
+                table_states.append(self.table.rows())
 
-    def agreed(self, commands, judge):
-        """Brokers that are busy mark what was committed late: readers of a topic have it in their next run."""
+    def check_with_retries(self, commands, check):
+        """Runs `check`, rerunning the consumers after a mismatch: a busy broker writes commit markers late."""
         for pause in (1, 5, 20) if self.path == "kafka" else ():
             try:
-                return judge()
-            except Differs:
+                return check()
+            except Mismatch:
                 time.sleep(pause)
-                self.carried(commands[1:])
-        return judge()
+                self.run_all(commands[1:])
+        return check()
 
-    def carried(self, commands):
-        for words in commands:
-            self.runner.through(words)
+    def run_all(self, commands):
+        for argv in commands:
+            self.runner.run_to_completion(argv)
 
-    def arrived(self):
+    def sink_rows(self):
         return list(self.sink.rows(self.columns))
 
-    def compared(self):
+    def check_sink(self):
         rows = self.table.rows()
         if self.mode == "cdc":
-            changes = [(op, before, after, unchanged, src) for _, op, before, after, unchanged, src in self.sink.rows(CHANGE)]
-            of_row = lambda row: tuple(given(kind, row.get(name)) for name, kind in self.columns)
-            self.judge.same(rows, self.judge.replayed(changes, of_row))
+            changes = [(op, before, after, unchanged, src) for _, op, before, after, unchanged, src in self.sink.rows(CHANGE_COLUMNS)]
+            parse_row = lambda row: tuple(from_json_value(kind, row.get(name)) for name, kind in self.columns)
+            self.checker.assert_same(rows, self.checker.replay_changes(changes, parse_row))
         elif self.sink.merges or not self.table.key:
-            self.judge.same(rows, self.arrived())
+            self.checker.assert_same(rows, self.sink_rows())
         else:
-            self.judge.latest(rows, self.arrived())
+            self.checker.assert_latest(rows, self.sink_rows())
 
-    def end(self):
-        """Takes away what servers would keep."""
+    def clean_up(self):
+        """Drops the round's objects from the servers."""
         name = self.table.name
         if self.mode == "cdc" and self.source == "postgres":
-            self.database.do(f"DROP PUBLICATION {name}; SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{name}'")
-        self.database.do(f"DROP TABLE {name}")
-        self.sink.end()
+            self.database.execute(f"DROP PUBLICATION {name}; SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{name}'")
+        self.database.execute(f"DROP TABLE {name}")
+        self.sink.clean_up()

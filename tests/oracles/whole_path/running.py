@@ -1,4 +1,4 @@
-"""Commands of a path: run, killed anywhere, and run again until they are through."""
+"""Runs the commands of a path, kills them at random points, and reruns them to completion."""
 import os
 import pathlib
 import random
@@ -6,80 +6,80 @@ import signal
 import subprocess
 import time
 
-# A command that takes longer than this hangs, on any machine.
-LIMIT = 300
+# Seconds after which a command counts as hung, even on a slow machine.
+TIMEOUT_SECONDS = 300
 
 
-class Failed(RuntimeError):
-    """A command said no, or nothing at all."""
+class CommandFailed(RuntimeError):
+    """A command failed or timed out."""
 
 
 class Runner:
-    def __init__(self, folder, seed):
-        self.folder, self.dice = folder, random.Random(f"{seed} kills")
+    def __init__(self, directory, seed):
+        self.directory, self.rng = directory, random.Random(f"{seed} kills")
         self.kills = {}
 
-    def start(self, words):
-        self.log = open(self.folder / "log", "ab")
-        self.log.write(f"$ {' '.join(words)}\n".encode())
+    def start(self, argv):
+        self.log = open(self.directory / "log", "ab")
+        self.log.write(f"$ {' '.join(argv)}\n".encode())
         self.log.flush()
-        self.began = self.log.tell()
-        # In a session of its own, so that all it starts is known.
-        return subprocess.Popen(words, cwd=self.folder, stdin=subprocess.DEVNULL, stdout=self.log, stderr=subprocess.STDOUT, start_new_session=True)
+        self.log_offset = self.log.tell()
+        # A new session lets `session_pids` find all of the command's descendants.
+        return subprocess.Popen(argv, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=self.log, stderr=subprocess.STDOUT, start_new_session=True)
 
-    def ended(self, process):
+    def wait(self, process):
         try:
-            return process.wait(LIMIT)
+            return process.wait(TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
-            for pid in session(process.pid):
+            for pid in session_pids(process.pid):
                 kill(pid)
             process.wait()
-            raise Failed(f"not done in {LIMIT} s: {process.args}") from None
+            raise CommandFailed(f"not done in {TIMEOUT_SECONDS} s: {process.args}") from None
         finally:
             self.log.write(f"status {process.returncode}\n".encode())
             self.log.close()
 
-    def said(self):
-        text = (self.folder / "log").read_bytes()[self.began :].decode(errors="replace")
+    def output_tail(self):
+        text = (self.directory / "log").read_bytes()[self.log_offset :].decode(errors="replace")
         return text[-2000:]
 
-    def struck(self, words, most):
-        """Runs it, and kills one of its processes, whichever it is, within so many seconds."""
-        process = self.start(words)
-        time.sleep(self.dice.random() * most)
-        if there := session(process.pid):
-            pid = self.dice.choice(there)
+    def run_and_kill(self, argv, max_delay):
+        """Runs the command, and kills a random one of its processes within `max_delay` seconds."""
+        process = self.start(argv)
+        time.sleep(self.rng.random() * max_delay)
+        if pids := session_pids(process.pid):
+            pid = self.rng.choice(pids)
             name = comm(pid)
             if kill(pid):
                 self.kills[name] = self.kills.get(name, 0) + 1
-        status = self.ended(process)
+        status = self.wait(process)
         if status not in (0, 3, -signal.SIGKILL, 128 + signal.SIGKILL):
-            raise Failed(f"status {status} of {words}: {self.said()}")
+            raise CommandFailed(f"status {status} of {argv}: {self.output_tail()}")
         return status
 
-    def through(self, words):
-        """Runs it to its end. What a killed one has left may hold its state for a while."""
-        end = time.monotonic() + LIMIT
+    def run_to_completion(self, argv):
+        """Runs the command, retrying on status 3: survivors of a killed run may hold the state lock for a while."""
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while True:
-            status = self.ended(self.start(words))
+            status = self.wait(self.start(argv))
             if status == 0:
                 return
-            if status != 3 or time.monotonic() > end:
-                raise Failed(f"status {status} of {words}: {self.said()}")
+            if status != 3 or time.monotonic() > deadline:
+                raise CommandFailed(f"status {status} of {argv}: {self.output_tail()}")
             time.sleep(0.2)
 
 
-def session(leader):
-    """The processes of a session that we began."""
-    found = []
+def session_pids(leader):
+    """Returns the live processes of the session led by `leader`."""
+    pids = []
     for path in pathlib.Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = path.read_text().rpartition(")")[2].split()
         except OSError:
             continue
         if int(fields[3]) == leader and fields[0] != "Z":
-            found.append(int(path.parent.name))
-    return sorted(found)
+            pids.append(int(path.parent.name))
+    return sorted(pids)
 
 
 def comm(pid):

@@ -1,6 +1,6 @@
-"""Where rows end up: the command that puts them there, and how its own client reads them.
+"""Sinks: the command that loads rows into each, and a reader that uses the sink's own client.
 
-`merges` tells whether a sink has the newest row of each key, or every row it was given.
+`merges` is true if a sink keeps only the newest row of each key, and false if it keeps every row.
 """
 import json
 import pathlib
@@ -10,71 +10,71 @@ import subprocess
 from decimal import Decimal
 
 import duckdb
-from databases import quoted
-from values import given, of_micros, parsed
+from databases import quote_name
+from values import from_json_value, parse_json, timestamp_from_micros
 
 
 class Sink:
     merges = False
-    # What else has to run before the rows are there.
+    # Commands that must run after `command` before the rows are readable.
     after = ()
 
-    def end(self):
-        """Takes away what a server would keep."""
+    def clean_up(self):
+        """Drops the sink's data from its server."""
 
 
 class Lake(Sink):
 
-    def __init__(self, folder, table, dice):
-        self.lake, self.name = folder / "lake", table.name
+    def __init__(self, directory, table, rng):
+        self.lake, self.name = directory / "lake", table.name
         self.command = f"lake-sink --url file:{self.lake} --topic {self.name}"
-        if table.by_clock and table.columns["rev"].sql != "TEXT" and dice.random() < 0.5:
+        if table.has_time_cursor and table.columns["rev"].sql != "TEXT" and rng.random() < 0.5:
             self.command += " --partition 'hour=hour(rev)'"
 
     def rows(self, columns):
-        """Row by row as they came."""
+        """Yields the rows in order of arrival."""
         subprocess.run(["lake-sink", "--check", "--url", f"file:{self.lake}"], check=True, capture_output=True)
         newest = max(pathlib.Path(self.lake, "_log").glob("[0-9]*.json"), key=lambda path: int(path.stem))
         types = json.loads(newest.read_text())["schemas"][self.name]
         db = duckdb.connect()
         files = f"read_parquet('{self.lake}/**/*.parquet', union_by_name = true, hive_partitioning = false, filename = true, file_row_number = true)"
-        there = dict(db.execute(f"SELECT column_name, column_type FROM (DESCRIBE SELECT * FROM {files})").fetchall())
+        parquet_types = dict(db.execute(f"SELECT column_name, column_type FROM (DESCRIBE SELECT * FROM {files})").fetchall())
 
-        def asked(name):
-            if there[name].startswith("TIMESTAMP"):
-                return f"epoch_us({quoted(name)})"
-            return f"{quoted(name)}::varchar" if there[name].startswith(("DECIMAL", "DATE")) else quoted(name)
+        def select_expression(name):
+            if parquet_types[name].startswith("TIMESTAMP"):
+                return f"epoch_us({quote_name(name)})"
+            return f"{quote_name(name)}::varchar" if parquet_types[name].startswith(("DECIMAL", "DATE")) else quote_name(name)
 
-        names = [name for name, _ in columns if name in there]
-        found = db.execute(f"SELECT filename, file_row_number, {', '.join(map(asked, names))} FROM {files}").fetchall()
+        names = [name for name, _ in columns if name in parquet_types]
+        rows = db.execute(f"SELECT filename, file_row_number, {', '.join(map(select_expression, names))} FROM {files}").fetchall()
 
-        def place(row):
+        def arrival_order(row):
             partition, first = re.search(r"-([^-/]+)-(\d+)-\d+\.parquet$", row[0]).groups()
             return partition, int(first), row[1]
 
         def value(name, kind, cell):
             if cell is None:
                 return None
-            if there[name].startswith("TIMESTAMP"):
-                return of_micros(cell)
-            if there[name].startswith("DECIMAL"):
-                return given(kind, Decimal(cell))
-            return given(kind, parsed(cell) if types[name] == "json" else cell)
+            if parquet_types[name].startswith("TIMESTAMP"):
+                return timestamp_from_micros(cell)
+            if parquet_types[name].startswith("DECIMAL"):
+                return from_json_value(kind, Decimal(cell))
+            return from_json_value(kind, parse_json(cell) if types[name] == "json" else cell)
 
-        for row in sorted(found, key=place):
+        for row in sorted(rows, key=arrival_order):
             cells = dict(zip(names, row[2:]))
             yield tuple(value(name, kind, cells.get(name)) for name, kind in columns)
 
 
 class Warehouse(Sink):
-    """PostgreSQL, in another database than the source; a lake may stand before it."""
+    """PostgreSQL, in another database than the source, optionally loaded from a lake."""
 
-    def __init__(self, table, dice, database, lake=None):
+    def __init__(self, table, rng, database, lake=None):
         self.database, self.table = database, table
-        self.merges = bool(table.key) and dice.random() < 0.7
+        self.merges = bool(table.key) and rng.random() < 0.7
         key = f", UNIQUE ({', '.join(table.key)})" if table.key else ""
-        words = [f"{quoted(name)} {of.there}" for name, of in table.columns.items()]
-        database.do(f"CREATE TABLE {table.name} ({', '.join(words)}{key if self.merges else ''})")
+        definitions = [f"{quote_name(name)} {column_type.warehouse_type}" for name, column_type in table.columns.items()]
+        database.execute(f"CREATE TABLE {table.name} ({', '.join(definitions)}{key if self.merges else ''})")
         self.command = f"warehouse-load apply --url {database.url} --table {table.name}"
         if self.merges:
             self.command += f" --mode merge --key {','.join(table.key)}"
@@ -83,14 +83,14 @@ class Warehouse(Sink):
             self.command = lake.command
 
     def rows(self, columns):
-        return self.database.rows(self.table.name, [(name, self.table.columns[name].there, kind) for name, kind in columns])
+        return self.database.rows(self.table.name, [(name, self.table.columns[name].warehouse_type, kind) for name, kind in columns])
 
-    def end(self):
-        self.database.do(f"DROP TABLE {self.table.name}")
+    def clean_up(self):
+        self.database.execute(f"DROP TABLE {self.table.name}")
 
 
-# Columns that hold less than what comes.
-NARROW = {
+# For each type, a narrower one that cannot hold all of its values.
+NARROW_TYPES = {
     "int": "smallint",
     "bigint": "smallint",
     "numeric": "numeric(10,2)",
@@ -104,37 +104,37 @@ NARROW = {
 
 
 class Strict(Sink):
-    """A warehouse whose columns do not hold everything: a row is there as it was, or put aside whole."""
+    """A warehouse with narrow columns: each row must be either loaded unchanged or rejected intact."""
 
-    def __init__(self, folder, table, database):
-        self.database, self.table, self.aside = database, table, folder / "aside"
-        held = {"rev", *table.key}
-        self.types = {name: of.there if name in held else NARROW.get(of.there, of.there) for name, of in table.columns.items()}
-        database.do(f"CREATE TABLE {table.name} ({', '.join(f'{quoted(name)} {of}' for name, of in self.types.items())})")
-        self.command = f"warehouse-load apply --url {database.url} --table {table.name} --reject {self.aside}"
+    def __init__(self, directory, table, database):
+        self.database, self.table, self.reject_file = database, table, directory / "aside"
+        exact_columns = {"rev", *table.key}
+        self.types = {name: column_type.warehouse_type if name in exact_columns else NARROW_TYPES.get(column_type.warehouse_type, column_type.warehouse_type) for name, column_type in table.columns.items()}
+        database.execute(f"CREATE TABLE {table.name} ({', '.join(f'{quote_name(name)} {column_type}' for name, of in self.types.items())})")
+        self.command = f"warehouse-load apply --url {database.url} --table {table.name} --reject {self.reject_file}"
 
     def rows(self, columns):
         yield from self.database.rows(self.table.name, [(name, self.types[name], kind) for name, kind in columns])
-        if self.aside.exists():
-            for line in self.aside.read_text(encoding="utf-8").split("\n")[:-1]:
-                row = parsed(line)["row"]
-                yield tuple(given(kind, row[name]) for name, kind in columns)
+        if self.reject_file.exists():
+            for line in self.reject_file.read_text(encoding="utf-8").split("\n")[:-1]:
+                row = parse_json(line)["row"]
+                yield tuple(from_json_value(kind, row[name]) for name, kind in columns)
 
-    def end(self):
-        self.database.do(f"DROP TABLE {self.table.name}")
+    def clean_up(self):
+        self.database.execute(f"DROP TABLE {self.table.name}")
 
 
 class File(Sink):
-    """A file for each batch: one that is given again takes its own place."""
+    """One file per batch; a redelivered batch overwrites its file."""
 
-    def __init__(self, folder, table, dice):
-        self.folder = folder / "batches"
-        self.folder.mkdir()
-        self.command = f'cat >{shlex.quote(str(self.folder))}/"${{BAREPLANE_BATCH:-all-0}}"'
+    def __init__(self, directory, table, rng):
+        self.directory = directory / "batches"
+        self.directory.mkdir()
+        self.command = f'cat >{shlex.quote(str(self.directory))}/"${{BAREPLANE_BATCH:-all-0}}"'
 
     def rows(self, columns):
-        for path in sorted(self.folder.iterdir(), key=lambda path: int(path.name.rsplit("-", 1)[1])):
+        for path in sorted(self.directory.iterdir(), key=lambda path: int(path.name.rsplit("-", 1)[1])):
             for line in path.read_text(encoding="utf-8").split("\n")[:-1]:
-                row = parsed(line)
-                # A field of a change may be missing, a column of a row never.
-                yield tuple(given(kind, row.get(name) if kind == "raw" else row[name]) for name, kind in columns)
+                row = parse_json(line)
+                # A change event may lack a field, but a row never lacks a column.
+                yield tuple(from_json_value(kind, row.get(name) if kind == "raw" else row[name]) for name, kind in columns)

@@ -1,56 +1,56 @@
-"""One form for a value, wherever it was read: two sides have the same value if these are equal."""
+"""Converts values from any source or sink to a canonical form, so that they can be compared with `==`."""
 import base64
 import datetime
 import json
 import struct
 from decimal import Decimal, InvalidOperation
 
-WORDS = {"NaN": "NaN", "Infinity": "Infinity", "-Infinity": "-Infinity"}
+NON_FINITE = {"NaN": "NaN", "Infinity": "Infinity", "-Infinity": "-Infinity"}
 EPOCH = datetime.datetime(1970, 1, 1)
 
 
-class Odd(ValueError):
-    """A value of another kind than its column."""
+class TypeMismatch(ValueError):
+    """A value does not have the type of its column."""
 
 
 def number(text):
     try:
-        return WORDS.get(text) or Decimal(text)
+        return NON_FINITE.get(text) or Decimal(text)
     except InvalidOperation:
-        raise Odd(f"{text!r} is no number") from None
+        raise TypeMismatch(f"{text!r} is no number") from None
 
 
-def real(form, text):
-    # Infinity and NaN are equal to themselves as text.
-    return WORDS.get(text) or struct.unpack(form, struct.pack(form, float(text)))[0]
+def real(struct_format, text):
+    # Infinity and NaN stay text, so that they compare equal to themselves.
+    return NON_FINITE.get(text) or struct.unpack(struct_format, struct.pack(struct_format, float(text)))[0]
 
 
-def moment(text):
-    """Without a zone or in UTC, with as many digits as it needs."""
+def normalize_timestamp(text):
+    """Strips the UTC suffix and the trailing zeros of the fraction."""
     text, era = text.removesuffix(" BC"), " BC" * text.endswith(" BC")
     text = text.replace("T", " ").removesuffix("Z").removesuffix("+00")
     return (text.rstrip("0").removesuffix(".") if "." in text else text) + era
 
 
-def of_micros(micros):
-    return moment((EPOCH + datetime.timedelta(microseconds=micros)).isoformat(" "))
+def timestamp_from_micros(micros):
+    return normalize_timestamp((EPOCH + datetime.timedelta(microseconds=micros)).isoformat(" "))
 
 
-def parsed(text):
+def parse_json(text):
     return json.loads(text, parse_float=Decimal, parse_int=Decimal)
 
 
-def frozen(value):
-    """JSON that compares and hashes; true is not 1."""
+def freeze(value):
+    """Converts JSON to a hashable value in which true differs from 1."""
     if isinstance(value, dict):
-        return ("object", tuple(sorted((key, frozen(inner)) for key, inner in value.items())))
+        return ("object", tuple(sorted((key, freeze(inner)) for key, inner in value.items())))
     if isinstance(value, list):
-        return ("list", tuple(map(frozen, value)))
+        return ("list", tuple(map(freeze, value)))
     return (type(value).__name__, value)
 
 
-def written(kind, text):
-    """What a database's own client wrote."""
+def from_client_text(kind, text):
+    """Converts the text that a database's client printed."""
     if text is None:
         return None
     match kind:
@@ -65,28 +65,28 @@ def written(kind, text):
         case "bytes":
             return bytes.fromhex(text)
         case "time":
-            return moment(text)
+            return normalize_timestamp(text)
         case "json":
-            return frozen(parsed(text))
+            return freeze(parse_json(text))
     return text
 
 
-def given(kind, value):
-    """What stands in a row of JSON that `parsed` read, or in a typed column."""
+def from_json_value(kind, value):
+    """Converts a value from `parse_json` or from a typed column."""
     if value is None or kind == "raw":
         return value
     if kind == "json":
-        return frozen(value)
+        return freeze(value)
     if kind == "bool":
         if not isinstance(value, bool):
-            raise Odd(f"{value!r} is neither true nor false")
+            raise TypeMismatch(f"{value!r} is neither true nor false")
         return value
     if kind in ("number", "real", "double"):
-        if isinstance(value, bool) or (isinstance(value, str) and value not in WORDS):
-            raise Odd(f"{value!r} is no number")
-        return written(kind, repr(value) if isinstance(value, float) else str(value))
+        if isinstance(value, bool) or (isinstance(value, str) and value not in NON_FINITE):
+            raise TypeMismatch(f"{value!r} is no number")
+        return from_client_text(kind, repr(value) if isinstance(value, float) else str(value))
     if not isinstance(value, str):
-        raise Odd(f"{value!r} is no text")
+        raise TypeMismatch(f"{value!r} is no text")
     if kind == "bytes":
         return base64.b64decode(value, validate=True)
-    return written(kind, value)
+    return from_client_text(kind, value)
