@@ -7,7 +7,7 @@ from pathlib import Path
 
 from conformance import ScheduledCommand, require, run
 
-PUSH_EMPTY_IMAGES = Path(__file__).parents[2] / "oracles/tagged.py"
+PUSH_EMPTY_IMAGES = Path(__file__).parents[2] / "oracles/push_empty_images.py"
 
 
 class TagWatch(ScheduledCommand):

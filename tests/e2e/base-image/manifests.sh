@@ -31,7 +31,7 @@ for file in before/{shop,values,calico}.yaml; do { printf '\xef\xbb\xbf' && sed 
 assert_policy_applied() {
   rm -rf after && cp -r "$1" after
   expect 0 pull-policy apply --policy "$2" after
-  python3 "$ROOT/tests/oracles/pulled.py" "$2" "$1" after || fail "an edit did more or less than it should"
+  python3 "$ROOT/tests/oracles/check_pull_policies.py" "$2" "$1" after || fail "an edit did more or less than it should"
   expect 0 pull-policy apply --policy "$2" after
   assert_records 'length == 0'
 }

@@ -10,7 +10,7 @@ trap 'status=$?; registry_down "$WORK"; end_test "$status"' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 registry_plain "$WORK"
-push_tags() { python3 "$ROOT/tests/oracles/tagged.py" "$PLAIN_REGISTRY" "$1"; }
+push_tags() { python3 "$ROOT/tests/oracles/push_empty_images.py" "$PLAIN_REGISTRY" "$1"; }
 api=$PLAIN_REGISTRY/shop/api
 # selected_tag ARG…: prints the tag that tag-watch selects.
 selected_tag() { expect 0 tag-watch "$@" && jq -r .selected "$OUT"; }

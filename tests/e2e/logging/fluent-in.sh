@@ -51,7 +51,7 @@ proved "events arrive from Docker's Go logger, which waits for acknowledgements,
 
 # Send unusual and invalid messages, one per connection. Check the responses and the resulting events.
 start_receiver --max-chunk 1MiB
-expect 0 "$FLUENT_PYTHON" "$ROOT/tests/oracles/fluent_odd.py" "$PORT"
+expect 0 "$FLUENT_PYTHON" "$ROOT/tests/oracles/fluent_edge_cases.py" "$PORT"
 assert_records 'all(.[]; .got == .want)'
 for message in 'this is text' 'this is TLS' 'this is JSON' 'in the middle of a message, after 9 bytes' 'not a list of a time and a record' \
   'longer than 1048576 bytes' 'compressed with lz4' 'declares 7 events, but has 1' 'raise --max-chunk'; do

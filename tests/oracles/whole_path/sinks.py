@@ -110,7 +110,7 @@ class Strict(Sink):
         self.database, self.table, self.reject_file = database, table, directory / "aside"
         exact_columns = {"rev", *table.key}
         self.types = {name: column_type.warehouse_type if name in exact_columns else NARROW_TYPES.get(column_type.warehouse_type, column_type.warehouse_type) for name, column_type in table.columns.items()}
-        database.execute(f"CREATE TABLE {table.name} ({', '.join(f'{quote_name(name)} {column_type}' for name, of in self.types.items())})")
+        database.execute(f"CREATE TABLE {table.name} ({', '.join(f'{quote_name(name)} {column_type}' for name, column_type in self.types.items())})")
         self.command = f"warehouse-load apply --url {database.url} --table {table.name} --reject {self.reject_file}"
 
     def rows(self, columns):
