@@ -67,12 +67,12 @@ impl Metrics {
     /// Fails if the file cannot be written.
     pub fn write_series(&self, metrics: &[Series]) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
-        let mut page = exposition::Page::new(exposition::Form::Prometheus);
+        let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
         for Series { name, help, values } in metrics {
             let samples = || values.iter().map(|(labels, value)| (labels.iter().cloned(), *value));
-            page.family(name, help, samples());
+            page.add_family(name, help, samples());
             if let Some((_, alias)) = ALIASES.iter().find(|(renamed, _)| renamed == name) {
-                page.family(alias, &format!("Alias of {name}."), samples());
+                page.add_family(alias, &format!("Alias of {name}."), samples());
             }
         }
         files::replace(file, page.finish().as_bytes(), &files::Attributes::mode(0o644))

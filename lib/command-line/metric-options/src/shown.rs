@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 use cli::{Context, Out, Result};
-use exposition::Page;
+use exposition::MetricsPage;
 use monitoring_records::{Metric, Scrape};
 
 /// The options of the form.
@@ -50,18 +50,18 @@ impl Shown {
     }
 
     /// The form of a page, where the answers go on one.
-    pub(crate) fn page(&self) -> Option<exposition::Form> {
+    pub(crate) fn page(&self) -> Option<exposition::Format> {
         match self.form {
-            Form::Openmetrics => Some(exposition::Form::OpenMetrics),
-            Form::Prometheus => Some(exposition::Form::Prometheus),
-            Form::Json | Form::Text => self.out.is_some().then_some(exposition::Form::Prometheus),
+            Form::Openmetrics => Some(exposition::Format::OpenMetrics),
+            Form::Prometheus => Some(exposition::Format::Prometheus),
+            Form::Json | Form::Text => self.out.is_some().then_some(exposition::Format::Prometheus),
         }
     }
 
     /// Prints all numbers as one page. What is not known is left out: a missing series says so.
     pub(crate) fn print(
         &self,
-        form: exposition::Form,
+        form: exposition::Format,
         help: &[(&str, &str)],
         metrics: &[Metric],
         scrapes: &[Scrape],
@@ -74,21 +74,21 @@ impl Shown {
             let labels = [("target", metric.target.as_str())].into_iter().chain(labels).collect();
             families.entry(&metric.name).or_default().push((labels, value));
         }
-        let mut page = Page::new(form);
+        let mut page = MetricsPage::new(form);
         for (name, series) in families {
             let known = help.iter().find(|(of, _)| *of == name);
             let about = known.map_or("What the machine itself measures.", |(_, text)| text);
-            page.family(&format!("bareplane_{name}"), about, series);
+            page.add_family(&format!("bareplane_{name}"), about, series);
         }
         let each = |value: fn(&Scrape) -> f64| {
             let value = move |scrape| value(scrape);
             scrapes.iter().map(move |one| ([("target", &one.target), ("source", &one.source)], value(one)))
         };
         let complete = each(|scrape| f64::from(u8::from(scrape.complete)));
-        page.family("bareplane_scrape_complete", "1 if everything was read, else 0.", complete);
+        page.add_family("bareplane_scrape_complete", "1 if everything was read, else 0.", complete);
         #[expect(clippy::cast_precision_loss, reason = "nobody waits for 2^53 milliseconds")]
         let took = each(|scrape| scrape.elapsed_ms as f64 / 1000.0);
-        page.family("bareplane_scrape_seconds", "How long the reading took.", took);
+        page.add_family("bareplane_scrape_seconds", "How long the reading took.", took);
         let text = page.finish();
         match &self.out {
             Some(file) => files::replace(file, text.as_bytes(), &files::Attributes::mode(0o644))

@@ -1,9 +1,12 @@
-//! Numbers as Prometheus and its neighbours read them: the text format, and OpenMetrics 1.0.
+//! Writes metrics in the Prometheus text exposition format or in `OpenMetrics` 1.0.
+//!
+//! A [`MetricsPage`] collects metric families in one [`Format`]. It escapes help texts and label values, and
+//! omits families that have no series.
 //!
 //! ```
-//! use exposition::{Form, Page};
-//! let mut page = Page::new(Form::Prometheus);
-//! page.family("fan_rpm", "Turns of a fan.", [([("name", "Fan \"1\"")], 4800.0)]);
+//! use exposition::{Format, MetricsPage};
+//! let mut page = MetricsPage::new(Format::Prometheus);
+//! page.add_family("fan_rpm", "Turns of a fan.", [([("name", "Fan \"1\"")], 4800.0)]);
 //! assert_eq!(
 //!     page.finish(),
 //!     "# HELP fan_rpm Turns of a fan.\n# TYPE fan_rpm gauge\nfan_rpm{name=\"Fan \\\"1\\\"\"} 4800\n"
@@ -12,31 +15,31 @@
 
 use std::fmt::Write;
 
-/// Which of the two forms.
+/// A metrics exposition format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// The text format 0.0.4, which textfiles of the node exporter have.
+pub enum Format {
+    /// The Prometheus text format 0.0.4, also used by the node exporter's textfile collector.
     Prometheus,
-    /// OpenMetrics 1.0.
+    /// `OpenMetrics` 1.0.
     OpenMetrics,
 }
 
-/// A page of numbers, family by family.
+/// The text of a metrics page, built one metric family at a time.
 #[derive(Clone, Debug)]
-pub struct Page {
-    form: Form,
+pub struct MetricsPage {
+    format: Format,
     text: String,
 }
 
-impl Page {
-    /// An empty page.
-    pub fn new(form: Form) -> Self {
-        Self { form, text: String::new() }
+impl MetricsPage {
+    /// Creates an empty page.
+    pub fn new(format: Format) -> Self {
+        Self { format, text: String::new() }
     }
 
-    /// Adds all series of one name, each with its labels and value; nothing if there are none.
-    /// What ends in `_total` only grows.
-    pub fn family<L, K, V>(&mut self, name: &str, help: &str, series: impl IntoIterator<Item = (L, f64)>)
+    /// Adds a metric family with the labels and value of each series, or nothing if `series` is empty. A name
+    /// that ends in `_total` is a counter; any other is a gauge.
+    pub fn add_family<L, K, V>(&mut self, name: &str, help: &str, series: impl IntoIterator<Item = (L, f64)>)
     where
         L: IntoIterator<Item = (K, V)>,
         K: AsRef<str>,
@@ -46,39 +49,41 @@ impl Page {
         if series.peek().is_none() {
             return;
         }
-        let (family, kind) = match (name.strip_suffix("_total"), self.form) {
-            // There the family of a counter goes without its ending.
-            (Some(family), Form::OpenMetrics) => (family, "counter"),
-            (Some(_), Form::Prometheus) => (name, "counter"),
+        let (family, kind) = match (name.strip_suffix("_total"), self.format) {
+            // In OpenMetrics, the family name of a counter omits the `_total` suffix.
+            (Some(family), Format::OpenMetrics) => (family, "counter"),
+            (Some(_), Format::Prometheus) => (name, "counter"),
             (None, _) => (name, "gauge"),
         };
         let text = &mut self.text;
-        let quotes = self.form == Form::OpenMetrics;
-        let _ = writeln!(text, "# HELP {family} {}\n# TYPE {family} {kind}", escaped(help, quotes));
+        let should_escape_quotes = self.format == Format::OpenMetrics;
+        let _ =
+            writeln!(text, "# HELP {family} {}\n# TYPE {family} {kind}", escape(help, should_escape_quotes));
         for (labels, value) in series {
             text.push_str(name);
-            let mut mark = '{';
-            for (label, of) in labels {
-                let _ = write!(text, "{mark}{}=\"{}\"", label.as_ref(), escaped(of.as_ref(), true));
-                mark = ',';
+            let mut separator = '{';
+            for (label, label_value) in labels {
+                let _ =
+                    write!(text, "{separator}{}=\"{}\"", label.as_ref(), escape(label_value.as_ref(), true));
+                separator = ',';
             }
-            let end = if mark == '{' { "" } else { "}" };
+            let end = if separator == '{' { "" } else { "}" };
             let _ = writeln!(text, "{end} {value}");
         }
     }
 
-    /// The whole text.
+    /// Returns the finished text, with the `# EOF` line that `OpenMetrics` requires.
     pub fn finish(mut self) -> String {
-        if self.form == Form::OpenMetrics {
+        if self.format == Format::OpenMetrics {
             self.text.push_str("# EOF\n");
         }
         self.text
     }
 }
 
-fn escaped(text: &str, quotes: bool) -> String {
+fn escape(text: &str, should_escape_quotes: bool) -> String {
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");
-    if quotes { text.replace('"', "\\\"") } else { text }
+    if should_escape_quotes { text.replace('"', "\\\"") } else { text }
 }
 
 #[cfg(test)]
@@ -86,10 +91,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_counter_of_openmetrics_has_its_ending_on_the_values_alone() {
-        let mut page = Page::new(Form::OpenMetrics);
-        page.family("looks_total", "Looks.", [([("a", "b\\c\n"), ("n", "1")], 2.5)]);
-        page.family::<[(&str, &str); 0], _, _>("nobody", "No series.", []);
+    fn openmetrics_counter_has_the_total_suffix_only_on_samples() {
+        let mut page = MetricsPage::new(Format::OpenMetrics);
+        page.add_family("looks_total", "Looks.", [([("a", "b\\c\n"), ("n", "1")], 2.5)]);
+        page.add_family::<[(&str, &str); 0], _, _>("nobody", "No series.", []);
         let text =
             "# HELP looks Looks.\n# TYPE looks counter\nlooks_total{a=\"b\\\\c\\n\",n=\"1\"} 2.5\n# EOF\n";
         assert_eq!(page.finish(), text);

@@ -71,11 +71,11 @@ pub(crate) fn write(file: &Path, metrics: &[Metric]) -> cli::Result<()> {
 }
 
 fn textfile(metrics: &[Metric]) -> String {
-    let mut page = exposition::Page::new(exposition::Form::Prometheus);
+    let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
     for (name, _, help) in METRICS {
         let series = metrics.iter().filter(|metric| metric.name == name);
         let series = series.filter_map(|metric| Some((&metric.labels, metric.value?)));
-        page.family(&format!("bareplane_{name}"), help, series);
+        page.add_family(&format!("bareplane_{name}"), help, series);
     }
     page.finish()
 }
