@@ -1,52 +1,52 @@
-//! What happened, and whether there is anything to build.
+//! Parses webhook payloads and decides whether they trigger a build.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// What a delivery tells.
+/// A parsed GitLab webhook payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Hook {
-    /// What GitLab calls the event, such as `push`, `tag_push` or `merge_request`.
+pub struct Webhook {
+    /// GitLab's name for the event, such as `push`, `tag_push` or `merge_request`.
     pub event: String,
-    /// The project, with its groups; `None` if it names none.
+    /// The project path including its namespace, if the payload has one.
     pub project: Option<String>,
-    /// What Git can fetch there, such as `refs/heads/main`.
-    pub place: Option<String>,
+    /// The Git ref to fetch, such as `refs/heads/main`.
+    pub git_ref: Option<String>,
     /// The target branch of a merge request. The commit is not on that branch.
     pub target_branch: Option<String>,
-    /// The commit.
+    /// The SHA of the commit to build.
     pub sha: Option<String>,
-    /// The commit that was there before; `None` if there was none.
+    /// The SHA that the ref pointed to before the event, if any.
     pub before: Option<String>,
-    /// The merge request's number in its project.
+    /// The IID of the merge request, which is its number within the project.
     pub merge_request: Option<u64>,
-    /// Who did it.
+    /// The user who caused the event.
     pub user: Option<String>,
-    /// What it means for who builds.
-    pub news: News,
+    /// The effect of the event on builds.
+    pub action: BuildAction,
 }
 
-/// What an event means for who builds.
+/// The action that a CI system should take for an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
-    /// There is something to build.
-    Commit,
-    /// There is nothing new; the word says why.
-    Nothing(&'static str),
-    /// The place is gone: what waits to be built there need not be.
-    Gone(&'static str),
+pub enum BuildAction {
+    /// Build the new commit.
+    Build,
+    /// Do not build, for the given reason.
+    Ignore(&'static str),
+    /// Cancel pending builds, because the ref was deleted or the merge request was closed. Holds the reason.
+    Cancel(&'static str),
 }
 
 #[derive(Deserialize)]
-struct Head {
+struct EventType {
     object_kind: Option<String>,
-    /// What system hooks have in its place.
+    /// System hooks send this field instead of `object_kind`.
     event_name: Option<String>,
 }
 
-/// Of events that nobody builds.
+/// The payload of an event that never triggers a build.
 #[derive(Deserialize)]
-struct Other {
+struct OtherEvent {
     project: Option<Project>,
 }
 
@@ -62,25 +62,26 @@ struct Commit {
 }
 
 #[derive(Deserialize)]
-struct Push {
+struct PushEvent {
     #[serde(rename = "ref")]
-    place: String,
+    git_ref: String,
     before: Option<String>,
     after: String,
-    /// The commit itself, where `after` is an annotated tag.
+    /// The commit SHA. It differs from `after` for an annotated tag.
     checkout_sha: Option<String>,
     project: Option<Project>,
     user_username: Option<String>,
     user_name: Option<String>,
-    /// The newest twenty at most, oldest first; none where a branch began without a commit of its own.
+    /// Up to 20 of the newest commits, oldest first. Absent or empty for a new branch without commits of its
+    /// own.
     commits: Option<Vec<Commit>>,
 }
 
 #[derive(Deserialize)]
-struct MergeRequest {
+struct MergeRequestEvent {
     project: Option<Project>,
     user: Option<User>,
-    object_attributes: Attributes,
+    object_attributes: MergeRequestAttributes,
     changes: Option<Changes>,
 }
 
@@ -90,11 +91,11 @@ struct User {
 }
 
 #[derive(Deserialize)]
-struct Attributes {
+struct MergeRequestAttributes {
     iid: u64,
     action: Option<String>,
     state: Option<String>,
-    /// There only if commits came or went.
+    /// The previous head commit. Present only if commits were added or removed.
     oldrev: Option<String>,
     target_branch: Option<String>,
     last_commit: Option<Commit>,
@@ -105,109 +106,114 @@ struct Changes {
     target_branch: Option<IgnoredAny>,
 }
 
-impl Hook {
-    /// Reads the body of a delivery.
+impl Webhook {
+    /// Parses the body of a webhook delivery.
     ///
     /// # Errors
-    /// Says why it is none.
-    pub fn read(body: &[u8]) -> Result<Self, String> {
-        let wrong = |error: serde_json::Error| error.to_string();
-        let head: Head = serde_json::from_slice(body).map_err(wrong)?;
-        let event = head.object_kind.or(head.event_name).ok_or("it has no object_kind")?;
+    /// Returns a message if the body is not a GitLab webhook payload.
+    pub fn parse(body: &[u8]) -> Result<Self, String> {
+        let to_message = |error: serde_json::Error| error.to_string();
+        let event_type: EventType = serde_json::from_slice(body).map_err(to_message)?;
+        let event = event_type.object_kind.or(event_type.event_name).ok_or("it has no object_kind")?;
         match event.as_str() {
             "push" | "tag_push" => {
-                serde_json::from_slice(body).map_err(wrong).map(|push| of_push(event, push))
+                serde_json::from_slice(body).map_err(to_message).map(|push| from_push(event, push))
             }
-            "merge_request" => {
-                serde_json::from_slice(body).map_err(wrong).map(|request| of_merge_request(event, request))
-            }
+            "merge_request" => serde_json::from_slice(body)
+                .map_err(to_message)
+                .map(|request| from_merge_request(event, request)),
             _ => {
-                let project = serde_json::from_slice(body).ok().and_then(|other: Other| path(other.project));
-                Ok(Self { project, ..nothing(event, News::Nothing("event")) })
+                let project = serde_json::from_slice(body)
+                    .ok()
+                    .and_then(|other: OtherEvent| project_path(other.project));
+                Ok(Self { project, ..empty_webhook(event, BuildAction::Ignore("event")) })
             }
         }
     }
 }
 
-fn nothing(event: String, news: News) -> Hook {
-    Hook {
+fn empty_webhook(event: String, action: BuildAction) -> Webhook {
+    Webhook {
         event,
         project: None,
-        place: None,
+        git_ref: None,
         target_branch: None,
         sha: None,
         before: None,
         merge_request: None,
         user: None,
-        news,
+        action,
     }
 }
 
-fn of_push(event: String, push: Push) -> Hook {
-    let sha = there(&push.after).map(|after| push.checkout_sha.as_deref().and_then(there).unwrap_or(after));
+fn from_push(event: String, push: PushEvent) -> Webhook {
+    let sha = nonzero_sha(&push.after)
+        .map(|after| push.checkout_sha.as_deref().and_then(nonzero_sha).unwrap_or(after));
     let commits = push.commits.unwrap_or_default();
     let head = commits.iter().find(|commit| commit.id == sha).or(commits.last());
-    // Who releases marks the commit with the new version so, and wants its tag to be built.
+    // Release tools put `[skip ci]` in the version bump commit but expect its tag to be built.
     let is_tag = event == "tag_push";
-    let news = match &sha {
-        None => News::Gone("deleted"),
-        Some(_) if !is_tag && head.is_some_and(is_skipped) => News::Nothing("skip_ci"),
-        Some(_) => News::Commit,
+    let action = match &sha {
+        None => BuildAction::Cancel("deleted"),
+        Some(_) if !is_tag && head.is_some_and(has_skip_ci) => BuildAction::Ignore("skip_ci"),
+        Some(_) => BuildAction::Build,
     };
-    Hook {
-        project: path(push.project),
-        before: push.before.as_deref().and_then(there),
+    Webhook {
+        project: project_path(push.project),
+        before: push.before.as_deref().and_then(nonzero_sha),
         user: push.user_username.or(push.user_name),
         sha,
-        place: Some(push.place),
-        ..nothing(event, news)
+        git_ref: Some(push.git_ref),
+        ..empty_webhook(event, action)
     }
 }
 
-fn of_merge_request(event: String, request: MergeRequest) -> Hook {
-    let about = request.object_attributes;
-    let has_moved =
-        about.oldrev.is_some() || request.changes.is_some_and(|changes| changes.target_branch.is_some());
-    let news = match about.action.as_deref() {
-        Some("close" | "merge") => News::Gone("closed"),
-        _ if matches!(about.state.as_deref(), Some("closed" | "merged")) => News::Gone("closed"),
-        // A label, a title, an approval: the same commits as before.
-        Some("update") if !has_moved => News::Nothing("no_commit"),
-        None | Some("open" | "reopen" | "update") if about.last_commit.as_ref().is_some_and(is_skipped) => {
-            News::Nothing("skip_ci")
+fn from_merge_request(event: String, request: MergeRequestEvent) -> Webhook {
+    let attributes = request.object_attributes;
+    let has_code_changes =
+        attributes.oldrev.is_some() || request.changes.is_some_and(|changes| changes.target_branch.is_some());
+    let action = match attributes.action.as_deref() {
+        Some("close" | "merge") => BuildAction::Cancel("closed"),
+        _ if matches!(attributes.state.as_deref(), Some("closed" | "merged")) => {
+            BuildAction::Cancel("closed")
         }
-        None | Some("open" | "reopen" | "update") => News::Commit,
-        Some(_) => News::Nothing("no_commit"),
+        // Changes to labels, the title or approvals leave the commits unchanged.
+        Some("update") if !has_code_changes => BuildAction::Ignore("no_commit"),
+        None | Some("open" | "reopen" | "update")
+            if attributes.last_commit.as_ref().is_some_and(has_skip_ci) =>
+        {
+            BuildAction::Ignore("skip_ci")
+        }
+        None | Some("open" | "reopen" | "update") => BuildAction::Build,
+        Some(_) => BuildAction::Ignore("no_commit"),
     };
-    Hook {
-        project: path(request.project),
-        place: Some(format!("refs/merge-requests/{}/head", about.iid)),
-        target_branch: about.target_branch,
-        sha: about.last_commit.and_then(|commit| commit.id),
-        before: about.oldrev,
-        merge_request: Some(about.iid),
+    Webhook {
+        project: project_path(request.project),
+        git_ref: Some(format!("refs/merge-requests/{}/head", attributes.iid)),
+        target_branch: attributes.target_branch,
+        sha: attributes.last_commit.and_then(|commit| commit.id),
+        before: attributes.oldrev,
+        merge_request: Some(attributes.iid),
         user: request.user.and_then(|user| user.username),
-        ..nothing(event, news)
+        ..empty_webhook(event, action)
     }
 }
 
-fn path(project: Option<Project>) -> Option<String> {
+fn project_path(project: Option<Project>) -> Option<String> {
     project?.path_with_namespace
 }
 
-/// A commit, unless it is written as none: by zeros.
-fn there(sha: &str) -> Option<String> {
+/// Returns the SHA, or `None` for the all-zero SHA that means "no commit".
+fn nonzero_sha(sha: &str) -> Option<String> {
     sha.bytes().any(|byte| byte != b'0').then(|| sha.to_owned())
 }
 
-/// Whether its message asks for no build, in the words that GitLab itself knows.
-fn is_skipped(commit: &Commit) -> bool {
+/// Whether the commit message contains one of GitLab's `[skip ci]` directives.
+fn has_skip_ci(commit: &Commit) -> bool {
     let message = commit.message.as_deref().unwrap_or_default().to_ascii_lowercase();
-    message
-        .split('[')
-        .skip(1)
-        .filter_map(|rest| rest.split(']').next())
-        .any(|words| matches!(words, "skip ci" | "skip-ci" | "skip_ci" | "ci skip" | "ci-skip" | "ci_skip"))
+    message.split('[').skip(1).filter_map(|rest| rest.split(']').next()).any(|directive| {
+        matches!(directive, "skip ci" | "skip-ci" | "skip_ci" | "ci skip" | "ci-skip" | "ci_skip")
+    })
 }
 
 #[cfg(test)]
@@ -217,8 +223,8 @@ mod tests {
 
     const ZEROS: &str = "0000000000000000000000000000000000000000";
 
-    fn read(body: &Value) -> Hook {
-        Hook::read(body.to_string().as_bytes()).unwrap()
+    fn parse(body: &Value) -> Webhook {
+        Webhook::parse(body.to_string().as_bytes()).unwrap()
     }
 
     fn push(after: &str, message: &str) -> Value {
@@ -228,95 +234,101 @@ mod tests {
             "commits": [{"id": "a0", "message": "older [skip ci]"}, {"id": "a1", "message": message}]})
     }
 
-    fn merge_request(action: &str, more: &Value) -> News {
+    fn merge_request(action: &str, overrides: &Value) -> BuildAction {
         let mut body = json!({"object_kind": "merge_request", "project": {"path_with_namespace": "shop/api"},
             "user": {"username": "dev"}, "object_attributes": {"iid": 7, "action": action, "target_branch": "main",
             "last_commit": {"id": "a1", "message": "fix"}}});
         body["object_attributes"]
             .as_object_mut()
             .unwrap()
-            .extend(more["object_attributes"].as_object().cloned().unwrap_or_default());
-        body["changes"] = more["changes"].clone();
-        read(&body).news
+            .extend(overrides["object_attributes"].as_object().cloned().unwrap_or_default());
+        body["changes"] = overrides["changes"].clone();
+        parse(&body).action
     }
 
     #[test]
-    fn a_push_is_built_unless_its_newest_commit_says_no_or_the_branch_is_gone() {
-        let hook = read(&push("a1", "fix"));
+    fn builds_a_push_unless_skipped_or_deleted() {
+        let hook = parse(&push("a1", "fix"));
         assert_eq!(
-            (hook.place.as_deref(), hook.sha.as_deref(), hook.before),
+            (hook.git_ref.as_deref(), hook.sha.as_deref(), hook.before),
             (Some("refs/heads/feature/a"), Some("a1"), None)
         );
-        assert_eq!((hook.news, hook.user.as_deref()), (News::Commit, Some("dev")));
-        assert_eq!(read(&push("a1", "docs\n\n[CI-Skip]")).news, News::Nothing("skip_ci"));
-        assert_eq!(read(&push("a1", "[skip cinema]")).news, News::Commit);
-        assert_eq!(read(&push(ZEROS, "fix")).news, News::Gone("deleted"));
+        assert_eq!((hook.action, hook.user.as_deref()), (BuildAction::Build, Some("dev")));
+        assert_eq!(parse(&push("a1", "docs\n\n[CI-Skip]")).action, BuildAction::Ignore("skip_ci"));
+        assert_eq!(parse(&push("a1", "[skip cinema]")).action, BuildAction::Build);
+        assert_eq!(parse(&push(ZEROS, "fix")).action, BuildAction::Cancel("deleted"));
     }
 
-    /// semantic-release#2270
+    /// See semantic-release#2270.
     #[test]
-    fn a_tag_is_built_whatever_its_commit_says() {
+    fn builds_a_tag_despite_skip_ci() {
         let mut tag = push("a1", "chore: release 1.0 [skip ci]");
-        assert_eq!(read(&tag).news, News::Nothing("skip_ci"));
+        assert_eq!(parse(&tag).action, BuildAction::Ignore("skip_ci"));
         tag["object_kind"] = json!("tag_push");
-        assert_eq!(read(&tag).news, News::Commit);
+        assert_eq!(parse(&tag).action, BuildAction::Build);
     }
 
     #[test]
-    fn a_push_may_tell_of_no_commits() {
+    fn accepts_a_push_with_null_commits() {
         let mut hook = push("a1", "fix");
         hook["commits"] = Value::Null;
-        assert_eq!(read(&hook).news, News::Commit);
+        assert_eq!(parse(&hook).action, BuildAction::Build);
     }
 
     #[test]
-    fn an_annotated_tag_is_built_by_its_commit() {
-        let hook = read(
+    fn annotated_tag_resolves_to_its_commit() {
+        let hook = parse(
             &json!({"object_kind": "tag_push", "ref": "refs/tags/v1.0", "before": ZEROS, "after": "7a9",
             "checkout_sha": "c0ffee", "project": {"path_with_namespace": "shop/api"}, "commits": []}),
         );
         assert_eq!(
-            (hook.sha.as_deref(), hook.place.as_deref(), hook.news),
-            (Some("c0ffee"), Some("refs/tags/v1.0"), News::Commit)
+            (hook.sha.as_deref(), hook.git_ref.as_deref(), hook.action),
+            (Some("c0ffee"), Some("refs/tags/v1.0"), BuildAction::Build)
         );
     }
 
     #[test]
-    fn of_a_merge_request_only_commits_are_news() {
+    fn builds_a_merge_request_only_when_its_code_changes() {
         let none = Value::Null;
-        assert_eq!(merge_request("open", &none), News::Commit);
-        assert_eq!(merge_request("update", &json!({"object_attributes": {"oldrev": "a0"}})), News::Commit);
-        assert_eq!(merge_request("update", &json!({"changes": {"labels": {}}})), News::Nothing("no_commit"));
-        assert_eq!(merge_request("update", &json!({"changes": {"target_branch": {}}})), News::Commit);
-        assert_eq!(merge_request("approved", &none), News::Nothing("no_commit"));
-        assert_eq!(merge_request("merge", &none), News::Gone("closed"));
-        let after_the_end = json!({"object_attributes": {"oldrev": "a0", "state": "closed"}});
-        assert_eq!(merge_request("update", &after_the_end), News::Gone("closed"));
+        assert_eq!(merge_request("open", &none), BuildAction::Build);
+        assert_eq!(
+            merge_request("update", &json!({"object_attributes": {"oldrev": "a0"}})),
+            BuildAction::Build
+        );
+        assert_eq!(
+            merge_request("update", &json!({"changes": {"labels": {}}})),
+            BuildAction::Ignore("no_commit")
+        );
+        assert_eq!(merge_request("update", &json!({"changes": {"target_branch": {}}})), BuildAction::Build);
+        assert_eq!(merge_request("approved", &none), BuildAction::Ignore("no_commit"));
+        assert_eq!(merge_request("merge", &none), BuildAction::Cancel("closed"));
+        let update_after_close = json!({"object_attributes": {"oldrev": "a0", "state": "closed"}});
+        assert_eq!(merge_request("update", &update_after_close), BuildAction::Cancel("closed"));
     }
 
     #[test]
-    fn a_deletion_is_no_commit_whatever_else_the_event_names() {
+    fn deletion_ignores_checkout_sha() {
         let mut deletion = push(ZEROS, "fix");
         deletion["checkout_sha"] = json!("a1");
-        assert_eq!((read(&deletion).news, read(&deletion).sha), (News::Gone("deleted"), None));
+        assert_eq!((parse(&deletion).action, parse(&deletion).sha), (BuildAction::Cancel("deleted"), None));
     }
 
     #[test]
-    fn pipelines_jobs_and_deployments_name_a_ref_without_being_a_push() {
+    fn ignores_pipeline_job_and_deployment_events() {
         for kind in ["pipeline", "build", "deployment", "release"] {
-            let hook = read(&json!({"object_kind": kind, "ref": "main", "sha": "a1", "after": "a1"}));
-            assert_eq!((hook.news, hook.place, hook.sha), (News::Nothing("event"), None, None));
+            let hook = parse(&json!({"object_kind": kind, "ref": "main", "sha": "a1", "after": "a1"}));
+            assert_eq!((hook.action, hook.git_ref, hook.sha), (BuildAction::Ignore("event"), None, None));
         }
     }
 
     #[test]
-    fn other_events_are_told_apart_from_what_is_none() {
-        let hook = read(
+    fn ignores_other_events_and_rejects_invalid_payloads() {
+        let hook = parse(
             &json!({"object_kind": "note", "project": {"path_with_namespace": "shop/api"}, "commits": 7}),
         );
-        assert_eq!((hook.project.as_deref(), hook.news), (Some("shop/api"), News::Nothing("event")));
+        assert_eq!((hook.project.as_deref(), hook.action), (Some("shop/api"), BuildAction::Ignore("event")));
         for body in ["", "payload=%7B%7D", "[]", "{}", r#"{"object_kind": "push"}"#, "\u{feff}{}"] {
-            assert!(Hook::read(body.as_bytes()).is_err(), "{body}");
+            assert!(Webhook::parse(body.as_bytes()).is_err(), "{body}");
         }
     }
 }

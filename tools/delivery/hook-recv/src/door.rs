@@ -2,7 +2,7 @@
 
 use cli::{Error, secret};
 use fault::Secret;
-use gitlab_hook::{Key, Signed};
+use gitlab_hook::{SignatureHeaders, WebhookKey};
 use hyper::header::{HeaderMap, HeaderValue};
 
 use crate::spool::now;
@@ -18,13 +18,13 @@ pub(crate) enum Entry {
 }
 
 pub(crate) struct Door {
-    keys: Vec<Key>,
+    keys: Vec<WebhookKey>,
 }
 
 impl Door {
     pub(crate) fn new(tokens: &[Secret]) -> cli::Result<Self> {
         let key = |place: &Secret| {
-            Key::new(&secret(place)?)
+            WebhookKey::new(&secret(place)?)
                 .map_err(|why| Error::invalid(format!("reading the secret {place}"), why))
         };
         let keys = tokens.iter().map(key).collect::<cli::Result<_>>()?;
@@ -34,9 +34,9 @@ impl Door {
     pub(crate) fn judge(&self, headers: &HeaderMap) -> Entry {
         let shown = headers.get("x-gitlab-token").map(HeaderValue::as_bytes);
         // All are looked at: how long that takes tells nothing.
-        let known = self.keys.iter().filter(|key| shown.is_some_and(|shown| key.is(shown))).count();
+        let known = self.keys.iter().filter(|key| shown.is_some_and(|shown| key.verify_token(shown))).count();
         let may_be_signed = headers.contains_key("webhook-signature")
-            && self.keys.iter().any(|key| matches!(key, Key::Signs(_)));
+            && self.keys.iter().any(|key| matches!(key, WebhookKey::SigningToken(_)));
         match known {
             0 if may_be_signed => Entry::IfSigned,
             0 => Entry::Refused,
@@ -46,11 +46,11 @@ impl Door {
 
     pub(crate) fn is_signed(&self, headers: &HeaderMap, body: &[u8]) -> bool {
         let header = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let signed = Signed {
+        let signed = SignatureHeaders {
             id: header("webhook-id"),
-            time: header("webhook-timestamp"),
+            timestamp: header("webhook-timestamp"),
             signatures: header("webhook-signature"),
         };
-        self.keys.iter().any(|key| key.has_signed(&signed, body, now()))
+        self.keys.iter().any(|key| key.verify_signature(&signed, body, now()))
     }
 }

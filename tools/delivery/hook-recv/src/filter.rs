@@ -1,6 +1,6 @@
 //! The projects and refs whose events are built.
 
-use gitlab_hook::{Hook, News};
+use gitlab_hook::{BuildAction, Webhook};
 use glob::Pattern;
 
 /// The `--allow-…` options.
@@ -19,26 +19,26 @@ pub(crate) struct Filter {
 
 impl Filter {
     /// Marks an event that the options do not allow as nothing to build.
-    pub(crate) fn apply(&self, hook: Hook) -> Hook {
-        let why = match hook.news {
-            News::Nothing(_) => return hook,
+    pub(crate) fn apply(&self, hook: Webhook) -> Webhook {
+        let why = match hook.action {
+            BuildAction::Ignore(_) => return hook,
             _ if !self.projects.is_empty() && !matches_any(&self.projects, hook.project.as_deref()) => {
                 "project"
             }
             _ if !self.allows_ref(&hook) => "ref",
             _ => return hook,
         };
-        Hook { news: News::Nothing(why), ..hook }
+        Webhook { action: BuildAction::Ignore(why), ..hook }
     }
 
-    fn allows_ref(&self, hook: &Hook) -> bool {
+    fn allows_ref(&self, hook: &Webhook) -> bool {
         if self.refs.is_empty() && self.targets.is_empty() {
             return true;
         }
         if hook.merge_request.is_some() {
             return matches_any(&self.targets, hook.target_branch.as_deref());
         }
-        hook.place.as_deref().is_some_and(|full| self.refs.iter().any(|pattern| matches_ref(pattern, full)))
+        hook.git_ref.as_deref().is_some_and(|full| self.refs.iter().any(|pattern| matches_ref(pattern, full)))
     }
 }
 
@@ -68,27 +68,27 @@ mod tests {
         filter: Filter,
     }
 
-    fn news(options: &str, mut body: Value) -> News {
+    fn news(options: &str, mut body: Value) -> BuildAction {
         body["project"] = json!({"path_with_namespace": "shop/api"});
         let args = Args::parse_from(["hook-recv"].into_iter().chain(options.split_whitespace()));
-        args.filter.apply(Hook::read(body.to_string().as_bytes()).unwrap()).news
+        args.filter.apply(Webhook::parse(body.to_string().as_bytes()).unwrap()).action
     }
 
-    fn push(options: &str, reference: &str) -> News {
+    fn push(options: &str, reference: &str) -> BuildAction {
         news(options, json!({"object_kind": "push", "ref": reference, "after": "a1"}))
     }
 
-    const SKIPPED: News = News::Nothing("ref");
+    const SKIPPED: BuildAction = BuildAction::Ignore("ref");
 
     #[test]
     fn only_allowed_projects_and_branches_are_built() {
         let release = |options| push(options, "refs/heads/release/1.4");
-        assert_eq!(release(""), News::Commit);
+        assert_eq!(release(""), BuildAction::Build);
         assert_eq!(
             release("--allow-project blog/* --allow-project shop/* --allow-ref main --allow-ref release/*"),
-            News::Commit
+            BuildAction::Build
         );
-        assert_eq!(release("--allow-project blog/* --allow-ref release/*"), News::Nothing("project"));
+        assert_eq!(release("--allow-project blog/* --allow-ref release/*"), BuildAction::Ignore("project"));
         assert_eq!(release("--allow-project shop/* --allow-ref main"), SKIPPED);
     }
 
@@ -102,7 +102,7 @@ mod tests {
             assert_eq!(opened(options), SKIPPED, "{options}");
         }
         for options in ["", "--allow-ref main --allow-merge-request main"] {
-            assert_eq!(opened(options), News::Commit, "{options}");
+            assert_eq!(opened(options), BuildAction::Build, "{options}");
         }
         assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED);
     }
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(push("--allow-ref main", "refs/tags/main"), SKIPPED);
         assert_eq!(push("--allow-ref refs/heads/release/*", "refs/tags/release/1"), SKIPPED);
         assert_eq!(push("--allow-ref refs/tags/v*", "refs/heads/refs/tags/v1"), SKIPPED);
-        assert_eq!(push("--allow-ref v*", "refs/tags/v1.4"), News::Commit);
-        assert_eq!(push("--allow-ref refs/tags/stable", "refs/tags/stable"), News::Commit);
+        assert_eq!(push("--allow-ref v*", "refs/tags/v1.4"), BuildAction::Build);
+        assert_eq!(push("--allow-ref refs/tags/stable", "refs/tags/stable"), BuildAction::Build);
     }
 }

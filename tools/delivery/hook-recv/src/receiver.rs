@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cli::{Context, Metrics};
-use gitlab_hook::Hook;
+use gitlab_hook::Webhook;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderMap, RETRY_AFTER};
@@ -275,12 +275,12 @@ fn kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
-async fn read_hook(body: &Bytes) -> Result<Hook, String> {
+async fn read_hook(body: &Bytes) -> Result<Webhook, String> {
     if body.len() <= SMALL_BYTES {
-        return Hook::read(body);
+        return Webhook::parse(body);
     }
     let body = body.clone();
-    tokio::task::spawn_blocking(move || Hook::read(&body)).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(move || Webhook::parse(&body)).await.map_err(|error| error.to_string())?
 }
 
 /// By what a delivery is known when it comes again.

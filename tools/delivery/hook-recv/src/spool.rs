@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cli::{Context, Error};
 use delivery_records::{HookEvent, HookState};
-use gitlab_hook::{Hook, News};
+use gitlab_hook::{BuildAction, Webhook};
 use rusqlite::hooks::Wal;
 use rusqlite::types::{FromSql, FromSqlResult, ToSqlOutput, ValueRef};
 use rusqlite::{Connection, OptionalExtension, Row, ToSql, Transaction, TransactionBehavior, params};
@@ -54,7 +54,7 @@ const FIELDS: &str =
 pub(crate) struct Delivery {
     /// By what it is known again.
     pub(crate) key: String,
-    pub(crate) hook: Hook,
+    pub(crate) hook: Webhook,
     pub(crate) payload: Vec<u8>,
 }
 
@@ -315,18 +315,20 @@ fn take(spool: &Transaction, delivery: &Delivery, now: i64) -> rusqlite::Result<
         }
         spool.execute("update events set key = key || ' ' || id where id = ?", [id])?;
     }
-    let (state, why) = match hook.news {
-        News::Commit if History::load(spool, hook)?.is_ahead_of(hook) => (HookState::Joined, Some("late")),
-        News::Commit => (HookState::Pending, None),
-        News::Nothing(why) | News::Gone(why) => (HookState::Skipped, Some(why)),
+    let (state, why) = match hook.action {
+        BuildAction::Build if History::load(spool, hook)?.is_ahead_of(hook) => {
+            (HookState::Joined, Some("late"))
+        }
+        BuildAction::Build => (HookState::Pending, None),
+        BuildAction::Ignore(why) | BuildAction::Cancel(why) => (HookState::Skipped, Some(why)),
     };
-    if state == HookState::Pending || matches!(hook.news, News::Gone(_)) {
+    if state == HookState::Pending || matches!(hook.action, BuildAction::Cancel(_)) {
         // The latest wins.
         spool
             .prepare_cached(
                 "update events set state = 'joined' where state = 'pending' and project is ? and ref is ?",
             )?
-            .execute(params![hook.project, hook.place])?;
+            .execute(params![hook.project, hook.git_ref])?;
     }
     spool
         .prepare_cached(
@@ -337,7 +339,7 @@ fn take(spool: &Transaction, delivery: &Delivery, now: i64) -> rusqlite::Result<
             key,
             hook.event,
             hook.project,
-            hook.place,
+            hook.git_ref,
             hook.sha,
             hook.before,
             hook.merge_request,
@@ -364,12 +366,12 @@ struct Move {
 }
 
 impl History {
-    fn load(spool: &Transaction, hook: &Hook) -> rusqlite::Result<Self> {
+    fn load(spool: &Transaction, hook: &Webhook) -> rusqlite::Result<Self> {
         let mut query = spool.prepare_cached(
             "select id, before, sha, state = 'skipped', why is 'late' from events
                 where project is ? and ref is ? order by id desc limit ?",
         )?;
-        let moves = query.query_map(params![hook.project, hook.place, HISTORY_LENGTH], |row| {
+        let moves = query.query_map(params![hook.project, hook.git_ref, HISTORY_LENGTH], |row| {
             Ok(Move {
                 id: row.get(0)?,
                 before: row.get(1)?,
@@ -386,13 +388,13 @@ impl History {
     }
 
     /// Whether the event starts at a commit to which the ref has moved since event `id`.
-    fn is_continued_by(&self, hook: &Hook, id: u64) -> bool {
+    fn is_continued_by(&self, hook: &Webhook, id: u64) -> bool {
         self.tip().is_some_and(|tip| tip.id > id && tip.sha == hook.before && hook.sha != hook.before)
     }
 
     /// Whether a push that followed this event was accepted before it. A rollback is not late: it starts at
     /// the tip, or returns to a commit that another push had brought.
-    fn is_ahead_of(&self, hook: &Hook) -> bool {
+    fn is_ahead_of(&self, hook: &Webhook) -> bool {
         let has_successor =
             hook.sha.is_some() && self.0.iter().any(|one| !one.is_skipped && one.before == hook.sha);
         let is_rollback = self.tip().is_some_and(|tip| tip.sha == hook.before)
@@ -456,18 +458,18 @@ pub(crate) fn word(state: HookState) -> &'static str {
 mod tests {
     use super::*;
 
-    fn push(key: &str, before: &str, sha: &str, news: News) -> Delivery {
+    fn push(key: &str, before: &str, sha: &str, action: BuildAction) -> Delivery {
         let some = |text: &str| Some(text.to_owned());
-        let hook = Hook {
+        let hook = Webhook {
             event: "push".to_owned(),
             project: some("shop/api"),
-            place: some("refs/heads/main"),
+            git_ref: some("refs/heads/main"),
             target_branch: None,
             sha: some(sha),
             before: some(before),
             merge_request: None,
             user: None,
-            news,
+            action,
         };
         Delivery { key: key.to_owned(), hook, payload: b"{}".to_vec() }
     }
@@ -495,32 +497,35 @@ mod tests {
     #[test]
     fn a_delivery_that_comes_again_is_known() {
         let (_folder, mut spool) = spool();
-        let taken =
-            spool.take(&[push("a", "0", "1", News::Commit), push("a", "0", "1", News::Commit)]).unwrap();
+        let taken = spool
+            .take(&[push("a", "0", "1", BuildAction::Build), push("a", "0", "1", BuildAction::Build)])
+            .unwrap();
         assert_eq!((taken[0].id, taken[0].is_again), (taken[1].id, false));
         assert!(taken[1].is_again);
         spool.begin(taken[0].id, 1).unwrap().unwrap();
         spool.end(taken[0].id, &DONE).unwrap();
-        assert_eq!(spool.take(&[push("a", "0", "1", News::Commit)]).unwrap()[0].state, HookState::Done);
+        assert_eq!(spool.take(&[push("a", "0", "1", BuildAction::Build)]).unwrap()[0].state, HookState::Done);
     }
 
     #[test]
     fn the_latest_push_of_a_place_wins_in_whatever_order_they_come() {
         let (_folder, mut spool) = spool();
-        spool.take(&[push("a", "0", "1", News::Commit), push("b", "1", "2", News::Commit)]).unwrap();
+        spool
+            .take(&[push("a", "0", "1", BuildAction::Build), push("b", "1", "2", BuildAction::Build)])
+            .unwrap();
         assert_eq!(states(&spool), ["joined", "pending"]);
         // The push before that one, and then somebody who goes back.
-        spool.take(&[push("c", "0", "1", News::Commit)]).unwrap();
+        spool.take(&[push("c", "0", "1", BuildAction::Build)]).unwrap();
         assert_eq!(states(&spool), ["joined", "pending", "joined"]);
-        spool.take(&[push("d", "2", "1", News::Commit)]).unwrap();
+        spool.take(&[push("d", "2", "1", BuildAction::Build)]).unwrap();
         assert_eq!(states(&spool), ["joined", "joined", "joined", "pending"]);
-        spool.take(&[push("e", "1", "0", News::Gone("deleted"))]).unwrap();
+        spool.take(&[push("e", "1", "0", BuildAction::Cancel("deleted"))]).unwrap();
         assert_eq!(states(&spool)[3..], ["joined", "skipped"]);
     }
 
     /// Delivers a push, and completes its command; returns whether there was one.
     fn is_built(spool: &mut Spool, key: &str, before: &str, sha: &str) -> bool {
-        let id = spool.take(&[push(key, before, sha, News::Commit)]).unwrap()[0].id;
+        let id = spool.take(&[push(key, before, sha, BuildAction::Build)]).unwrap()[0].id;
         let is_started = spool.begin(id, 1).unwrap().is_some();
         spool.end(id, &DONE).unwrap();
         is_started
@@ -539,12 +544,17 @@ mod tests {
     fn a_rollback_over_several_pushes_is_built() {
         let (_folder, mut spool) = spool();
         assert!(is_built(&mut spool, "a", "0", "1"));
-        spool.take(&[push("b", "1", "2", News::Commit)]).unwrap();
+        spool.take(&[push("b", "1", "2", BuildAction::Build)]).unwrap();
         spool.begin(2, 1).unwrap().unwrap();
-        spool.take(&[push("c", "2", "3", News::Commit), push("d", "3", "1", News::Commit)]).unwrap();
+        spool
+            .take(&[push("c", "2", "3", BuildAction::Build), push("d", "3", "1", BuildAction::Build)])
+            .unwrap();
         assert_eq!(states(&spool), ["done", "running", "joined", "pending"]);
         // The event of the push to 9 was lost.
-        assert_eq!(spool.take(&[push("e", "9", "2", News::Commit)]).unwrap()[0].state, HookState::Pending);
+        assert_eq!(
+            spool.take(&[push("e", "9", "2", BuildAction::Build)]).unwrap()[0].state,
+            HookState::Pending
+        );
     }
 
     #[test]
@@ -560,11 +570,11 @@ mod tests {
     #[test]
     fn one_command_runs_for_a_place_and_one_waits() {
         let (_folder, mut spool) = spool();
-        spool.take(&[push("a", "0", "1", News::Commit)]).unwrap();
+        spool.take(&[push("a", "0", "1", BuildAction::Build)]).unwrap();
         assert_eq!(spool.startable(9).unwrap(), [1]);
         assert_eq!(spool.begin(1, 1).unwrap().unwrap().payload, b"{}");
         assert!(spool.begin(1, 2).unwrap().is_none(), "it was started before");
-        spool.take(&[push("b", "1", "2", News::Commit)]).unwrap();
+        spool.take(&[push("b", "1", "2", BuildAction::Build)]).unwrap();
         assert!(spool.startable(9).unwrap().is_empty() && spool.begin(2, 2).unwrap().is_none());
         // It is to be tried again, but there is something newer.
         spool.end(1, &Ended { state: HookState::Pending, exit_status: Some(3), ..DONE }).unwrap();
@@ -575,7 +585,7 @@ mod tests {
     #[test]
     fn what_was_cut_off_is_told_and_can_be_asked_for_again() {
         let (_folder, mut spool) = spool();
-        spool.take(&[push("a", "0", "1", News::Commit)]).unwrap();
+        spool.take(&[push("a", "0", "1", BuildAction::Build)]).unwrap();
         spool.begin(1, 3).unwrap().unwrap();
         assert_eq!(spool.running().unwrap(), [(1, 3)]);
         assert!(spool.cut_off(2).unwrap().is_empty());
@@ -590,11 +600,11 @@ mod tests {
     fn the_log_begins_anew_once_it_was_tidied_and_a_second_opening_leaves_the_locks() {
         let (folder, mut spool) = spool();
         for key in 0..9 {
-            spool.take(&[push(&key.to_string(), "0", "1", News::Commit)]).unwrap();
+            spool.take(&[push(&key.to_string(), "0", "1", BuildAction::Build)]).unwrap();
         }
         let long = spool.log_pages();
         Spool::open(&folder.path().join("s")).unwrap().tidy().unwrap();
-        spool.take(&[push("a", "0", "1", News::Commit)]).unwrap();
+        spool.take(&[push("a", "0", "1", BuildAction::Build)]).unwrap();
         assert!(spool.log_pages() < long, "{long} pages, and then {}", spool.log_pages());
         let locks = std::fs::read_to_string("/proc/locks").unwrap();
         let file = std::fs::metadata(folder.path().join("s")).unwrap();
