@@ -4,7 +4,7 @@
 libfuzzer_sys::fuzz_target!(|text: (&str, &str)| {
     let (expression, value) = text;
     if let Ok(filter) = jq::Filter::parse(expression) {
-        let _ = filter.one(value.as_bytes());
-        let _ = filter.one(br#"{"a":[1,2.50,"x",null,{"b":true}],"c":"2026-01-01T00:00:00Z"}"#);
+        let _ = filter.apply(value.as_bytes());
+        let _ = filter.apply(br#"{"a":[1,2.50,"x",null,{"b":true}],"c":"2026-01-01T00:00:00Z"}"#);
     }
 });

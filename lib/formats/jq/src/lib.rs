@@ -1,25 +1,23 @@
-//! jq expressions on one value, within bounds.
+//! Sandboxed evaluation of jq expressions on a single JSON value.
 //!
-//! [`Filter::parse`] reads an expression, [`Filter::one`] applies it to a JSON
-//! text and gives the one text that comes out, or none. The language is jq's as
-//! jaq has it, without what reaches outside of the value: no files, no modules,
-//! no environment, no clock, no local time, no further input.
+//! [`Filter::parse`] compiles an expression. [`Filter::apply`] runs it on a JSON text and returns at most one
+//! result. The language is jaq's dialect of jq, without access to files, modules, the environment, the clock,
+//! the local time zone or further input.
 //!
-//! An expression that does not end by itself is ended: [`STEPS`] steps, texts of
-//! [`TEXT_BYTES`] and whole numbers of [`DIGITS_BITS`] are all it gets for one
-//! value, and a recursion that goes deeper than its stack is an error too. Every
-//! call of a definition, every stage of a pipe, every turn of a fold and every
-//! result of arithmetic is a step: [`bound`] writes them into the expression.
+//! Evaluation always terminates. For each input, an expression is limited to [`MAX_STEPS`] steps, values of
+//! [`MAX_VALUE_BYTES`] and integers of [`MAX_INTEGER_BITS`]. Recursion that exceeds its stack budget is also
+//! an error. Every call of a definition, pipe stage, fold iteration and arithmetic result counts as a step;
+//! the `instrument` module inserts the checks into the expression.
 //!
 //! ```
 //! let filter = jq::Filter::parse("select(.n > 1) | {n: (.n * 2)}").unwrap();
-//! assert_eq!(filter.one(br#"{"n":2}"#).unwrap().as_deref(), Some(br#"{"n":4}"#.as_slice()));
-//! assert_eq!(filter.one(br#"{"n":1}"#).unwrap(), None);
-//! assert!(jq::Filter::parse("def f: f; f").unwrap().one(b"1").unwrap_err().contains("steps"));
+//! assert_eq!(filter.apply(br#"{"n":2}"#).unwrap().as_deref(), Some(br#"{"n":4}"#.as_slice()));
+//! assert_eq!(filter.apply(br#"{"n":1}"#).unwrap(), None);
+//! assert!(jq::Filter::parse("def f: f; f").unwrap().apply(b"1").unwrap_err().contains("steps"));
 //! ```
 
-mod bound;
-mod natives;
+mod builtins;
+mod instrument;
 
 use std::cell::Cell;
 use std::io;
@@ -30,50 +28,49 @@ use jaq_core::load::{self, Arena, File, Loader};
 use jaq_core::{Compiler, Ctx, Lut, Vars, unwrap_valr};
 use jaq_json::{Val, read};
 
-/// How many steps an expression may take for one value.
-pub const STEPS: u32 = 100_000;
+/// The maximum number of evaluation steps for one input value.
+pub const MAX_STEPS: u32 = 100_000;
 
-/// How long a text may become, and what comes out.
-pub const TEXT_BYTES: usize = 16 << 20;
+/// The maximum size of a string, an array or the output.
+pub const MAX_VALUE_BYTES: usize = 16 << 20;
 
-/// How large a whole number may become.
-pub const DIGITS_BITS: u64 = 1 << 16;
+/// The maximum size of an integer.
+pub const MAX_INTEGER_BITS: u64 = 1 << 16;
 
-/// How deep lists and objects may lie in each other in a text that is read: jaq takes stack for
-/// each level, however many there are.
-const LEVELS: usize = 256;
+/// The maximum nesting depth of JSON input. jaq's parser recurses for each level and has no limit of its own.
+const MAX_JSON_DEPTH: usize = 256;
 
-/// What [`with_stack`] gives, and how much of it recursion may use up. The rest
-/// is for what comes apart afterwards: a value may be as deep as there are steps.
-const STACK_BYTES: usize = 256 << 20;
-const DEPTH_BYTES: usize = 96 << 20;
-/// Without it, on a main thread of 8 MiB or a test's 2 MiB.
-const SHALLOW_BYTES: usize = 1 << 20;
+/// The stack size that [`with_large_stack`] provides. Recursion may use only [`LARGE_RECURSION_BUDGET_BYTES`]
+/// of it. The remainder is for dropping values, which can be nested as deeply as there are steps.
+const LARGE_STACK_BYTES: usize = 256 << 20;
+const LARGE_RECURSION_BUDGET_BYTES: usize = 96 << 20;
+/// The stack budget outside [`with_large_stack`]. It fits an 8 MiB main thread and a 2 MiB test thread.
+const DEFAULT_RECURSION_BUDGET_BYTES: usize = 1 << 20;
 
-/// Does something with a stack that is deep enough for every expression.
+/// Runs `work` on a thread whose stack is large enough for any expression.
 ///
 /// # Errors
-/// Fails if there is no thread to be had.
-pub fn with_stack<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
+/// Fails if the thread cannot be spawned.
+pub fn with_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> io::Result<T> {
     std::thread::scope(|scope| {
-        let deep = std::thread::Builder::new().stack_size(STACK_BYTES);
-        let deep = deep.spawn_scoped(scope, || {
-            DEPTH.set(DEPTH_BYTES);
+        let builder = std::thread::Builder::new().stack_size(LARGE_STACK_BYTES);
+        let thread = builder.spawn_scoped(scope, || {
+            RECURSION_BUDGET.set(LARGE_RECURSION_BUDGET_BYTES);
             work()
         })?;
-        // What panicked there goes on panicking here.
-        deep.join().or_else(|panic| std::panic::resume_unwind(panic))
+        // Propagate a panic of the thread to the caller.
+        thread.join().or_else(|panic| std::panic::resume_unwind(panic))
     })
 }
 
 thread_local! {
-    static DEPTH: Cell<usize> = const { Cell::new(SHALLOW_BYTES) };
+    static RECURSION_BUDGET: Cell<usize> = const { Cell::new(DEFAULT_RECURSION_BUDGET_BYTES) };
 }
 
-/// A jq expression, made ready.
+/// A compiled jq expression.
 pub struct Filter {
     text: String,
-    filter: jaq_core::Filter<Bounded>,
+    filter: jaq_core::Filter<BoundedData>,
 }
 
 impl std::fmt::Debug for Filter {
@@ -82,90 +79,96 @@ impl std::fmt::Debug for Filter {
     }
 }
 
-/// Values of jaq, with what is left of the bounds at hand.
-struct Bounded;
+/// The jaq data kind that pairs JSON values with the remaining resource budget.
+struct BoundedData;
 
-impl DataT for Bounded {
+impl DataT for BoundedData {
     type V<'a> = Val;
-    type Data<'a> = Run<'a>;
+    type Data<'a> = EvalState<'a>;
 }
 
 #[derive(Clone)]
-struct Run<'a> {
-    lut: &'a Lut<Bounded>,
-    left: &'a Cell<u32>,
-    /// Where the stack stood, and how far it may go.
+struct EvalState<'a> {
+    lut: &'a Lut<BoundedData>,
+    steps_left: &'a Cell<u32>,
+    /// The stack address at the start of evaluation, and the number of bytes by which the stack may grow.
     stack: (usize, usize),
 }
 
-impl<'a> HasLut<'a, Bounded> for Run<'a> {
-    fn lut(&self) -> &'a Lut<Bounded> {
+impl<'a> HasLut<'a, BoundedData> for EvalState<'a> {
+    fn lut(&self) -> &'a Lut<BoundedData> {
         self.lut
     }
 }
 
 impl Filter {
-    /// Reads an expression.
+    /// Parses and compiles an expression.
     ///
     /// # Errors
-    /// Fails if it is none, or names what there is not; says where.
+    /// Returns a message with the position of a syntax error, or with the undefined names.
     pub fn parse(text: &str) -> Result<Self, String> {
         let arena = Arena::default();
-        // As a file of its own, for what it says where something is wrong.
-        Loader::new([]).load(&arena, File { code: text, path: () }).map_err(|errors| unread(errors, text))?;
-        let names = natives::all().map(|(name, ..)| name).collect();
+        // Load the expression on its own first, so that error positions refer to the user's text.
+        Loader::new([])
+            .load(&arena, File { code: text, path: () })
+            .map_err(|errors| describe_syntax_error(errors, text))?;
+        let names = builtins::native_filters().map(|(name, ..)| name).collect();
         let main = load::parse(text, |parser| parser.term()).ok_or("modules are not supported")?;
         let main = Def { name: "__main", args: Vec::new(), body: main };
-        let defs = natives::defs().into_iter().chain([main]).map(|def| bound::def(def, &names));
+        let defs = builtins::definitions()
+            .into_iter()
+            .chain([main])
+            .map(|def| instrument::instrument_def(def, &names));
         let modules = Loader::new(defs).load(&arena, File { code: "__main", path: () });
-        let modules = modules.map_err(|errors| unread(errors, text))?;
-        let compiled = Compiler::default().with_funs(natives::all()).compile(modules);
+        let modules = modules.map_err(|errors| describe_syntax_error(errors, text))?;
+        let compiled = Compiler::default().with_funs(builtins::native_filters()).compile(modules);
         let filter = compiled.map_err(|errors| {
             let undefined = errors.into_iter().flat_map(|(_, errors)| errors);
-            let names: Vec<_> = undefined.map(|(name, what)| format!("{} {name}", what.as_str())).collect();
+            let names: Vec<_> = undefined.map(|(name, kind)| format!("{} {name}", kind.as_str())).collect();
             format!("no {}", names.join(", no "))
         })?;
         Ok(Self { text: text.to_owned(), filter })
     }
 
-    /// Applies it to a JSON text. What comes out is JSON too; none if nothing does.
+    /// Applies the filter to a JSON text. Returns the result as JSON, or `None` if the filter produces no
+    /// output.
     ///
     /// # Errors
-    /// Fails if the expression does, if more than one value comes out, or if it
-    /// takes more than it may.
-    pub fn one(&self, json: &[u8]) -> Result<Option<Vec<u8>>, String> {
-        natives::shallow(json)?;
+    /// Fails if the expression raises an error, produces more than one value, or exceeds a resource limit.
+    pub fn apply(&self, json: &[u8]) -> Result<Option<Vec<u8>>, String> {
+        builtins::check_json_depth(json)?;
         let value = read::parse_single(json).map_err(|error| error.to_string())?;
-        let left = Cell::new(STEPS);
-        let stack = (natives::here(), DEPTH.get());
-        let run = Run { lut: &self.filter.lut, left: &left, stack };
-        let mut out = self.filter.id.run((Ctx::<Bounded>::new(run, Vars::new([])), value)).map(unwrap_valr);
-        let one = match out.next() {
+        let steps_left = Cell::new(MAX_STEPS);
+        let stack = (builtins::stack_address(), RECURSION_BUDGET.get());
+        let state = EvalState { lut: &self.filter.lut, steps_left: &steps_left, stack };
+        let mut outputs =
+            self.filter.id.run((Ctx::<BoundedData>::new(state, Vars::new([])), value)).map(unwrap_valr);
+        let first = match outputs.next() {
             None => return Ok(None),
-            Some(one) => one.map_err(|error| natives::told(&error))?,
+            Some(result) => result.map_err(|error| builtins::format_error(&error))?,
         };
-        match out.next() {
-            None => natives::json(&one).map(Some),
-            Some(Err(error)) => Err(natives::told(&error)),
+        match outputs.next() {
+            None => builtins::to_json(&first).map(Some),
+            Some(Err(error)) => Err(builtins::format_error(&error)),
             Some(Ok(_)) => Err("it returns more than one value".to_owned()),
         }
     }
 }
 
-/// Why a text is no expression, and what stands where it goes wrong.
-fn unread<P>(errors: load::Errors<&str, P>, text: &str) -> String {
-    let at = |found: &str| match load::span(text, found).start {
-        _ if found.is_empty() => "at its end".to_owned(),
+/// Describes the first syntax error and its position.
+fn describe_syntax_error<P>(errors: load::Errors<&str, P>, text: &str) -> String {
+    let position = |token: &str| match load::span(text, token).start {
+        _ if token.is_empty() => "at its end".to_owned(),
         start => format!("at character {}", text[..start].chars().count() + 1),
     };
     let mut errors = errors.into_iter().map(|(_, error)| error);
     match errors.next() {
         Some(load::Error::Lex(errors)) => match errors.first() {
-            Some((wanted, found)) => format!("expected {} {}", wanted.as_str(), at(found)),
+            Some((expected, token)) => format!("expected {} {}", expected.as_str(), position(token)),
             None => "it cannot be read".to_owned(),
         },
         Some(load::Error::Parse(errors)) => match errors.first() {
-            Some((wanted, found)) => format!("expected {} {}", wanted.as_str(), at(found)),
+            Some((expected, token)) => format!("expected {} {}", expected.as_str(), position(token)),
             None => "it cannot be read".to_owned(),
         },
         _ => "modules are not supported".to_owned(),
@@ -176,42 +179,42 @@ fn unread<P>(errors: load::Errors<&str, P>, text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn one(filter: &str, json: &str) -> Result<Option<String>, String> {
-        let out = Filter::parse(filter)?.one(json.as_bytes())?;
+    fn apply(filter: &str, json: &str) -> Result<Option<String>, String> {
+        let out = Filter::parse(filter)?.apply(json.as_bytes())?;
         Ok(out.map(|out| String::from_utf8(out).unwrap()))
     }
 
-    fn out(filter: &str, json: &str) -> String {
-        one(filter, json)
-            .unwrap_or_else(|why| panic!("{filter}: {why}"))
+    fn output_of(filter: &str, json: &str) -> String {
+        apply(filter, json)
+            .unwrap_or_else(|error| panic!("{filter}: {error}"))
             .unwrap_or_else(|| "nothing".to_owned())
     }
 
-    fn why(filter: &str, json: &str) -> String {
-        one(filter, json).unwrap_err()
+    fn error_of(filter: &str, json: &str) -> String {
+        apply(filter, json).unwrap_err()
     }
 
     #[test]
-    fn values_nobody_touches_keep_their_digits() {
+    fn preserves_the_digits_of_unmodified_numbers() {
         let row = r#"{"a":1.50,"b":123456789012345678901234567890,"c":"é\n"}"#;
-        assert_eq!(out(".", row), row);
+        assert_eq!(output_of(".", row), row);
         assert_eq!(
-            out("{b, a: .a, d: (.c | length)}", row),
+            output_of("{b, a: .a, d: (.c | length)}", row),
             r#"{"b":123456789012345678901234567890,"a":1.50,"d":2}"#
         );
     }
 
     #[test]
-    fn one_value_comes_out_or_none() {
-        assert_eq!(out("select(.a > 1)", r#"{"a":1}"#), "nothing");
-        assert_eq!(why(".a, .a", r#"{"a":1}"#), "it returns more than one value");
-        assert_eq!(why(".a, error(\"x\")", r#"{"a":1}"#), "x");
-        assert_eq!(out("first(.[])", "[1,2]"), "1");
+    fn returns_at_most_one_value() {
+        assert_eq!(output_of("select(.a > 1)", r#"{"a":1}"#), "nothing");
+        assert_eq!(error_of(".a, .a", r#"{"a":1}"#), "it returns more than one value");
+        assert_eq!(error_of(".a, error(\"x\")", r#"{"a":1}"#), "x");
+        assert_eq!(output_of("first(.[])", "[1,2]"), "1");
     }
 
     #[test]
-    fn the_usual_filters_are_there() {
-        for (filter, json, wanted) in [
+    fn supports_common_filters() {
+        for (filter, json, expected) in [
             ("[limit(3; range(10))]", "null", "[0,1,2]"),
             ("[range(0; 10; 4)]", "null", "[0,4,8]"),
             ("to_entries | map(.value) | add", r#"{"a":1,"b":2}"#, "3"),
@@ -247,16 +250,16 @@ mod tests {
             ("ascii_downcase | test(\"^[a-z]+$\")", r#""ABC""#, "true"),
             ("input_line", "null", "no"),
         ] {
-            if wanted == "no" {
+            if expected == "no" {
                 assert!(Filter::parse(filter).is_err());
             } else {
-                assert_eq!(out(filter, json), wanted, "{filter}");
+                assert_eq!(output_of(filter, json), expected, "{filter}");
             }
         }
     }
 
     #[test]
-    fn nothing_outside_of_the_value_is_in_reach() {
+    fn rejects_filters_that_access_the_environment() {
         for filter in [
             "env",
             "$ENV",
@@ -286,8 +289,8 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_end_is_ended() {
-        with_stack(|| {
+    fn aborts_non_terminating_expressions() {
+        with_large_stack(|| {
             for filter in [
                 "def f: f; f",
                 "def f: 1 + f; f",
@@ -323,17 +326,17 @@ mod tests {
                 "label $x | range(1e12) | if . < 0 then break $x else empty end",
                 "\"a\" | splits(\"\") | last(repeat(.))",
             ] {
-                let why = one(filter, "1").err();
-                let why = why.unwrap_or_else(|| panic!("{filter} ends"));
-                assert!(why.contains("steps") || why.contains("deep"), "{filter}: {why}");
+                let error = apply(filter, "1").err();
+                let error = error.unwrap_or_else(|| panic!("{filter} ends"));
+                assert!(error.contains("steps") || error.contains("deep"), "{filter}: {error}");
             }
         })
         .unwrap();
     }
 
     #[test]
-    fn what_grows_too_much_is_ended() {
-        with_stack(|| {
+    fn aborts_expressions_that_build_oversized_values() {
+        with_large_stack(|| {
             for filter in [
                 "\"x\" * 1e15",
                 "\"x\" * 1000000000000",
@@ -352,42 +355,45 @@ mod tests {
                 "[] | .[1000000000] = 1",
                 "{a: []} | .a[100000000000] = 1",
             ] {
-                let why = one(filter, "null").err();
-                let why = why.unwrap_or_else(|| panic!("{filter} ends"));
-                let known = ["than 16 MiB", "number too large", "cannot index", "out of bounds"];
-                assert!(known.iter().any(|known| why.contains(known)), "{filter}: {why}");
-                assert!(why.len() < 400, "{filter}");
+                let error = apply(filter, "null").err();
+                let error = error.unwrap_or_else(|| panic!("{filter} ends"));
+                let expected_errors = ["than 16 MiB", "number too large", "cannot index", "out of bounds"];
+                assert!(expected_errors.iter().any(|expected| error.contains(expected)), "{filter}: {error}");
+                assert!(error.len() < 400, "{filter}");
             }
         })
         .unwrap();
     }
 
     #[test]
-    fn a_text_that_is_nested_too_deep_is_not_read() {
-        with_stack(|| {
-            let deep = |levels: usize| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
-            assert_eq!(out("length", &deep(LEVELS)), "1");
-            assert_eq!(out("length", &format!("[{}0]", r#""\"[[", [{}], "#.repeat(LEVELS))), "513");
-            let poison = deep(1_000_000);
+    fn rejects_deeply_nested_json() {
+        with_large_stack(|| {
+            let nested = |levels: usize| format!("{}{}", "[".repeat(levels), "]".repeat(levels));
+            assert_eq!(output_of("length", &nested(MAX_JSON_DEPTH)), "1");
+            assert_eq!(
+                output_of("length", &format!("[{}0]", r#""\"[[", [{}], "#.repeat(MAX_JSON_DEPTH))),
+                "513"
+            );
+            let too_deep = nested(1_000_000);
             for (filter, json) in [
-                (".", poison.clone()),
-                ("fromjson", format!("\"{poison}\"")),
-                ("tonumber", format!("\"{poison}\"")),
-                ("fromjson", format!("\"# \\\"\\n{poison}\"")),
+                (".", too_deep.clone()),
+                ("fromjson", format!("\"{too_deep}\"")),
+                ("tonumber", format!("\"{too_deep}\"")),
+                ("fromjson", format!("\"# \\\"\\n{too_deep}\"")),
             ] {
-                assert_eq!(why(filter, &json), "nested more than 256 levels deep", "{filter}");
+                assert_eq!(error_of(filter, &json), "nested more than 256 levels deep", "{filter}");
             }
         })
         .unwrap();
     }
 
     #[test]
-    fn a_deep_recursion_ends_without_a_deep_stack_too() {
-        assert!(why("def f: 1 + f; f", "null").contains("deep"));
+    fn aborts_deep_recursion_on_the_default_stack() {
+        assert!(error_of("def f: 1 + f; f", "null").contains("deep"));
     }
 
     #[test]
-    fn what_is_no_expression_is_told_with_its_place() {
+    fn reports_syntax_errors_and_undefined_names() {
         assert_eq!(Filter::parse(".a | ").unwrap_err(), "expected term at its end");
         assert_eq!(Filter::parse("if . then 1").unwrap_err(), "expected else or end at its end");
         assert!(Filter::parse(".a é )").unwrap_err().contains("at character 4"));

@@ -102,7 +102,7 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
             let Some(expression) = &step.expression else { return Ok(Verdict::Out) };
             let is_decidable = !expression.tested.iter().any(|path| is_unknown(row, path));
             let can_filter = is_decidable && !expression.tested.is_empty();
-            if can_filter && expression.filter.one(row.json().as_bytes()) == Ok(None) {
+            if can_filter && expression.filter.apply(row.json().as_bytes()) == Ok(None) {
                 return Ok(Verdict::Filtered);
             }
             let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();

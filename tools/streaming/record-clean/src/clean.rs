@@ -224,7 +224,7 @@ impl Step {
                 let Some(Expression { filter, .. }) = &self.expression else { return Ok(Verdict::Out) };
                 self.text.clear();
                 row.write(&mut self.text);
-                match filter.one(&self.text).map_err(Wrong::row)? {
+                match filter.apply(&self.text).map_err(Wrong::row)? {
                     None => return Ok(Verdict::Filtered),
                     Some(made) => *row = Row::parse(&made)?.owned(),
                 }

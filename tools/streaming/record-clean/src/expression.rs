@@ -39,7 +39,7 @@ impl Expression {
             unknown.iter().for_each(|name| filled.put(name, (*trial).to_owned()));
             text.clear();
             filled.write(&mut text);
-            if let Ok(Some(result)) = self.unfiltered.one(&text) {
+            if let Ok(Some(result)) = self.unfiltered.apply(&text) {
                 results.push(Row::parse(&result)?.owned());
             }
         }

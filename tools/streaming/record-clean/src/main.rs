@@ -201,7 +201,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rules = rules(args)?;
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
         // An expression may recurse deeper than the stack of a main thread.
-        return jq::with_stack(|| clean(args, rules, out)).unavailable("starting")?;
+        return jq::with_large_stack(|| clean(args, rules, out)).unavailable("starting")?;
     }
     clean(args, rules, out)
 }
