@@ -1,6 +1,6 @@
 //! Calls as forms, answers in XML.
 
-use http_client::url_part;
+use http_client::percent_encode;
 use serde_json::{Map, Value};
 use xml::Node;
 
@@ -8,7 +8,7 @@ use xml::Node;
 pub(crate) fn write(operation: &str, version: &str, member: &str, body: &Value) -> String {
     let mut form = format!("Action={operation}&Version={version}");
     flatten("", member, body, &mut |name, text| {
-        form.push_str(&format!("&{name}={}", url_part(text, "")));
+        form.push_str(&format!("&{name}={}", percent_encode(text, "")));
     });
     form
 }

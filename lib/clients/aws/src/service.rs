@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use http_client::{Client, Request, Trust, url_part};
+use http_client::{Client, Request, Trust, percent_encode};
 use serde_json::{Map, Value};
 
 use crate::api::{Api, Protocol};
@@ -55,7 +55,8 @@ impl Service {
         let host = server.strip_prefix("https://").or_else(|| server.strip_prefix("http://"));
         let host = host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#']));
         let host = host.ok_or("a server must be https://HOST[:PORT]")?.to_owned();
-        let trusting = http_client::Options { trust: options.trust.clone(), ..http_client::Options::default() };
+        let trusting =
+            http_client::Options { trust: options.trust.clone(), ..http_client::Options::default() };
         let client = Client::new(&trusting).map_err(|error| error.to_string())?;
         Ok(Self { api, options, client, server, host })
     }
@@ -94,7 +95,7 @@ impl Service {
             method: call.method,
             host: &self.host,
             // All but S3 have it encoded twice.
-            path: &url_part(&call.path, "/"),
+            path: &percent_encode(&call.path, "/"),
             query: &call.query,
             body: call.body.as_bytes(),
             headers: &special,
@@ -180,7 +181,7 @@ fn address(fields: &Map<String, Value>) -> String {
         let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
         parts.extend(values.iter().map(|value| {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            format!("{}={}", url_part(name, ""), url_part(&text, ""))
+            format!("{}={}", percent_encode(name, ""), percent_encode(&text, ""))
         }));
     }
     parts.sort();

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use fault::{Fault, Kind};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http_client::{Client, Request, url_part};
+use http_client::{Client, Request, percent_encode};
 
 use crate::answer::{Outcome, PATHS, outcomes};
 use crate::bulk::Bulk;
@@ -53,7 +53,9 @@ impl Fault for Error {
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Http(http_client::Error::Status { status: 401, .. }) => Some("--user with --password, or --token"),
+            Self::Http(http_client::Error::Status { status: 401, .. }) => {
+                Some("--user with --password, or --token")
+            }
             Self::Forbidden(_) => Some("the role needs create_doc and auto_configure for this index"),
             _ => None,
         }
@@ -109,7 +111,7 @@ impl Index {
         patience: Duration,
         gzip: bool,
     ) -> Self {
-        let url = format!("{server}/{}/_bulk?{PATHS}", url_part(index, ""));
+        let url = format!("{server}/{}/_bulk?{PATHS}", percent_encode(index, ""));
         Self { client, url, attempt, patience, gzip, alone: AtomicU32::new(0) }
     }
 
@@ -166,7 +168,8 @@ impl Index {
                     continue;
                 }
                 Err(error)
-                    if error.kind() == Kind::Unavailable || matches!(error, http_client::Error::Garbled(_)) =>
+                    if error.kind() == Kind::Unavailable
+                        || matches!(error, http_client::Error::Garbled(_)) =>
                 {
                     (which.clone(), error.to_string(), error.retry_after())
                 }

@@ -38,7 +38,7 @@ mod trust;
 pub use client::{Client, Options};
 pub use error::{Error, Result};
 pub use named::tls;
-pub use quoting::url_part;
+pub use quoting::percent_encode;
 pub use request::Request;
 pub use response::{Reader, Response};
 pub use trust::{Header, Identity, Token, Trust, basic};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use http_client::{Request, Response, url_part};
+use http_client::{Request, Response, percent_encode};
 use process::Stop;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -96,8 +96,11 @@ impl Client {
         let mut found = Vec::new();
         let mut next = String::new();
         for _ in 0..PAGES {
-            let more =
-                if next.is_empty() { String::new() } else { format!("&continue={}", url_part(&next, "")) };
+            let more = if next.is_empty() {
+                String::new()
+            } else {
+                format!("&continue={}", percent_encode(&next, ""))
+            };
             let and = if query.is_empty() { String::new() } else { format!("&{query}") };
             let page: Page<T> = self.get(&format!("{path}?limit={PAGE}{and}{more}"), deadline)?;
             found.extend(page.items.unwrap_or_default());
@@ -121,7 +124,7 @@ impl Client {
         version: &str,
         deadline: Instant,
     ) -> Result<Events<T>> {
-        let path = format!("{path}?watch=1&resourceVersion={}&{query}", url_part(version, ""));
+        let path = format!("{path}?watch=1&resourceVersion={}&{query}", percent_encode(version, ""));
         Ok(Events::new(self.call(&self.request("GET", &path), deadline, true)?))
     }
 

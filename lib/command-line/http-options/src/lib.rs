@@ -23,7 +23,7 @@ use cli::{Context, Duration, Look, Result, secret};
 use fault::Secret;
 use http_client::{Client, Identity, Options, Token, Trust};
 
-pub use http_client::{Request, url_part};
+pub use http_client::{Request, percent_encode};
 pub use site::Site;
 
 /// A server, and how it is reached.

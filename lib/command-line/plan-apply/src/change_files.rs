@@ -37,7 +37,7 @@ fn applied(tool: &str, words: &[String]) -> String {
     for word in words {
         let word = if word == "check" { verb.take().unwrap_or(word) } else { word };
         command.push(' ');
-        command.push_str(&quoting::shell(word));
+        command.push_str(&quoting::shell_word(word));
     }
     if verb.is_some() { format!("{tool} apply") } else { command }
 }
@@ -109,7 +109,7 @@ pub fn undo(tree: &Tree, id: Option<u64>, out: &mut Out) -> Result {
             Ok(Answer::No)
         }
         Err(Refusal::OtherHost(host)) => {
-            let hint = format!("if this is the same host, add --host {}", quoting::shell(&host));
+            let hint = format!("if this is the same host, add --host {}", quoting::shell_word(&host));
             cli::warn_hint(format!("undoing: {}", Refusal::OtherHost(host)), hint);
             Steps::new(out).failed("undo", "other-target")?;
             Ok(Answer::No)

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-use quoting::url_part;
+use quoting::percent_encode;
 use records::PackageType;
 
 /// A package URL, decoded.
@@ -96,19 +96,19 @@ impl fmt::Display for Purl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "pkg:{}/", self.kind)?;
         for part in self.namespace.split('/').filter(|part| !part.is_empty()) {
-            write!(f, "{}/", url_part(part, ":"))?;
+            write!(f, "{}/", percent_encode(part, ":"))?;
         }
-        write!(f, "{}", url_part(&self.name, ":"))?;
+        write!(f, "{}", percent_encode(&self.name, ":"))?;
         if let Some(version) = &self.version {
-            write!(f, "@{}", url_part(version, ":"))?;
+            write!(f, "@{}", percent_encode(version, ":"))?;
         }
         let mut mark = '?';
         for (key, value) in &self.qualifiers {
-            write!(f, "{mark}{key}={}", url_part(value, ":/"))?;
+            write!(f, "{mark}{key}={}", percent_encode(value, ":/"))?;
             mark = '&';
         }
         if !self.subpath.is_empty() {
-            write!(f, "#{}", url_part(&self.subpath, ":/"))?;
+            write!(f, "#{}", percent_encode(&self.subpath, ":/"))?;
         }
         Ok(())
     }

@@ -49,7 +49,7 @@ fn command(script: &str) -> String {
     // Reading from memory never fails.
     let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut packed);
     let packed = data_encoding::BASE64.encode(&packed);
-    quoting::yaml_text(&format!(
+    quoting::yaml_string(&format!(
         "echo {packed} | base64 -d | gzip -d >/tmp/component.sh && bash /tmp/component.sh"
     ))
 }

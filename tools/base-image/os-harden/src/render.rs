@@ -81,7 +81,7 @@ pub(crate) fn ansible(tree: &Staged, fixes: &[&Fix], key_files: &BTreeSet<String
     for (task, commands) in &tasks {
         text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
         text.extend(
-            commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_text(command))),
+            commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_string(command))),
         );
         text += r#"      ansible.builtin.command:
         cmd: /bin/sh -s
@@ -132,8 +132,11 @@ fn command(tree: &Staged, remedy: &Remedy) -> (Task, String) {
                 Some(content) => call("put", &[path, mode, &text(group), content]),
                 None => call("remove", &[path]),
             };
-            let unless_there =
-                if *keep_existing { format!("[ -e {} ] || ", quoting::shell(path)) } else { String::new() };
+            let unless_there = if *keep_existing {
+                format!("[ -e {} ] || ", quoting::shell_word(path))
+            } else {
+                String::new()
+            };
             let unless_running = if *image_only { "[ -d /run/systemd/system ] || " } else { "" };
             (Task::Files, format!("{unless_running}{unless_there}{command}"))
         }
@@ -201,5 +204,5 @@ fn rule(requirement: &Requirement) -> String {
 fn call(function: &str, arguments: &[&str]) -> String {
     arguments
         .iter()
-        .fold(function.to_owned(), |line, argument| format!("{line} {}", quoting::shell(argument)))
+        .fold(function.to_owned(), |line, argument| format!("{line} {}", quoting::shell_word(argument)))
 }

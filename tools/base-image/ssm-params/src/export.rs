@@ -1,6 +1,6 @@
 //! The document of what is there.
 
-use quoting::yaml_text;
+use quoting::yaml_string;
 use serde_json::Value;
 
 use crate::parameter::{ADVANCED, SECURE, STANDARD_BYTES};
@@ -20,17 +20,17 @@ fn written(there: &Value) -> String {
     let value = said("Value");
     let content = match said("Type") {
         "StringList" => {
-            let items: Vec<_> = value.split(',').map(yaml_text).collect();
+            let items: Vec<_> = value.split(',').map(yaml_string).collect();
             format!("[{}]", items.join(", "))
         }
-        _ => yaml_text(value),
+        _ => yaml_string(value),
     };
     let mut more = String::new();
     let more_of =
         [("about", "Description"), ("pattern", "AllowedPattern"), ("key", "KeyId"), ("data", "DataType")];
     for (ours, theirs) in more_of {
         if !said(theirs).is_empty() {
-            more += &format!(", {ours}: {}", yaml_text(said(theirs)));
+            more += &format!(", {ours}: {}", yaml_string(said(theirs)));
         }
     }
     if said("Tier") == ADVANCED && value.len() <= STANDARD_BYTES {
@@ -47,7 +47,7 @@ fn written(there: &Value) -> String {
 fn key(name: &str) -> String {
     let is_word = name.starts_with(|c: char| c.is_ascii_alphabetic());
     let other = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"];
-    if is_word && !other.contains(&&*name.to_ascii_lowercase()) { name.to_owned() } else { yaml_text(name) }
+    if is_word && !other.contains(&&*name.to_ascii_lowercase()) { name.to_owned() } else { yaml_string(name) }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Context, Error, Result};
-use http_client::url_part;
+use http_client::percent_encode;
 use kubernetes::Client;
 use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity};
@@ -99,11 +99,11 @@ impl Store {
 /// Where the applications of its namespace are.
 fn folder(name: &str) -> String {
     let namespace = name.split('/').next().unwrap_or_default();
-    format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", url_part(namespace, ""))
+    format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
 }
 
 fn path(name: &str) -> String {
-    format!("{}/{}", folder(name), url_part(name.rsplit('/').next().unwrap_or_default(), ""))
+    format!("{}/{}", folder(name), percent_encode(name.rsplit('/').next().unwrap_or_default(), ""))
 }
 
 impl Objects for Store {
@@ -202,7 +202,7 @@ impl Objects for Store {
         });
         let mut findings = Vec::new();
         for (folder, owner) in owned.collect::<BTreeSet<_>>() {
-            let query = format!("labelSelector={}", url_part(&format!("{}={owner}", owner::LABEL), ""));
+            let query = format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::LABEL), ""));
             let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).doing(self.asking())?;
             let left_over = listed.iter().map(name).filter(|name| wanted.iter().all(|one| one.name != *name));
             findings.extend(left_over.map(|name| rule.holds(&name, false)));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Look, Result};
 use fault::Kind;
-use http_client::{Reader, Request, url_part};
+use http_client::{Reader, Request, percent_encode};
 use http_options::Site;
 use kubernetes::{Client, Event, Events};
 use ndjson::Lines;
@@ -57,12 +57,12 @@ impl Name {
     /// As the server wants it in a question.
     fn namespace(&self) -> String {
         let namespace = self.namespace.as_ref();
-        namespace.map(|name| format!("appNamespace={}", url_part(name, ""))).unwrap_or_default()
+        namespace.map(|name| format!("appNamespace={}", percent_encode(name, ""))).unwrap_or_default()
     }
 
     fn path(&self) -> String {
         let namespace = self.namespace.as_deref().unwrap_or(NAMESPACE);
-        format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", url_part(namespace, ""))
+        format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
     }
 }
 
@@ -72,7 +72,7 @@ impl Place {
         match self {
             Self::Server(site) => ask_server(site, name, ""),
             Self::Cluster(client, look) => {
-                let path = format!("{}/{}", name.path(), url_part(&name.name, ""));
+                let path = format!("{}/{}", name.path(), percent_encode(&name.name, ""));
                 let doing = format!("asking {}", client.server());
                 match client.get(&path, soon(look.deadline)) {
                     Err(kubernetes::Error::Refused { status: 404, reason, .. }) if reason.is_empty() => {
@@ -96,7 +96,7 @@ impl Place {
                 }
             }
             Self::Cluster(client, look) => {
-                let path = format!("{}/{}", name.path(), url_part(&name.name, ""));
+                let path = format!("{}/{}", name.path(), percent_encode(&name.name, ""));
                 let mark = json!({"metadata": {"annotations": {REFRESH: "normal"}}});
                 match client.patch::<Application>(&path, &mark, soon(look.deadline)) {
                     Err(error) if error.is_not_found() => Ok(()),
@@ -109,7 +109,7 @@ impl Place {
     /// Its changes from now on; none if nobody tells them now.
     pub(crate) fn watch(&self, name: &Name, seen: &Application, until: Instant) -> Option<Changes> {
         let version = &seen.metadata.resource_version;
-        let only = url_part(&name.name, "");
+        let only = percent_encode(&name.name, "");
         match self {
             Self::Server(site) => {
                 let parts = [format!("name={only}"), format!("resourceVersion={version}"), name.namespace()];
@@ -139,8 +139,11 @@ fn question(parts: &[&str]) -> String {
 
 /// To the server an application that is not there is one we may not see.
 fn ask_server(site: &Site, name: &Name, more: &str) -> Result<Option<Application>> {
-    let path =
-        format!("/api/v1/applications/{}{}", url_part(&name.name, ""), question(&[more, &name.namespace()]));
+    let path = format!(
+        "/api/v1/applications/{}{}",
+        percent_encode(&name.name, ""),
+        question(&[more, &name.namespace()])
+    );
     let request = Request::get(&site.at(&path));
     site.patiently(&request, |answer| {
         if answer.status() != 403 {

@@ -2,7 +2,7 @@
 
 use cli::{Backoff, Context, Error, Look};
 use fault::{Fault, Kind, Reason, Secret};
-use http_client::{Client, Options, Request, Token, Trust, url_part};
+use http_client::{Client, Options, Request, Token, Trust, percent_encode};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -52,7 +52,7 @@ impl<'a> MergeRequests<'a> {
             None => None,
         };
         let client = Client::new(&Options { trust, token, ..Options::default() }).doing("asking GitLab")?;
-        let url = format!("{api}/projects/{}/merge_requests", url_part(&path, ""));
+        let url = format!("{api}/projects/{}/merge_requests", percent_encode(&path, ""));
         Ok(Self { client: client.stopped_by(&look.stop), url, look })
     }
 
@@ -69,8 +69,9 @@ impl<'a> MergeRequests<'a> {
         source: &str,
         target: Option<&str>,
     ) -> Result<Vec<MergeRequest>, http_client::Error> {
-        let target = target.map(|name| format!("&target_branch={}", url_part(name, ""))).unwrap_or_default();
-        let url = format!("{}?state={state}&source_branch={}{target}", self.url, url_part(source, ""));
+        let target =
+            target.map(|name| format!("&target_branch={}", percent_encode(name, ""))).unwrap_or_default();
+        let url = format!("{}?state={state}&source_branch={}{target}", self.url, percent_encode(source, ""));
         let response = self.client.send(&Request::get(&url), self.look.deadline)?;
         let mut requests: Vec<MergeRequest> = response.success()?.json(LIMIT_BYTES)?;
         // A fork may have a branch of the same name.

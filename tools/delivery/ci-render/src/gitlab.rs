@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quoting::yaml_text;
+use quoting::yaml_string;
 
 use crate::document::{Pipeline, Secret, Stage};
 use crate::pattern;
@@ -40,7 +40,7 @@ pub(crate) fn render(pipeline: &Pipeline) -> String {
     text += &format!("stages: [{}]\n", names.join(", "));
     text += &format!("default:\n  timeout: {}\n", time(pipeline.timeout));
     if let Some(label) = &pipeline.agent {
-        text += &format!("  tags: [{}]\n", yaml_text(label));
+        text += &format!("  tags: [{}]\n", yaml_string(label));
     }
     text += &variables("", &pipeline.environment);
     pipeline.stages.iter().for_each(|each| text += &stage(each));
@@ -55,7 +55,7 @@ fn stage(stage: &Stage) -> String {
     };
     let mut text = format!("\n{job}:\n  stage: {}\n", name(&stage.name));
     if let Some(image) = &stage.image {
-        text += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_text(image));
+        text += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
     if let Some(limit) = stage.timeout {
         text += &format!("  timeout: {}\n", time(limit));
@@ -90,7 +90,7 @@ fn rule(kind: &str, pattern: &str) -> String {
 }
 
 fn artifacts(stage: &Stage) -> String {
-    let paths = |paths: &[String]| paths.iter().map(|path| yaml_text(path)).collect::<Vec<_>>();
+    let paths = |paths: &[String]| paths.iter().map(|path| yaml_string(path)).collect::<Vec<_>>();
     if stage.artifacts.is_empty() && stage.junit.is_empty() {
         return String::new();
     }
@@ -108,7 +108,7 @@ fn artifacts(stage: &Stage) -> String {
 
 fn variables(indent: &str, variables: &[(String, String)]) -> String {
     let lines =
-        variables.iter().map(|(key, value)| format!("{indent}  {}: {}\n", name(key), yaml_text(value)));
+        variables.iter().map(|(key, value)| format!("{indent}  {}: {}\n", name(key), yaml_string(value)));
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("{indent}variables:\n{lines}") }
 }
@@ -124,7 +124,7 @@ fn command(text: &str) -> String {
     let is_odd = |c: char| c.is_control() || !c.is_ascii();
     let lines: Vec<_> = text.split('\n').collect();
     if text.starts_with(' ') || lines.iter().any(|line| line.contains(is_odd) || line.ends_with(' ')) {
-        return yaml_text(text);
+        return yaml_string(text);
     }
     if let [line] = lines[..] {
         let is_plain = line.starts_with(|c: char| c.is_ascii_alphabetic() || "$./".contains(c))
@@ -132,7 +132,7 @@ fn command(text: &str) -> String {
             && !line.contains(": ")
             && !line.contains(" #")
             && !line.ends_with(':');
-        return if is_plain { line.to_owned() } else { yaml_text(line) };
+        return if is_plain { line.to_owned() } else { yaml_string(line) };
     }
     let indented = |line: &&str| if line.is_empty() { "\n".to_owned() } else { format!("\n      {line}") };
     format!("|-{}", lines.iter().map(indented).collect::<String>())
@@ -141,7 +141,7 @@ fn command(text: &str) -> String {
 /// A name: in quotes where Ruby's YAML would take it for a boolean.
 fn name(name: &str) -> String {
     if ["true", "false", "null", "yes", "no", "on", "off", "y", "n"].contains(&&*name.to_ascii_lowercase()) {
-        yaml_text(name)
+        yaml_string(name)
     } else {
         name.to_owned()
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Result};
 use delivery_records::BuildResult;
 use fault::Kind;
-use http_options::{Request, Site, url_part};
+use http_options::{Request, Site, percent_encode};
 use process::Stop;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -172,7 +172,7 @@ struct Crumb {
 /// The path of a job that people call `shop/api`.
 pub(crate) fn path(job: &str) -> String {
     job.split('/').filter(|part| !part.is_empty()).fold(String::new(), |mut path, part| {
-        let _ = write!(path, "/job/{}", url_part(part, ""));
+        let _ = write!(path, "/job/{}", percent_encode(part, ""));
         path
     })
 }
@@ -373,8 +373,9 @@ fn queue_id(location: &str) -> Option<u64> {
 }
 
 fn form(parameters: &[(String, String)]) -> String {
-    let pairs =
-        parameters.iter().map(|(name, value)| format!("{}={}", url_part(name, ""), url_part(value, "")));
+    let pairs = parameters
+        .iter()
+        .map(|(name, value)| format!("{}={}", percent_encode(name, ""), percent_encode(value, "")));
     pairs.collect::<Vec<_>>().join("&")
 }
 

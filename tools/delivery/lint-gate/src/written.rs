@@ -58,7 +58,7 @@ fn result(one: &LintFinding) -> Value {
         "partialFingerprints": {FINGERPRINT: one.fingerprint},
     });
     if let Some(file) = &finding.file {
-        let mut place = json!({"artifactLocation": {"uri": quoting::url_part(file, "/")}});
+        let mut place = json!({"artifactLocation": {"uri": quoting::percent_encode(file, "/")}});
         if let Some(line) = finding.line {
             place["region"] = json!({"startLine": line});
         }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use http_client::url_part;
+use http_client::percent_encode;
 use kubernetes::{Client, Condition, Container, Meta, Pod, PodSpec, PodTemplate, ReplicaSet, Selector};
 use serde::Deserialize;
 use serde_json::Value;
@@ -40,7 +40,7 @@ impl Maker {
 
     fn path(self, namespace: &str, name: &str) -> String {
         let api = if self == Self::Rollout { "argoproj.io/v1alpha1" } else { "apps/v1" };
-        let (namespace, name) = (url_part(namespace, ""), url_part(name, ""));
+        let (namespace, name) = (percent_encode(namespace, ""), percent_encode(name, ""));
         format!("/apis/{api}/namespaces/{namespace}/{}s/{name}", self.word())
     }
 }
@@ -182,8 +182,8 @@ impl Workload {
             found => found?,
         };
         let labels = object.spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
-        let query = format!("labelSelector={}", url_part(&labels.collect::<Vec<_>>().join(","), ""));
-        let part = url_part(namespace, "");
+        let query = format!("labelSelector={}", percent_encode(&labels.collect::<Vec<_>>().join(","), ""));
+        let part = percent_encode(namespace, "");
         let is_own = |of: &Meta| {
             let owner = of.controller();
             owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(maker.word()))

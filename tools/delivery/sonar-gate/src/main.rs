@@ -43,7 +43,7 @@ use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Look, Out};
 use delivery_records::{GateCondition, QualityGate};
 use gate_options::{Case, Cause, Junit, Outcome};
-use http_options::{Server, Site, url_part};
+use http_options::{Server, Site, percent_encode};
 
 use server::{ProjectStatus, Status, Submitted, Task, TaskAnswer};
 
@@ -128,9 +128,9 @@ fn passes(status: &str, none: Verdict) -> bool {
 fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
     let Some(file) = &args.report_task else {
         let project = args.project.as_deref().unwrap_or_default();
-        let mut which = format!("={}", url_part(project, ""));
+        let mut which = format!("={}", percent_encode(project, ""));
         for (name, value) in [("branch", &args.branch), ("pullRequest", &args.pull_request)] {
-            which.extend(value.iter().map(|value| format!("&{name}={}", url_part(value, ""))));
+            which.extend(value.iter().map(|value| format!("&{name}={}", percent_encode(value, ""))));
         }
         let status: Status = site.get(&format!("/api/qualitygates/project_status?projectKey{which}"))?;
         let url = site.at(&format!("/dashboard?id{which}"));
@@ -144,7 +144,7 @@ fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
     let task = ended(site, &submitted.task, look)?;
     let project = task.component_key.clone().or(submitted.project);
     let dashboard =
-        || site.at(&format!("/dashboard?id={}", url_part(project.as_deref().unwrap_or_default(), "")));
+        || site.at(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")));
     let url = submitted.dashboard.unwrap_or_else(dashboard);
     if task.status != "SUCCESS" {
         let why = task.error_message.unwrap_or_else(|| "the server gives no reason".to_owned());
@@ -160,14 +160,14 @@ fn ask(args: &Args, site: &Site, look: &Look) -> cli::Result<QualityGate> {
         let doing = format!("asking for the task {}", submitted.task);
         return Err(Error::invalid(doing, "it ended without an analysis"));
     };
-    let path = format!("/api/qualitygates/project_status?analysisId={}", url_part(&analysis, ""));
+    let path = format!("/api/qualitygates/project_status?analysisId={}", percent_encode(&analysis, ""));
     let status: Status = site.get(&path)?;
     Ok(status.project_status.gate(project, Some(analysis), url))
 }
 
 /// Waits until the server is done with a task.
 fn ended(site: &Site, id: &str, look: &Look) -> cli::Result<Task> {
-    let path = format!("/api/ce/task?id={}", url_part(id, ""));
+    let path = format!("/api/ce/task?id={}", percent_encode(id, ""));
     let mut looked = 0;
     loop {
         let TaskAnswer { task } = site.get(&path)?;

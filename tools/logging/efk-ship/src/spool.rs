@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cli::{Answer, Context, Error};
 use batch_spool::{Handover, Pipeline, Settings};
+use cli::{Answer, Context, Error};
 use ndjson::Lines;
 use process::Stop;
 use serde_json::json;
@@ -59,13 +59,13 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
 fn ourselves() -> cli::Result<Pipeline> {
     let doing = "starting this command for a batch";
     let program = std::env::current_exe().doing(doing)?;
-    let mut words = vec![quoting::shell(&program.to_string_lossy())];
+    let mut words = vec![quoting::shell_word(&program.to_string_lossy())];
     let mut given = std::env::args().skip(1);
     while let Some(word) = given.next() {
         if word == "--spool" {
             given.next();
         } else if !word.starts_with("--spool=") {
-            words.push(quoting::shell(&word));
+            words.push(quoting::shell_word(&word));
         }
     }
     words.join(" ").parse().map_err(|why: String| Error::invalid(doing, why))

@@ -27,7 +27,7 @@ use std::time::{Duration as Span, Instant, SystemTime};
 use clap::Parser;
 use cli::{Answer, Duration, Look, Out};
 use fault::Kind;
-use http_options::{Request, Server, Site, url_part};
+use http_options::{Request, Server, Site, percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
@@ -123,7 +123,7 @@ fn asked(args: &Args) -> Value {
 }
 
 fn expected(args: &Args, expect: Expect, site: &Site, look: &Look) -> cli::Result {
-    let url = site.at(&format!("/{}/_count", url_part(&args.index, "*,")));
+    let url = site.at(&format!("/{}/_count", percent_encode(&args.index, "*,")));
     let ask = || -> cli::Result<(u64, Instant)> {
         let question = json!({"query": asked(args)}).to_string();
         let Count { count } = site.ask(&Request::post_json(&url, question))?;
@@ -152,7 +152,7 @@ fn print(args: &Args, site: &Site, out: &mut Out) -> cli::Result {
         "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date"}}],
         "track_total_hits": true,
     });
-    let url = site.at(&format!("/{}/_search?scroll=1m", url_part(&args.index, "*,")));
+    let url = site.at(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
     let mut page: Page = site.ask(&Request::post_json(&url, question.to_string()))?;
     let (total, mut printed) = (page.hits.total.value, 0);
     loop {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Context, Error, Result};
-use http_options::{Request, Site, url_part};
+use http_options::{Request, Site, percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -147,7 +147,7 @@ impl Cluster {
 }
 
 fn index_list(names: &[&str]) -> String {
-    url_part(&names.join(","), ",")
+    percent_encode(&names.join(","), ",")
 }
 
 pub(crate) fn has_status(error: &Error, status: u16) -> bool {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use cli::Result;
-use http_options::url_part;
+use http_options::percent_encode;
 use records::{Finding, Rule, Severity, Status};
 use serde::Deserialize;
 use serde_json::Value;
@@ -237,7 +237,7 @@ impl Inspection<'_> {
     fn plain_indexes(&mut self) -> Result<()> {
         let document = self.document;
         for pattern in document.active().flat_map(|(_, stream)| &stream.names) {
-            let path = format!("/_resolve/index/{}", url_part(pattern, "*"));
+            let path = format!("/_resolve/index/{}", percent_encode(pattern, "*"));
             let response: Value = self.cluster.inspect(&path)?.unwrap_or_default();
             let plain = list(&response["indices"]).filter(|index| index.get("data_stream").is_none());
             let names: Vec<_> =
@@ -298,7 +298,7 @@ impl Inspection<'_> {
 
     fn settings(&mut self, data_stream: &DataStream, id: &str, stream: &Stream) -> Result<()> {
         let target = &data_stream.name;
-        let path = format!("/{}/_settings", url_part(target, ""));
+        let path = format!("/{}/_settings", percent_encode(target, ""));
         let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
         let differing = |pointer: &str, wanted: &str, skipped: usize| {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
@@ -343,7 +343,7 @@ impl Inspection<'_> {
     /// Compares the field types of the write index.
     fn mapping(&mut self, data_stream: &DataStream, stream: &Stream) -> Result<()> {
         let Some(index) = data_stream.indices.last().map(|it| &it.index_name) else { return Ok(()) };
-        let path = format!("/{}/_mapping", url_part(index, ""));
+        let path = format!("/{}/_mapping", percent_encode(index, ""));
         let Some(response) = self.cluster.inspect::<Value>(&path)? else { return Ok(()) };
         let mappings = &response[index]["mappings"];
         let (live, wanted) = (fields(mappings), objects::index_fields(stream, self.kind));

@@ -4,7 +4,7 @@
 //! <https://www.elastic.co/docs/api/doc/kibana/operation/operation-post-saved-objects-import>
 
 use cli::{Error, Result};
-use http_options::{Request, Site, url_part};
+use http_options::{Request, Site, percent_encode};
 use serde_json::{Value, json};
 
 use crate::object::{list, packed, text, unpacked};
@@ -25,7 +25,7 @@ pub(crate) struct Client {
 
 impl Client {
     fn request(&self, method: &str, path: &str) -> Request {
-        let space = self.space.as_ref().map(|space| format!("/s/{}", url_part(space, "")));
+        let space = self.space.as_ref().map(|space| format!("/s/{}", percent_encode(space, "")));
         let url = self.site.at(&format!("{}/api/{path}", space.unwrap_or_default()));
         // Each of the two wants to see its own, and does not mind the other's.
         Request::new(method, &url).header("kbn-xsrf", "true").header("osd-xsrf", "true")
@@ -103,7 +103,7 @@ impl Client {
     }
 
     pub(crate) fn delete(&self, name: &str) -> Result<()> {
-        let request = self.request("DELETE", &format!("saved_objects/{}", url_part(name, "/")));
+        let request = self.request("DELETE", &format!("saved_objects/{}", percent_encode(name, "/")));
         self.site.patiently(&request, |answer| match answer.status() {
             404 => Ok(()),
             _ => answer.success().map(drop),

@@ -67,7 +67,7 @@ impl Pods {
         let node = args
             .node
             .iter()
-            .map(|node| format!("&fieldSelector=spec.nodeName%3D{}", http_client::url_part(node, "")));
+            .map(|node| format!("&fieldSelector=spec.nodeName%3D{}", http_client::percent_encode(node, "")));
         let mut known: Known = args.state.load(VERSION)?.unwrap_or_default();
         let selection = (args.node.clone(), args.labels.clone());
         let is_other_selection = known.selection.as_ref().is_some_and(|saved| *saved != selection);

@@ -154,10 +154,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn render(pipeline: &Pipeline, steps: &[Step], state: &str, start: &str) -> String {
     let name = &pipeline.name;
-    let variable = |value: &Value| quoting::python(value, 0);
+    let variable = |value: &Value| quoting::python_literal(value, 0);
     let schedule = variable(&schedule(pipeline, start));
     let steps = variable(&steps.iter().map(Step::value).collect());
-    let (text, state) = (quoting::python_text(name), quoting::python_text(state));
+    let (text, state) = (quoting::python_string(name), quoting::python_string(state));
     format!(
         "\"\"\"The pipeline {name}, for Airflow 3.\n\nRendered by dag-render: change the document, not this file. \
          What the document says stands in\nthese variables alone; below them all DAGs are the same.\n\"\"\"\n\n\

@@ -93,8 +93,9 @@ fn words<const N: usize>(text: &str, more: [&str; N]) -> Vec<String> {
 
 /// A source that keeps its place runs the others itself: what they have not taken comes again.
 fn handing_over(source: Vec<String>, state: &str, others: &[Vec<String>]) -> Vec<Vec<String>> {
-    let command =
-        |words: &Vec<String>| words.iter().map(|word| quoting::shell(word)).collect::<Vec<_>>().join(" ");
+    let command = |words: &Vec<String>| {
+        words.iter().map(|word| quoting::shell_word(word)).collect::<Vec<_>>().join(" ")
+    };
     let into = others.iter().map(command).collect::<Vec<_>>().join(" | ");
     vec![[source, words("--state", [state]), words("--into", [&*into])].concat()]
 }

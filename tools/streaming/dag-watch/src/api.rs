@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use http_client::{Client, Error, Request, Result, url_part};
+use http_client::{Client, Error, Request, Result, percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -75,7 +75,7 @@ struct Tasks {
 
 impl Api {
     fn url(&self, rest: &str) -> String {
-        format!("{}/dags/{}{rest}", self.base, url_part(&self.dag, ""))
+        format!("{}/dags/{}{rest}", self.base, percent_encode(&self.dag, ""))
     }
 
     fn until(&self) -> Instant {
@@ -100,7 +100,7 @@ impl Api {
 
     /// How a run is.
     pub(crate) fn run(&self, run: &str) -> Result<Run> {
-        let url = self.url(&format!("/dagRuns/{}", url_part(run, "")));
+        let url = self.url(&format!("/dagRuns/{}", percent_encode(run, "")));
         self.http.get(&url, self.until())?.success()?.json(LIMIT_BYTES)
     }
 
@@ -111,7 +111,7 @@ impl Api {
             let from = tasks.len();
             let rest = format!(
                 "/dagRuns/{}/taskInstances?limit={PAGE}&offset={from}&order_by=id",
-                url_part(run, "")
+                percent_encode(run, "")
             );
             let page: Tasks = self.http.get(&self.url(&rest), self.until())?.success()?.json(LIMIT_BYTES)?;
             let last = page.task_instances.is_empty();

@@ -1,7 +1,7 @@
 //! Databases and brokers as NiFi reaches them: parameters, and who fills them in.
 
 use database::{Server, Tls, Url};
-use http_client::url_part;
+use http_client::percent_encode;
 use nifi::Parameter;
 use pipeline::{Kafka, Pipeline, Secret};
 
@@ -76,7 +76,7 @@ fn jdbc(maker: &str, server: &Server) -> Result<String, String> {
         return Err("a JDBC driver cannot use a socket: give host and port".into());
     }
     let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
-    let (port, database) = (server.port, url_part(&server.database, "/"));
+    let (port, database) = (server.port, percent_encode(&server.database, "/"));
     let tls = match (&server.tls, maker) {
         (Tls::Disable, "postgresql") => "sslmode=disable".to_owned(),
         (Tls::Disable, _) => "sslMode=disable".to_owned(),
@@ -85,10 +85,10 @@ fn jdbc(maker: &str, server: &Server) -> Result<String, String> {
         }
         (Tls::Verify(None), _) => "sslMode=verify-full".to_owned(),
         (Tls::Verify(Some(file)), "postgresql") => {
-            format!("sslmode=verify-full&sslrootcert={}", url_part(&file.to_string_lossy(), "/"))
+            format!("sslmode=verify-full&sslrootcert={}", percent_encode(&file.to_string_lossy(), "/"))
         }
         (Tls::Verify(Some(file)), _) => {
-            format!("sslMode=verify-full&serverSslCert={}", url_part(&file.to_string_lossy(), "/"))
+            format!("sslMode=verify-full&serverSslCert={}", percent_encode(&file.to_string_lossy(), "/"))
         }
     };
     Ok(format!("jdbc:{maker}://{host}:{port}/{database}?{tls}"))

@@ -96,7 +96,7 @@ impl Answers {
         })?;
         let rest = fields.split_off((2 + step.keys.len()).min(fields.len()));
         let identity: Vec<_> =
-            fields.iter().map(|(name, value)| format!("{}:{value}", quoting::yaml_text(name))).collect();
+            fields.iter().map(|(name, value)| format!("{}:{value}", quoting::yaml_string(name))).collect();
         self.rows.insert(format!("{{{}}}", identity.join(",")), rest);
         Ok(())
     }

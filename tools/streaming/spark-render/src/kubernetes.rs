@@ -41,7 +41,7 @@ fn args(step: &Step, place: &Place) -> String {
     if place.once {
         words.push("--once".to_owned());
     }
-    words.iter().map(|word| format!("            - {}\n", quoting::yaml_text(word))).collect()
+    words.iter().map(|word| format!("            - {}\n", quoting::yaml_string(word))).collect()
 }
 
 /// How the driver comes to its secret settings: variables, mounts, volumes.
@@ -50,12 +50,12 @@ fn secrets(step: &Step) -> [String; 3] {
     match &step.security {
         None => Default::default(),
         Some(Secret::Env(variable)) => {
-            let variable = quoting::yaml_text(variable);
+            let variable = quoting::yaml_string(variable);
             let from = format!("{{secretKeyRef: {{name: {name}, key: {variable}}}}}");
             [format!("            - {{name: {variable}, valueFrom: {from}}}\n"), String::new(), String::new()]
         }
         Some(Secret::File(path)) => {
-            let path = quoting::yaml_text(path);
+            let path = quoting::yaml_string(path);
             let items = "[{key: kafka, path: kafka}]";
             [
                 String::new(),
@@ -71,7 +71,7 @@ fn secrets(step: &Step) -> [String; 3] {
 /// The manifest. Secrets are named in it, never held.
 pub(crate) fn manifest(step: &Step, place: &Place) -> String {
     let name = object_name(step);
-    let text = quoting::yaml_text;
+    let text = quoting::yaml_string;
     let labels = format!("{{app.kubernetes.io/name: {name}, app.kubernetes.io/managed-by: bareplane}}");
     let job: String = job(step)
         .lines()

@@ -22,7 +22,7 @@ pub(crate) struct Place<'a> {
 /// The Python file of the job.
 pub(crate) fn job(step: &Step) -> String {
     let name = &step.name;
-    let value = quoting::python(&step.value, 0);
+    let value = quoting::python_literal(&step.value, 0);
     format!(
         "#!/usr/bin/env python3\n\"\"\"Windows of event time: {name}, as stream-agg(1) computes them.\n\n\
          Rendered by spark-render: change the document, not this file. What the document says stands in\n\
@@ -38,7 +38,8 @@ pub(crate) fn packages(place: &Place) -> String {
 /// The shell file that submits it; what it is given goes to the job.
 pub(crate) fn submit(step: &Step, place: &Place) -> String {
     let name = &step.name;
-    let (packages, checkpoint) = (quoting::shell(&packages(place)), quoting::shell(place.checkpoint));
+    let (packages, checkpoint) =
+        (quoting::shell_word(&packages(place)), quoting::shell_word(place.checkpoint));
     let once = if place.once { " --once" } else { "" };
     format!(
         "#!/bin/sh\n# Starts {name}; rendered by spark-render. Arguments go to the job; SPARK_SUBMIT is spark-submit.\n\

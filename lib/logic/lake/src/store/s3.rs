@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use aws::{Credentials, Signing};
 use bytes::Bytes;
 use fault::{Fault, Kind};
-use http_client::{Client, Request, Response, Trust, url_part};
+use http_client::{Client, Request, Response, Trust, percent_encode};
 use process::Stop;
 
 use super::folder::unshared;
@@ -379,10 +379,10 @@ impl S3 {
 
     fn once(&self, call: &Call) -> http_client::Result<Response> {
         let path = match call.name {
-            Some(name) => format!("{}/{}", self.root, url_part(&format!("{}{name}", self.prefix), "/")),
+            Some(name) => format!("{}/{}", self.root, percent_encode(&format!("{}{name}", self.prefix), "/")),
             None => format!("{}/", self.root),
         };
-        let query = call.query.iter().map(|(name, value)| format!("{name}={}", url_part(value, "")));
+        let query = call.query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
         let query = query.collect::<Vec<_>>().join("&");
         let last = call.to.map(|to| to.saturating_sub(1).to_string()).unwrap_or_default();
         let range = format!("bytes={}-{last}", call.from);

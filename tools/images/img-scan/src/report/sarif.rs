@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use image_records::{DataState, Vulnerability};
-use quoting::url_part;
+use quoting::percent_encode;
 use records::{Severity, Status};
 use serde_json::{Value, json};
 
@@ -71,7 +71,7 @@ fn result(found: &Vulnerability, index: usize, target: &str) -> Value {
         .map(|file| {
             let file = or(file, or(target, &found.package.name));
             let place =
-                json!({"artifactLocation": {"uri": url_part(file, "/+@")}, "region": {"startLine": 1}});
+                json!({"artifactLocation": {"uri": percent_encode(file, "/+@")}, "region": {"startLine": 1}});
             json!({"physicalLocation": place, "message": {"text": file}})
         })
         .collect();
