@@ -1,73 +1,74 @@
-//! Which commands a shell script runs, and what is piped into what.
+//! Parses a shell script into its [`Pipeline`]s and their commands ([`Stage`]), for static checks.
 //!
-//! Reads what sh and bash share and bash adds: quotes, here-documents, `$(…)`, groups, conditions, loops,
-//! functions. Nothing is run or expanded: a word that hangs on a variable has [`UNKNOWN`] in its place.
-//! Where something cannot be read, [`Script::unread`] says from which line on.
+//! Supports POSIX sh and bash syntax: quoting, here-documents, `$(…)`, groups, conditionals, loops and
+//! functions. Nothing is executed or expanded: each expansion in a word is replaced by [`UNKNOWN`]. Parsing
+//! stops at the first syntax error, which is reported in [`Script::syntax_error`].
 //!
 //! ```
-//! let script = shell_script::read("set -o pipefail\nmake 'a b' | (tee log; sort) # all\n");
+//! let script = shell_script::parse("set -o pipefail\nmake 'a b' | (tee log; sort) # all\n");
 //! let pipeline = &script.pipelines[1];
 //! assert_eq!(pipeline.stages[0].words, ["make", "a b"]);
-//! assert_eq!(pipeline.stages[1].inner.len(), 2);
-//! assert!(pipeline.pipefail == shell_script::Pipefail::On && script.unread.is_none());
+//! assert_eq!(pipeline.stages[1].nested.len(), 2);
+//! assert!(pipeline.pipefail == shell_script::Pipefail::On && script.syntax_error.is_none());
 //! ```
 
-mod reader;
+mod parser;
 
-/// Stands in a word for what only a run would tell.
+/// The placeholder for a part of a word whose value is known only at run time.
 pub const UNKNOWN: char = '\0';
 
-/// What a script does.
+/// A parsed shell script.
 #[derive(Debug, Default)]
 pub struct Script {
-    /// Its pipelines, in their order; those inside of others are below them.
+    /// The top-level pipelines in source order. Nested pipelines are in [`Stage::nested`].
     pub pipelines: Vec<Pipeline>,
-    /// The functions it defines.
+    /// The names of the functions that the script defines.
     pub functions: Vec<String>,
-    /// The line from which on it could not be read, and why.
-    pub unread: Option<(u32, String)>,
+    /// The line and message of the syntax error at which parsing stopped, if any.
+    pub syntax_error: Option<(u32, String)>,
 }
 
-/// Commands whose output is the next one's input; often one alone.
+/// One or more commands connected by pipes.
 #[derive(Debug)]
 pub struct Pipeline {
-    /// Where it begins, from 1.
+    /// The 1-based line on which the pipeline starts.
     pub line: u32,
-    /// Its commands.
+    /// The commands, from left to right.
     pub stages: Vec<Stage>,
-    /// Whether a failure of any but the last counts.
+    /// The state of the `pipefail` option when the pipeline runs.
     pub pipefail: Pipefail,
-    /// Its status is waived by `|| true`.
-    pub is_waived: bool,
+    /// Whether `|| true` or `|| :` discards the exit status.
+    pub is_status_ignored: bool,
 }
 
-/// Whether `pipefail` is set.
+/// The state of the shell's `pipefail` option.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pipefail {
-    /// It is not.
+    /// Only the last command determines a pipeline's exit status.
     Off,
-    /// It is.
+    /// A failure of any command fails the pipeline.
     On,
-    /// Another file was read in, which may have set it.
+    /// The script sourced another file, which may have set the option.
     Unknown,
 }
 
 /// One command of a pipeline.
 #[derive(Debug, Default)]
 pub struct Stage {
-    /// Its line, from 1.
+    /// The 1-based line on which the command starts.
     pub line: u32,
-    /// Its name and arguments, unquoted; none for a group, a condition or a loop.
+    /// The command name and arguments, with quotes removed. Empty for a group, conditional or loop.
     pub words: Vec<String>,
-    /// What runs inside of it: a group's commands, those of `$(…)`, a function's body.
-    pub inner: Vec<Pipeline>,
-    /// Its input is a file or a here-document.
-    pub is_fed: bool,
-    /// Its output goes elsewhere than into the pipe.
-    pub is_diverted: bool,
+    /// The pipelines nested in this command: the body of a compound command or function, and `$(…)`
+    /// substitutions.
+    pub nested: Vec<Pipeline>,
+    /// Whether stdin is redirected from a file or here-document.
+    pub is_stdin_redirected: bool,
+    /// Whether stdout is redirected away from the pipe.
+    pub is_stdout_redirected: bool,
 }
 
-/// Reads a script.
-pub fn read(text: &str) -> Script {
-    reader::script(text)
+/// Parses a script. A syntax error is reported in the result, with the pipelines before it.
+pub fn parse(text: &str) -> Script {
+    parser::parse_script(text)
 }

@@ -49,13 +49,13 @@ struct Judge<'a> {
 
 /// All findings about a script, in the order of its lines.
 pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding> {
-    let script = shell_script::read(text);
+    let script = shell_script::parse(text);
     let lines = text.lines().collect();
     let mut judge = Judge { catalog, target, lines, findings: Vec::new(), named: BTreeSet::new() };
     for pipeline in &script.pipelines {
         judge.pipeline(pipeline, Flow::Unknown);
     }
-    if let Some((line, why)) = &script.unread {
+    if let Some((line, why)) = &script.syntax_error {
         judge.add(SYNTAX, Status::Unknown, *line).current(why.clone());
     }
     judge.findings.sort_by_key(|finding| finding.line);
@@ -80,19 +80,19 @@ impl Judge<'_> {
         let is_ours: Vec<bool> = pipeline.stages.iter().map(ours).collect();
         let before_last = is_ours.len().saturating_sub(1);
         if pipeline.pipefail == Pipefail::Off
-            && !pipeline.is_waived
+            && !pipeline.is_status_ignored
             && is_ours[..before_last].contains(&true)
             && !self.asks_for_each(pipeline)
         {
             self.add(PIPEFAIL, Status::Warn, pipeline.line);
         }
         for (at, stage) in pipeline.stages.iter().enumerate() {
-            if stage.is_fed {
+            if stage.is_stdin_redirected {
                 flow = Flow::Unknown;
             }
             let has_ours_beside = is_ours.get(at + 1) == Some(&true) || at > 0 && is_ours[at - 1];
             flow = self.stage(stage, flow, has_ours_beside);
-            if stage.is_diverted {
+            if stage.is_stdout_redirected {
                 flow = Flow::Unknown;
             }
         }
@@ -108,7 +108,7 @@ impl Judge<'_> {
 
     fn stage(&mut self, stage: &Stage, input: Flow, has_ours_beside: bool) -> Flow {
         let mut printed: Vec<Flow> = Vec::new();
-        for inner in &stage.inner {
+        for inner in &stage.nested {
             printed.push(self.pipeline(inner, Flow::Unknown));
         }
         let words = started(&stage.words);
@@ -187,9 +187,9 @@ impl Judge<'_> {
         match into {
             // It takes care of every command's status itself.
             Some(text) => {
-                let script = shell_script::read(&format!("set -o pipefail; {text}"));
+                let script = shell_script::parse(&format!("set -o pipefail; {text}"));
                 let known = self.findings.len();
-                if let Some((_, why)) = script.unread {
+                if let Some((_, why)) = script.syntax_error {
                     self.add(SYNTAX, Status::Unknown, line).current(format!("--into: {why}"));
                 }
                 let mut flow = printed;
