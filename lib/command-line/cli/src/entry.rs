@@ -157,7 +157,7 @@ fn as_typed(command: &Command, words: Vec<OsString>) -> Vec<OsString> {
         };
         command.get_arguments().any(is_it) || command.get_subcommands().any(|below| has(below, name))
     }
-    typography::words(words, |name| has(command, name))
+    typography::normalize_args(words, |name| has(command, name))
 }
 
 /// `--schema SIDE` and `--generate WHAT`, which need no other argument.
@@ -217,7 +217,7 @@ fn usage(tool: &Tool, error: &clap::Error) -> Error {
     let why = paragraphs.next().unwrap_or_default();
     let why = in_plain_words(why.strip_prefix("error: ").unwrap_or(&why));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
-    let odd = typography::odd(&why).map(str::to_owned);
+    let odd = typography::hint(&why).map(str::to_owned);
     let hint = odd.or(tip).unwrap_or_else(|| format!("`{} --help` shows how it is used", tool.name));
     Error::invalid("reading arguments", why).hint(hint)
 }

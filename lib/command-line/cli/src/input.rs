@@ -11,9 +11,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use fault::Fault;
-use text_input::{Foreign, Intake};
 use process::{Awaited, Stop};
 use serde::de::DeserializeOwned;
+use text_input::{Foreign, Intake};
 
 use crate::{Context, Error, Result};
 
@@ -70,7 +70,7 @@ impl Input {
         parse: impl Fn(&str) -> std::result::Result<T, Vec<P>>,
     ) -> Result<T> {
         let text = self.read_text(limit_bytes)?;
-        let parsed = parse(&text).or_else(|problems| match typography::document(&text) {
+        let parsed = parse(&text).or_else(|problems| match typography::normalize_document(&text) {
             Some(mended) => parse(&mended),
             None => Err(problems),
         });

@@ -1,65 +1,69 @@
-//! Documents: YAML and JSON.
+//! Restores ASCII syntax characters in YAML and JSON documents.
 
-use crate::{is_blank, is_dash, quote};
+use crate::{is_typographic_dash, is_typographic_space, straight_quote};
 
-/// A document with syntax where it has what looks like it; `None` if there is no such thing.
+/// Replaces typographic dashes, quotes and spaces that are in syntax positions. Returns `None` if nothing
+/// changes.
 ///
-/// It is for a document that was refused as it is: what could be read needs no mending.
-pub fn document(text: &str) -> Option<String> {
-    let mut mended = String::with_capacity(text.len());
-    let mut quoted = None;
+/// Call this only after parsing has failed: a document that parses needs no repair.
+pub fn normalize_document(text: &str) -> Option<String> {
+    let mut normalized = String::with_capacity(text.len());
+    let mut open_quote = None;
     for line in text.split_inclusive('\n') {
-        mend(line, &mut quoted, &mut mended);
+        normalize_line(line, &mut open_quote, &mut normalized);
     }
-    (mended != text).then_some(mended)
+    (normalized != text).then_some(normalized)
 }
 
-/// Characters that values stand between.
-const MARKS: &str = ":,[]{}#";
+/// The characters that separate values.
+const DELIMITERS: &str = ":,[]{}#";
 
-fn mend(line: &str, quoted: &mut Option<char>, to: &mut String) {
+fn normalize_line(line: &str, open_quote: &mut Option<char>, out: &mut String) {
     let chars: Vec<char> = line.chars().collect();
-    let blank = |c: char| c.is_whitespace() || is_blank(c);
-    // Whether nothing but blanks stands between this place and the next mark or the line's end.
-    let ends = |at: usize| chars[at..].iter().find(|c| !blank(**c)).is_none_or(|c| MARKS.contains(*c));
-    // Whether a value can begin here.
-    let mut begins = true;
-    let mut at = 0;
-    while at < chars.len() {
-        let c = chars[at];
-        at += 1;
-        if let Some(end) = *quoted {
-            to.push(c);
-            if c == '\\' && end == '"' && at < chars.len() {
-                to.push(chars[at]);
-                at += 1;
-            } else if c == end {
-                *quoted = None;
+    let is_space = |c: char| c.is_whitespace() || is_typographic_space(c);
+    // Whether only whitespace lies between this index and the next delimiter or the end of the line.
+    let is_value_end =
+        |index: usize| chars[index..].iter().find(|c| !is_space(**c)).is_none_or(|c| DELIMITERS.contains(*c));
+    let mut at_value_start = true;
+    let mut i = 0;
+    while i < chars.len() {
+        let c = chars[i];
+        i += 1;
+        if let Some(closing_quote) = *open_quote {
+            out.push(c);
+            if c == '\\' && closing_quote == '"' && i < chars.len() {
+                out.push(chars[i]);
+                i += 1;
+            } else if c == closing_quote {
+                *open_quote = None;
             }
             continue;
         }
-        if begins && let Some(straight) = quote(c) {
-            let closes =
-                |from: usize| (from..chars.len()).find(|n| quote(chars[*n]) == Some(straight) && ends(n + 1));
-            if let Some(close) = closes(at).filter(|close| !chars[at..*close].contains(&straight)) {
-                to.push(straight);
-                to.extend(&chars[at..close]);
-                to.push(straight);
-                at = close + 1;
-                begins = false;
+        if at_value_start && let Some(straight) = straight_quote(c) {
+            let find_closing = |from: usize| {
+                (from..chars.len())
+                    .find(|n| straight_quote(chars[*n]) == Some(straight) && is_value_end(n + 1))
+            };
+            if let Some(close) = find_closing(i).filter(|close| !chars[i..*close].contains(&straight)) {
+                out.push(straight);
+                out.extend(&chars[i..close]);
+                out.push(straight);
+                i = close + 1;
+                at_value_start = false;
                 continue;
             }
         }
-        let is_item = begins && is_dash(c) && chars.get(at).is_none_or(|next| blank(*next));
-        to.push(match c {
+        let is_item =
+            at_value_start && is_typographic_dash(c) && chars.get(i).is_none_or(|next| is_space(*next));
+        out.push(match c {
             _ if is_item => '-',
-            _ if is_blank(c) && (begins || ends(at)) => ' ',
+            _ if is_typographic_space(c) && (at_value_start || is_value_end(i)) => ' ',
             c => c,
         });
-        if begins && matches!(c, '"' | '\'') {
-            *quoted = Some(c);
+        if at_value_start && matches!(c, '"' | '\'') {
+            *open_quote = Some(c);
         }
-        begins = is_item || MARKS.contains(c) || (begins && (blank(c) || c == '-'));
+        at_value_start = is_item || DELIMITERS.contains(c) || (at_value_start && (is_space(c) || c == '-'));
     }
 }
 
@@ -69,8 +73,8 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn syntax_is_syntax_again() {
-        for (typed, meant) in [
+    fn restores_syntax_characters() {
+        for (input, expected) in [
             ("\u{a0}\u{a0}name: x", "  name: x"),
             ("name:\u{a0}x\u{a0}", "name: x "),
             ("– a\n— b\n", "- a\n- b\n"),
@@ -79,12 +83,12 @@ mod tests {
             ("{“a”: “b c”, “d”:\u{a0}[‘e’]}", "{\"a\": \"b c\", \"d\": ['e']}"),
             ("- “10.0.0.1”", "- \"10.0.0.1\""),
         ] {
-            assert_eq!(document(typed).as_deref(), Some(meant), "{typed}");
+            assert_eq!(normalize_document(input).as_deref(), Some(expected), "{input}");
         }
     }
 
     #[test]
-    fn what_is_somebodys_own_stays() {
+    fn preserves_characters_inside_values() {
         for text in [
             "name: Ada’s – 10\u{a0}km “fast”",
             "name: \"a:\u{a0}“b”\"",
@@ -92,16 +96,16 @@ mod tests {
             "text: \"one\n  – two\u{a0}\n\"",
             "range: 1–9",
         ] {
-            assert_eq!(document(text), None, "{text}");
+            assert_eq!(normalize_document(text), None, "{text}");
         }
     }
 
     proptest! {
         #[test]
-        fn mended_once_is_mended(text in "[a:,\\-\"'{}\\[\\]# \n\u{a0}–“”’\\\\]{0,40}") {
-            if let Some(mended) = document(&text) {
-                prop_assert_eq!(mended.chars().count(), text.chars().count());
-                prop_assert_eq!(mended.lines().count(), text.lines().count());
+        fn preserves_character_and_line_counts(text in "[a:,\\-\"'{}\\[\\]# \n\u{a0}–“”’\\\\]{0,40}") {
+            if let Some(normalized) = normalize_document(&text) {
+                prop_assert_eq!(normalized.chars().count(), text.chars().count());
+                prop_assert_eq!(normalized.lines().count(), text.lines().count());
             }
         }
     }

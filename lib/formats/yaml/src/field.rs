@@ -198,7 +198,7 @@ impl<'a> Field<'a> {
     fn note(&self, message: String, hint: Option<String>) {
         let (line, column) = (self.node.line, self.node.column);
         let odd = || match &self.node.value {
-            Value::Text(text) => typography::odd(text).map(str::to_owned),
+            Value::Text(text) => typography::hint(text).map(str::to_owned),
             _ => None,
         };
         let hint = hint.or_else(odd);

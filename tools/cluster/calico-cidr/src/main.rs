@@ -193,7 +193,7 @@ const LIMIT_BYTES: u64 = yaml_edit::LIMIT_BYTES as u64;
 
 fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
     let stream = Stream::parse(text).doing(format!("reading {file}"));
-    stream.map_err(|error| if let Some(odd) = typography::odd(text) { error.hint(odd) } else { error })
+    stream.map_err(|error| if let Some(odd) = typography::hint(text) { error.hint(odd) } else { error })
 }
 
 fn settings<'s>(stream: &'s Stream<'_>, file: &Input) -> cli::Result<Vec<calico::Setting<'s>>> {

@@ -66,7 +66,7 @@ pub(crate) struct Parse {
 
 impl Parse {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let text = typography::command_line(&self.printed.read_text(LIMIT_BYTES)?);
+        let text = typography::normalize_command_line(&self.printed.read_text(LIMIT_BYTES)?);
         let credentials = kubeadm::parse_join_command(&text).doing(format!("reading {}", self.printed))?;
         keep(&credentials, &self.out, SystemTime::now(), out)
     }
