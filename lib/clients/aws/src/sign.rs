@@ -89,7 +89,7 @@ fn stamps(now: SystemTime) -> (String, String) {
     let seconds = now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs();
     let micros = i64::try_from(seconds).unwrap_or_default().saturating_mul(1_000_000);
     let mut text = String::new();
-    values::time::write(micros, &mut text);
+    values::time::write_rfc3339(micros, &mut text);
     let moment: String = text.chars().filter(|c| !matches!(c, '-' | ':')).collect();
     (moment.chars().take(8).collect(), moment)
 }

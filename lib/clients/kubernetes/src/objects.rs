@@ -465,7 +465,7 @@ pub struct LeaseSpec {
 impl Lease {
     /// When it was renewed, by the clock of whoever did.
     pub fn renewed(&self) -> Option<SystemTime> {
-        values::time::system(self.spec.renew_time.as_deref()?)
+        values::time::parse_system_time(self.spec.renew_time.as_deref()?)
     }
 }
 

@@ -65,13 +65,14 @@ fn event(entry: &Value, id: &str, time: Option<&str>, log: &str) -> HardwareEven
         log: Some(last(log).to_owned()),
         id: id.to_owned(),
         // Some clocks were never set.
-        time: time.and_then(values::time::of_text).filter(|&time| time >= values::time::DAY_US * 365).map(
-            |time| {
+        time: time
+            .and_then(values::time::parse_micros)
+            .filter(|&time| time >= values::time::MICROS_PER_DAY * 365)
+            .map(|time| {
                 let mut text = String::new();
-                values::time::write(time, &mut text);
+                values::time::write_rfc3339(time, &mut text);
                 text
-            },
-        ),
+            }),
         severity: health(&entry["Severity"]),
         message: text(entry, "Message").or_else(|| text(entry, "Name")).unwrap_or_default().to_owned(),
         part: text(entry, "SensorType")

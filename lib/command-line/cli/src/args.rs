@@ -92,7 +92,7 @@ impl FromStr for Duration {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let time = values::duration(text).map(|time| Self(time.min(FOR_EVER)));
+        let time = values::parse_duration(text).map(|time| Self(time.min(FOR_EVER)));
         time.ok_or_else(|| format!("`{text}` is not a duration such as 90s or 2h 30m"))
     }
 }
@@ -131,7 +131,7 @@ impl FromStr for Timestamp {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let time = values::time::system(text).map(Self);
+        let time = values::time::parse_system_time(text).map(Self);
         time.ok_or_else(|| format!("`{text}` is not a time such as 2026-01-31T12:00:00Z"))
     }
 }

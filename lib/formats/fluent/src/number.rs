@@ -1,6 +1,6 @@
 //! Numbers of JSON, with all their digits.
 
-use values::number::key;
+use values::number::canonical;
 
 use crate::pack;
 
@@ -30,7 +30,9 @@ fn keeps(written: &str, number: f64) -> bool {
         0 => true,
         // Near zero doubles have fewer.
         1..=SURE => number.is_normal(),
-        16..=MOST => number.is_normal() && key(&format!("{number:.*e}", digits - 1)) == key(written),
+        16..=MOST => {
+            number.is_normal() && canonical(&format!("{number:.*e}", digits - 1)) == canonical(written)
+        }
         _ => false,
     }
 }

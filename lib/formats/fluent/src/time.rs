@@ -48,7 +48,7 @@ impl Time {
 
     /// A time as bareplane(7) reads it, or a number.
     pub(crate) fn of_text(text: &str) -> Option<Self> {
-        let Some(micros) = time::of_text(text) else { return Self::of_number(text) };
+        let Some(micros) = time::parse_micros(text) else { return Self::of_number(text) };
         let digits = text.split_once(['.', ',']).map_or("", |(_, digits)| digits);
         let digits = &digits[..digits.bytes().take_while(u8::is_ascii_digit).count()];
         let nanos = format!("{digits:0<9.9}").parse().ok()?;
@@ -112,7 +112,7 @@ impl Clock {
     pub(crate) fn write(&mut self, time: Time, to: &mut Vec<u8>) {
         if self.text.is_empty() || time.seconds != self.seconds {
             self.text.clear();
-            time::write(time.seconds * 1_000_000, &mut self.text);
+            time::write_rfc3339(time.seconds * 1_000_000, &mut self.text);
             self.text.pop();
             self.seconds = time.seconds;
         }

@@ -110,7 +110,7 @@ impl Entry {
 /// Seconds since 1970 as records write them.
 pub(crate) fn written(seconds: i64) -> String {
     let mut text = String::new();
-    values::time::write(seconds * 1_000_000, &mut text);
+    values::time::write_rfc3339(seconds * 1_000_000, &mut text);
     text
 }
 

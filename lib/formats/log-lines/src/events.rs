@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use logging_records::LogLines;
 use ndjson::Habit;
 use serde::{Deserialize, Serialize};
-use values::time::Clock;
+use values::time::TimestampParser;
 
 use crate::cri::{self, Stream};
 use crate::json::Json;
@@ -109,7 +109,7 @@ pub struct Events {
     logs: BTreeMap<String, Log>,
     json: Json,
     rules: Rules,
-    clock: Clock,
+    clock: TimestampParser,
     /// The time of what has none, where nobody says when it was read.
     now: String,
     /// Fields of the row in the making.
@@ -126,7 +126,7 @@ impl Events {
             logs: BTreeMap::new(),
             json: Json::default(),
             rules,
-            clock: Clock::default(),
+            clock: TimestampParser::default(),
             now: now.to_owned(),
             fields: Vec::new(),
             at: Vec::new(),

@@ -1,7 +1,7 @@
 //! Lines of JSON: what everybody looks for is lifted out, and all of it stays as it was.
 
 use ndjson::{Fields, Habit, Value};
-use values::time::Clock;
+use values::time::TimestampParser;
 
 use crate::{row, time};
 
@@ -38,7 +38,7 @@ impl Json {
         &self,
         line: &str,
         habit: &mut Habit,
-        at: Option<(&mut Clock, &mut Vec<u8>)>,
+        at: Option<(&mut TimestampParser, &mut Vec<u8>)>,
         to: &mut Vec<u8>,
     ) -> bool {
         let mut found = [Value::Missing; FIELDS];
@@ -82,7 +82,7 @@ mod tests {
         let read = Json::default().read(
             line,
             &mut Habit::default(),
-            Some((&mut Clock::default(), &mut at)),
+            Some((&mut TimestampParser::default(), &mut at)),
             &mut row,
         );
         read.then(|| (String::from_utf8(at).unwrap(), String::from_utf8(row).unwrap()))

@@ -114,7 +114,7 @@ fn year(date: &str, now: &str) -> Option<u32> {
 
 /// Whether it is at most one day on: a clock may go ahead.
 fn is_next(today: &str, date: &str) -> bool {
-    let day = |date: &str| values::time::days_of_text(&format!("2024-{date}"));
+    let day = |date: &str| values::time::parse_days(&format!("2024-{date}"));
     day(today).zip(day(date)).is_some_and(|(today, day)| day - today <= 1)
 }
 

@@ -4,8 +4,8 @@ use values::time;
 
 /// Writes a time that was read as text; false, and nothing written, if it is none.
 #[inline]
-pub(crate) fn utc(text: &str, clock: &mut time::Clock, to: &mut Vec<u8>) -> bool {
-    let Some(micros) = clock.of_text(text) else { return false };
+pub(crate) fn utc(text: &str, clock: &mut time::TimestampParser, to: &mut Vec<u8>) -> bool {
+    let Some(micros) = clock.parse(text) else { return false };
     let bytes = text.as_bytes();
     if bytes.last() == Some(&b'Z')
         && bytes.get(10) == Some(&b'T')
@@ -20,7 +20,7 @@ pub(crate) fn utc(text: &str, clock: &mut time::Clock, to: &mut Vec<u8>) -> bool
 }
 
 /// Writes the time a line begins with, such as `2026-01-31 12:00:00,123` or `[2026/01/31 12:00:00]`.
-pub(crate) fn leading(line: &str, clock: &mut time::Clock, to: &mut Vec<u8>) -> bool {
+pub(crate) fn leading(line: &str, clock: &mut time::TimestampParser, to: &mut Vec<u8>) -> bool {
     let line = line.strip_prefix('[').unwrap_or(line);
     let Some(day) = line.get(..19).filter(|day| day.starts_with(|first: char| first.is_ascii_digit())) else {
         return false;
@@ -68,7 +68,7 @@ fn fraction(text: &str) -> &str {
 pub(crate) fn write(seconds: i64, fraction: &str, to: &mut Vec<u8>) {
     let mut text = String::with_capacity(32);
     // Nobody's clock goes beyond what microseconds hold.
-    time::write(seconds.clamp(-62_000_000_000, 253_402_300_799) * 1_000_000, &mut text);
+    time::write_rfc3339(seconds.clamp(-62_000_000_000, 253_402_300_799) * 1_000_000, &mut text);
     text.pop();
     if !fraction.is_empty() {
         text.push('.');
@@ -93,7 +93,7 @@ mod tests {
             ("yesterday", ""),
         ] {
             let mut written = Vec::new();
-            utc(text, &mut time::Clock::default(), &mut written);
+            utc(text, &mut time::TimestampParser::default(), &mut written);
             assert_eq!(String::from_utf8(written).unwrap(), expected, "{text}");
         }
     }
@@ -109,7 +109,7 @@ mod tests {
             ("started", ""),
         ] {
             let mut written = Vec::new();
-            leading(line, &mut time::Clock::default(), &mut written);
+            leading(line, &mut time::TimestampParser::default(), &mut written);
             assert_eq!(String::from_utf8(written).unwrap(), expected, "{line}");
         }
     }

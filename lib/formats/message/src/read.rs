@@ -128,7 +128,7 @@ fn integer<T: std::str::FromStr>(found: &Value) -> Option<T> {
 
 fn time(found: &Value) -> Option<i64> {
     let time_ms = match found {
-        Value::Text(text) => values::time::of_text(&text.plain())?.div_euclid(1000),
+        Value::Text(text) => values::time::parse_micros(&text.plain())?.div_euclid(1000),
         found => integer(found)?,
     };
     (time_ms >= 0).then_some(time_ms)

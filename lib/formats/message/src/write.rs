@@ -89,7 +89,7 @@ impl Writer {
         if self.second != Some(second) {
             self.second = Some(second);
             self.written.clear();
-            values::time::write(second * 1_000_000, &mut self.written);
+            values::time::write_rfc3339(second * 1_000_000, &mut self.written);
             self.written.pop();
         }
         line.push(b'"');

@@ -124,7 +124,7 @@ pub fn grouped(text: &str) -> String {
 /// A time, without what is zero.
 pub(crate) fn moment(time_us: i64) -> String {
     let mut text = String::new();
-    time::write(time_us, &mut text);
+    time::write_rfc3339(time_us, &mut text);
     let text = text.trim_end_matches('Z').replace('T', " ");
     let text = text.strip_suffix(":00").unwrap_or(&text);
     text.strip_suffix(" 00:00").unwrap_or(text).to_owned()
@@ -144,7 +144,7 @@ pub(crate) fn times(from: f64, to: f64, most: usize) -> Vec<Tick> {
     let mut marks = Vec::new();
     if let Some(step) = fixed.into_iter().find(|step| *step >= least) {
         // Weeks begin on Mondays; 1970 began on a Thursday.
-        let shift = if step % (7 * time::DAY_US) == 0 { 4 * time::DAY_US } else { 0 };
+        let shift = if step % (7 * time::MICROS_PER_DAY) == 0 { 4 * time::MICROS_PER_DAY } else { 0 };
         let mut at = (from - shift).div_euclid(step) * step + shift;
         while at <= to {
             if at >= from {
@@ -155,23 +155,29 @@ pub(crate) fn times(from: f64, to: f64, most: usize) -> Vec<Tick> {
         let of_day = if step < 60 * SECOND { 11..19 } else { 11..16 };
         return labelled(
             &marks,
-            |text| if step < time::DAY_US { text[of_day.clone()].to_owned() } else { text[5..10].to_owned() },
-            |text| if step < time::DAY_US { text[..10].to_owned() } else { text[..4].to_owned() },
+            |text| {
+                if step < time::MICROS_PER_DAY {
+                    text[of_day.clone()].to_owned()
+                } else {
+                    text[5..10].to_owned()
+                }
+            },
+            |text| if step < time::MICROS_PER_DAY { text[..10].to_owned() } else { text[..4].to_owned() },
         );
     }
-    let months = (least / (30 * time::DAY_US)).max(1);
+    let months = (least / (30 * time::MICROS_PER_DAY)).max(1);
     let months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
         .into_iter()
         .find(|step| *step >= months)
         .unwrap_or(12_000);
     let mut text = String::new();
-    time::write(from, &mut text);
+    time::write_rfc3339(from, &mut text);
     let first = text[..4].parse::<i64>().unwrap_or(1970) * 12 / months * months;
     for month in (first..first + 12 * 10_000).step_by(usize::try_from(months).unwrap_or(1)) {
-        let Some(days) = time::days_of_text(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1)) else {
+        let Some(days) = time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1)) else {
             break;
         };
-        let at = i64::from(days) * time::DAY_US;
+        let at = i64::from(days) * time::MICROS_PER_DAY;
         if at > to {
             break;
         }
@@ -187,7 +193,7 @@ fn labelled(marks: &[i64], label: impl Fn(&str) -> String, below: impl Fn(&str) 
     let mut last = String::new();
     let tick = |at: &i64| {
         let mut text = String::new();
-        time::write(*at, &mut text);
+        time::write_rfc3339(*at, &mut text);
         let day = below(&text);
         let new = (!day.is_empty() && day != last).then(|| day.clone());
         last = day;
@@ -218,7 +224,7 @@ mod tests {
     #[test]
     fn times_are_marked_where_clocks_and_calendars_are() {
         #[expect(clippy::cast_precision_loss, reason = "a picture has no microseconds")]
-        let at = |text: &str| time::of_text(text).unwrap() as f64;
+        let at = |text: &str| time::parse_micros(text).unwrap() as f64;
         let marks = |from, to| {
             times(at(from), at(to), 6).into_iter().map(|tick| (tick.label, tick.below)).collect::<Vec<_>>()
         };

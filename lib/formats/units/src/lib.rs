@@ -38,7 +38,7 @@ impl FromStr for Span {
 
     fn from_str(text: &str) -> Result<Self, String> {
         // A hundred years: what is longer was not meant.
-        let span = values::duration(text).filter(|span| *span <= Duration::from_hours(24 * 36_525));
+        let span = values::parse_duration(text).filter(|span| *span <= Duration::from_hours(24 * 36_525));
         let ms = span.filter(|span| span.subsec_nanos() % 1_000_000 == 0).map(|span| span.as_millis());
         ms.and_then(|ms| u64::try_from(ms).ok())
             .map(Self::ms)

@@ -1,65 +1,65 @@
-//! Decimal numbers of any length, exact.
+//! Exact, arbitrary-precision decimal numbers.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A decimal number: no digit is ever lost. `1.0` equals `1`.
+/// An exact decimal number. Comparison is numeric, so `1.0` equals `1`.
 #[derive(Clone, Debug)]
 pub struct Decimal {
-    negative: bool,
-    /// Digits without leading zeros; none for zero.
-    whole: String,
-    /// Digits after the point, as they were written.
-    part: String,
+    is_negative: bool,
+    /// The digits before the decimal point, without leading zeros. Empty for zero.
+    integer: String,
+    /// The digits after the decimal point, including trailing zeros.
+    fraction: String,
 }
 
-/// A number as everybody writes it who means the same: `7` of `7`, `7.0` and `70e-1`. What is no
-/// number stays as it is.
+/// Returns the canonical spelling of a number, for use as a key: `7`, `7.0` and `70e-1` all give `7`. Text
+/// that is not a number is returned unchanged.
 #[inline]
-pub fn key(text: &str) -> Cow<'_, str> {
+pub fn canonical(text: &str) -> Cow<'_, str> {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_digit()) && !text.starts_with('0') || text == "0";
     if is_plain {
         return Cow::Borrowed(text);
     }
-    Decimal::parse(text).map_or(Cow::Borrowed(text), |number| Cow::Owned(number.shortest()))
+    Decimal::parse(text).map_or(Cow::Borrowed(text), |number| Cow::Owned(number.canonical_string()))
 }
 
-/// A whole number, however it is written: `7`, `7.0`, `7e0`.
-pub fn whole(text: &str) -> Option<i128> {
-    text.parse().ok().or_else(|| key(text).parse().ok())
+/// Parses an integer in any decimal notation, such as `7`, `7.0` or `7e0`.
+pub fn parse_integer(text: &str) -> Option<i128> {
+    text.parse().ok().or_else(|| canonical(text).parse().ok())
 }
 
-/// Whether a double, or a binary number of half its size, holds a number: written with as many digits
-/// it is the same.
+/// Returns whether a number survives conversion to `f64`, or to `f32` if `is_f32` is set: formatting the
+/// float with as many digits must give the same number.
 #[inline]
-pub fn is_binary(text: &str, half: bool) -> bool {
-    // So many digits always come back.
-    text.len() <= if half { 6 } else { 15 } && !text.contains(['e', 'E']) || comes_back(text, half)
+pub fn fits_float(text: &str, is_f32: bool) -> bool {
+    // Up to 6 (`f32`) or 15 (`f64`) digits always round-trip.
+    text.len() <= if is_f32 { 6 } else { 15 } && !text.contains(['e', 'E']) || round_trips(text, is_f32)
 }
 
-fn comes_back(text: &str, half: bool) -> bool {
-    let held = if half { text.parse::<f32>().map(f64::from) } else { text.parse() };
-    let (Ok(held), Some(given)) = (held, Decimal::parse(text)) else { return false };
-    let digits = format!("{}{}", given.whole, given.significant_part());
-    let after_first = digits.trim_start_matches('0').len().saturating_sub(1);
-    let same = |written: &str| Decimal::parse(written).is_some_and(|written| written == given);
-    same(&format!("{held:.after_first$e}"))
-        || if half {
-            text.parse::<f32>().is_ok_and(|held| same(&held.to_string()))
+fn round_trips(text: &str, is_f32: bool) -> bool {
+    let float = if is_f32 { text.parse::<f32>().map(f64::from) } else { text.parse() };
+    let (Ok(float), Some(exact)) = (float, Decimal::parse(text)) else { return false };
+    let digits = format!("{}{}", exact.integer, exact.significant_fraction());
+    let precision = digits.trim_start_matches('0').len().saturating_sub(1);
+    let is_same = |formatted: &str| Decimal::parse(formatted).is_some_and(|formatted| formatted == exact);
+    is_same(&format!("{float:.precision$e}"))
+        || if is_f32 {
+            text.parse::<f32>().is_ok_and(|float| is_same(&float.to_string()))
         } else {
-            same(&held.to_string())
+            is_same(&float.to_string())
         }
 }
 
-/// Digits at most on either side of the point; `1e999999999` is no number of a business.
-const DIGITS: usize = 400;
+/// The maximum number of digits on each side of the decimal point. Rejects input such as `1e999999999`.
+const MAX_DIGITS: usize = 400;
 
 impl Decimal {
-    /// Reads `-12.50`, and what JSON writes with an exponent; `None` if it is no
-    /// number or a monstrous one.
+    /// Parses a number such as `-12.50`, with an optional exponent as in JSON. Returns `None` if it is
+    /// invalid or has more than 400 digits on either side of the point.
     pub fn parse(text: &str) -> Option<Self> {
-        let (negative, text) = match text.strip_prefix('-') {
+        let (is_negative, text) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
             None => (false, text.strip_prefix('+').unwrap_or(text)),
         };
@@ -67,88 +67,91 @@ impl Decimal {
             Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
             None => (text, 0),
         };
-        let (whole, part) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let pointless = mantissa.ends_with('.');
-        if whole.is_empty() || pointless || !digits(whole) || !digits(part) {
+        let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+        let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let has_trailing_point = mantissa.ends_with('.');
+        if integer.is_empty() || has_trailing_point || !is_digits(integer) || !is_digits(fraction) {
             return None;
         }
-        if whole.len() > DIGITS || part.len() > DIGITS || exponent.unsigned_abs() as usize > DIGITS {
+        if integer.len() > MAX_DIGITS
+            || fraction.len() > MAX_DIGITS
+            || exponent.unsigned_abs() as usize > MAX_DIGITS
+        {
             return None;
         }
-        let mut whole = whole.to_owned();
-        let mut part = part.to_owned();
+        let mut integer = integer.to_owned();
+        let mut fraction = fraction.to_owned();
         if exponent >= 0 {
-            let moved = part.len().min(exponent.unsigned_abs() as usize);
-            whole.push_str(&part[..moved]);
-            whole.push_str(&"0".repeat(exponent.unsigned_abs() as usize - moved));
-            part = part[moved..].to_owned();
+            let shift = fraction.len().min(exponent.unsigned_abs() as usize);
+            integer.push_str(&fraction[..shift]);
+            integer.push_str(&"0".repeat(exponent.unsigned_abs() as usize - shift));
+            fraction = fraction[shift..].to_owned();
         } else {
-            let all = format!("{}{whole}", "0".repeat(exponent.unsigned_abs() as usize));
-            let at = all.len() - exponent.unsigned_abs() as usize;
-            part = format!("{}{part}", &all[at..]);
-            all[..at].clone_into(&mut whole);
+            let padded = format!("{}{integer}", "0".repeat(exponent.unsigned_abs() as usize));
+            let point = padded.len() - exponent.unsigned_abs() as usize;
+            fraction = format!("{}{fraction}", &padded[point..]);
+            padded[..point].clone_into(&mut integer);
         }
-        let whole = whole.trim_start_matches('0').to_owned();
-        if whole.len() > DIGITS || part.len() > DIGITS {
+        let integer = integer.trim_start_matches('0').to_owned();
+        if integer.len() > MAX_DIGITS || fraction.len() > MAX_DIGITS {
             return None;
         }
-        let zero = whole.is_empty() && part.bytes().all(|digit| digit == b'0');
-        Some(Self { negative: negative && !zero, whole, part })
+        let is_zero = integer.is_empty() && fraction.bytes().all(|digit| digit == b'0');
+        Some(Self { is_negative: is_negative && !is_zero, integer, fraction })
     }
 
-    /// Its digits before the point, leading zeros apart.
-    pub fn whole_digits(&self) -> usize {
-        self.whole.len()
+    /// Returns the number of digits before the decimal point, without leading zeros.
+    pub fn integer_digits(&self) -> usize {
+        self.integer.len()
     }
 
-    /// Whether it has no part after the point, zeros apart.
-    pub fn is_whole(&self) -> bool {
-        self.significant_part().is_empty()
+    /// Returns whether the fractional part is zero.
+    pub fn is_integer(&self) -> bool {
+        self.significant_fraction().is_empty()
     }
 
-    /// The same number with exactly so many digits after the point; `None` if
-    /// it has more that are not zero.
+    /// Returns the number with exactly `digits` fractional digits, or `None` if that would drop a non-zero
+    /// digit.
     #[must_use]
-    pub fn with_part(&self, digits: usize) -> Option<Self> {
-        let part = self.significant_part();
-        (part.len() <= digits).then(|| Self { part: format!("{part:0<digits$}"), ..self.clone() })
+    pub fn with_scale(&self, digits: usize) -> Option<Self> {
+        let fraction = self.significant_fraction();
+        (fraction.len() <= digits).then(|| Self { fraction: format!("{fraction:0<digits$}"), ..self.clone() })
     }
 
-    /// The same number without zeros that say nothing.
-    fn shortest(&self) -> String {
-        Self { part: self.significant_part().to_owned(), ..self.clone() }.to_string()
+    /// Formats the number without trailing fractional zeros.
+    fn canonical_string(&self) -> String {
+        Self { fraction: self.significant_fraction().to_owned(), ..self.clone() }.to_string()
     }
 
-    fn significant_part(&self) -> &str {
-        self.part.trim_end_matches('0')
+    fn significant_fraction(&self) -> &str {
+        self.fraction.trim_end_matches('0')
     }
 
-    fn magnitude(&self, other: &Self) -> Ordering {
-        (self.whole.len(), &self.whole, self.significant_part()).cmp(&(
-            other.whole.len(),
-            &other.whole,
-            other.significant_part(),
+    fn cmp_magnitude(&self, other: &Self) -> Ordering {
+        (self.integer.len(), &self.integer, self.significant_fraction()).cmp(&(
+            other.integer.len(),
+            &other.integer,
+            other.significant_fraction(),
         ))
     }
 }
 
 impl fmt::Display for Decimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let sign = if self.negative { "-" } else { "" };
-        let whole = if self.whole.is_empty() { "0" } else { &self.whole };
-        let point = if self.part.is_empty() { "" } else { "." };
-        write!(f, "{sign}{whole}{point}{}", self.part)
+        let sign = if self.is_negative { "-" } else { "" };
+        let integer = if self.integer.is_empty() { "0" } else { &self.integer };
+        let point = if self.fraction.is_empty() { "" } else { "." };
+        write!(f, "{sign}{integer}{point}{}", self.fraction)
     }
 }
 
 impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
-        match (self.negative, other.negative) {
+        match (self.is_negative, other.is_negative) {
             (false, true) => Ordering::Greater,
             (true, false) => Ordering::Less,
-            (false, false) => self.magnitude(other),
-            (true, true) => other.magnitude(self),
+            (false, false) => self.cmp_magnitude(other),
+            (true, true) => other.cmp_magnitude(self),
         }
     }
 }
@@ -176,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_compared_exactly_however_long() {
+    fn compares_numbers_of_any_length_exactly() {
         let ascending =
             ["-10.5", "-10.05", "-1e-3", "0", "0.001", "0.01", "9", "9.5", "10", "12345678901234567890.1"];
         for (n, low) in ascending.iter().enumerate() {
@@ -184,14 +187,15 @@ mod tests {
                 assert!(number(low) < number(high), "{low} < {high}");
             }
         }
-        for (one, other) in [("1", "1.00"), ("-0.0", "0"), ("1.5e2", "150"), ("15e-1", "1.5"), ("007", "7")] {
-            assert_eq!(number(one), number(other));
+        for (left, right) in [("1", "1.00"), ("-0.0", "0"), ("1.5e2", "150"), ("15e-1", "1.5"), ("007", "7")]
+        {
+            assert_eq!(number(left), number(right));
         }
     }
 
     #[test]
-    fn one_number_is_one_key() {
-        for (text, same) in [
+    fn equal_numbers_have_the_same_canonical_form() {
+        for (text, expected) in [
             ("7", "7"),
             ("7.0", "7"),
             ("70e-1", "7"),
@@ -200,30 +204,33 @@ mod tests {
             ("0", "0"),
             ("1E2", "100"),
         ] {
-            assert_eq!(key(text), same, "{text}");
+            assert_eq!(canonical(text), expected, "{text}");
         }
-        assert_eq!((key("1e999999999"), key("x")), ("1e999999999".into(), "x".into()));
-        assert_eq!((whole("7.0"), whole("-3"), whole("7.5"), whole("")), (Some(7), Some(-3), None, None));
-    }
-
-    #[test]
-    fn a_binary_number_holds_what_comes_back_from_it() {
-        for fine in
-            ["0.1", "1e-7", "-0", "0.30000000000000004", "0.10000000000000001", "9007199254740992", "1e300"]
-        {
-            assert!(is_binary(fine, false), "{fine}");
-        }
-        for lost in ["9007199254740993", "3.14159265358979323846", "0.10000000000000000001", "1e999"] {
-            assert!(!is_binary(lost, false), "{lost}");
-        }
-        assert!(is_binary("16777216", true) && is_binary("23.456789", true) && is_binary("1e10", true));
-        assert!(
-            !is_binary("16777217", true) && !is_binary("0.123456789012", true) && !is_binary("1e40", true)
+        assert_eq!((canonical("1e999999999"), canonical("x")), ("1e999999999".into(), "x".into()));
+        assert_eq!(
+            (parse_integer("7.0"), parse_integer("-3"), parse_integer("7.5"), parse_integer("")),
+            (Some(7), Some(-3), None, None)
         );
     }
 
     #[test]
-    fn what_is_no_number_is_none() {
+    fn a_number_fits_a_float_only_if_it_round_trips() {
+        for exact in
+            ["0.1", "1e-7", "-0", "0.30000000000000004", "0.10000000000000001", "9007199254740992", "1e300"]
+        {
+            assert!(fits_float(exact, false), "{exact}");
+        }
+        for inexact in ["9007199254740993", "3.14159265358979323846", "0.10000000000000000001", "1e999"] {
+            assert!(!fits_float(inexact, false), "{inexact}");
+        }
+        assert!(fits_float("16777216", true) && fits_float("23.456789", true) && fits_float("1e10", true));
+        assert!(
+            !fits_float("16777217", true) && !fits_float("0.123456789012", true) && !fits_float("1e40", true)
+        );
+    }
+
+    #[test]
+    fn rejects_invalid_numbers() {
         for bad in
             ["", "-", ".5", "5.", "1e", "1e5.0", "0x1", "NaN", "inf", "1,5", "1 ", "1e999999999", "--1"]
         {
@@ -232,10 +239,10 @@ mod tests {
     }
 
     #[test]
-    fn digits_after_the_point_are_added_but_never_lost() {
-        assert_eq!(number("12.5").with_part(2).unwrap().to_string(), "12.50");
-        assert_eq!(number("12.500").with_part(1).unwrap().to_string(), "12.5");
-        assert!(number("12.505").with_part(2).is_none());
+    fn with_scale_pads_but_never_rounds() {
+        assert_eq!(number("12.5").with_scale(2).unwrap().to_string(), "12.50");
+        assert_eq!(number("12.500").with_scale(1).unwrap().to_string(), "12.5");
+        assert!(number("12.505").with_scale(2).is_none());
         assert_eq!(number("-0.00").to_string(), "0.00");
     }
 }

@@ -1,75 +1,78 @@
-//! Times: RFC 3339 and what is near it, in microseconds since 1970.
+//! Parses and formats RFC 3339 timestamps and common variants, as microseconds since the Unix epoch.
 //!
-//! A fraction may be of any length; what is finer than a microsecond is dropped. `T` may be a blank,
-//! an offset may be `+0100` or `+01`, seconds may be missing, and a day is its first moment. Without
-//! a zone a time is UTC.
+//! The fraction may have any length and is truncated to microseconds. `T` may be a space, the offset may be
+//! `+0100` or `+01`, and the seconds may be missing. A date alone means midnight. The default time zone is
+//! UTC.
 
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 
-/// A day, in microseconds.
-pub const DAY_US: i64 = 86_400_000_000;
+/// The number of microseconds in a day.
+pub const MICROS_PER_DAY: i64 = 86_400_000_000;
 
-/// A time in microseconds since 1970; finer digits are dropped.
-pub fn of_text(text: &str) -> Option<i64> {
-    Clock::default().of_text(text)
+/// Parses a timestamp to microseconds since the Unix epoch. Truncates finer digits.
+pub fn parse_micros(text: &str) -> Option<i64> {
+    TimestampParser::default().parse(text)
 }
 
-/// The same on the system's clock.
-pub fn system(text: &str) -> Option<SystemTime> {
-    let micros = of_text(text)?;
-    let apart = Duration::from_micros(micros.unsigned_abs());
+/// Parses a timestamp to a [`SystemTime`], with microsecond precision.
+pub fn parse_system_time(text: &str) -> Option<SystemTime> {
+    let micros = parse_micros(text)?;
+    let since_epoch = Duration::from_micros(micros.unsigned_abs());
     if micros < 0 {
-        SystemTime::UNIX_EPOCH.checked_sub(apart)
+        SystemTime::UNIX_EPOCH.checked_sub(since_epoch)
     } else {
-        SystemTime::UNIX_EPOCH.checked_add(apart)
+        SystemTime::UNIX_EPOCH.checked_add(since_epoch)
     }
 }
 
-/// Whether a time has digits that microseconds lose: what cannot hold them refuses it.
-pub fn is_finer(text: &str) -> bool {
-    digits_of_seconds(text) > 6
+/// Returns whether a timestamp has non-zero digits below a microsecond. Callers that cannot store them reject
+/// it.
+pub fn has_submicrosecond_digits(text: &str) -> bool {
+    fraction_digits(text) > 6
 }
 
-/// How many digits after the point of its seconds say something.
-pub fn digits_of_seconds(text: &str) -> usize {
-    let part = text.split(['.', ',']).nth(1).unwrap_or_default().as_bytes();
-    let digits = part.iter().position(|byte| !byte.is_ascii_digit()).unwrap_or(part.len());
-    part[..digits].iter().rposition(|digit| *digit != b'0').map_or(0, |last| last + 1)
+/// Returns the number of fractional-second digits, without trailing zeros.
+pub fn fraction_digits(text: &str) -> usize {
+    let fraction = text.split(['.', ',']).nth(1).unwrap_or_default().as_bytes();
+    let digits = fraction.iter().position(|byte| !byte.is_ascii_digit()).unwrap_or(fraction.len());
+    fraction[..digits].iter().rposition(|digit| *digit != b'0').map_or(0, |last| last + 1)
 }
 
-/// Whether a time says no other zone than UTC.
+/// Returns whether a timestamp has a zero UTC offset or none.
 pub fn is_utc(text: &str) -> bool {
-    let clock = text.get(11..).unwrap_or_default();
-    clock.rfind(['+', '-']).is_none_or(|at| offset(&clock.as_bytes()[at..]) == Some(0))
+    let time_of_day = text.get(11..).unwrap_or_default();
+    time_of_day
+        .rfind(['+', '-'])
+        .is_none_or(|start| parse_offset(&time_of_day.as_bytes()[start..]) == Some(0))
 }
 
-/// Reads times, many of which are of the same minute.
+/// A timestamp parser that caches the last minute, because consecutive timestamps usually share it.
 #[derive(Clone, Debug)]
-pub struct Clock {
-    /// The last minute as it was written, and in minutes since 1970.
-    written: [u8; 16],
-    minutes: i64,
+pub struct TimestampParser {
+    /// The last `YYYY-MM-DDTHH:MM` prefix. `cached_minutes` is its value in minutes since the Unix epoch.
+    cached_prefix: [u8; 16],
+    cached_minutes: i64,
 }
 
-impl Default for Clock {
+impl Default for TimestampParser {
     fn default() -> Self {
-        Self { written: *b"1970-01-01T00:00", minutes: 0 }
+        Self { cached_prefix: *b"1970-01-01T00:00", cached_minutes: 0 }
     }
 }
 
-impl Clock {
-    /// As [`of_text`] does.
+impl TimestampParser {
+    /// Parses a timestamp like [`parse_micros`].
     #[inline]
-    pub fn of_text(&mut self, text: &str) -> Option<i64> {
-        let Some((minute, rest)) = text.as_bytes().split_first_chunk() else {
-            return days_of_text(text).map(|days| i64::from(days) * DAY_US);
+    pub fn parse(&mut self, text: &str) -> Option<i64> {
+        let Some((prefix, rest)) = text.as_bytes().split_first_chunk() else {
+            return parse_days(text).map(|days| i64::from(days) * MICROS_PER_DAY);
         };
-        if *minute != self.written {
-            (self.written, self.minutes) = (*minute, minutes(minute)?);
+        if *prefix != self.cached_prefix {
+            (self.cached_prefix, self.cached_minutes) = (*prefix, parse_minute_prefix(prefix)?);
         }
-        if let Some(millis) = rest.try_into().ok().and_then(millis) {
-            return Some((self.minutes * 60_000 + millis) * 1000);
+        if let Some(millis) = rest.try_into().ok().and_then(parse_millis_suffix) {
+            return Some((self.cached_minutes * 60_000 + millis) * 1000);
         }
         let (seconds, rest) = match rest {
             [b':', tens @ b'0'..=b'6', ones @ b'0'..=b'9', rest @ ..] => {
@@ -79,48 +82,48 @@ impl Clock {
             rest => (0, rest),
         };
         let (micros, zone) = match rest {
-            [b'.' | b',', rest @ ..] => fraction(rest)?,
+            [b'.' | b',', rest @ ..] => parse_fraction(rest)?,
             _ => (0, rest),
         };
-        let minutes = self.minutes - offset(zone)?;
-        // A leap second is the first of the next minute.
+        let minutes = self.cached_minutes - parse_offset(zone)?;
+        // A leap second is treated as the first second of the next minute.
         (seconds <= 60).then_some((minutes * 60 + seconds) * 1_000_000 + micros)
     }
 }
 
-/// The milliseconds of `:59.999Z`, the form most times have after their minute.
+/// Parses a suffix like `:59.999Z` to milliseconds. This is the fast path for the most common format.
 #[inline]
-fn millis(text: [u8; 8]) -> Option<i64> {
-    // What is left of digits is below ten, of the others nothing.
-    let left = u64::from_le_bytes(text) ^ u64::from_le_bytes(*b":00.000Z");
-    let is_more = (left | left.wrapping_add(0x7676_7676_7676_7676)) & 0x8080_8080_8080_8080 != 0;
-    let digit = |at: u32| (left >> (8 * at) & 0xff).cast_signed();
+fn parse_millis_suffix(text: [u8; 8]) -> Option<i64> {
+    // After the XOR, digit bytes hold their value (below 10) and the other bytes are zero.
+    let lanes = u64::from_le_bytes(text) ^ u64::from_le_bytes(*b":00.000Z");
+    let has_non_digit = (lanes | lanes.wrapping_add(0x7676_7676_7676_7676)) & 0x8080_8080_8080_8080 != 0;
+    let digit = |index: u32| (lanes >> (8 * index) & 0xff).cast_signed();
     let seconds = digit(1) * 10 + digit(2);
-    let is_other = left & 0xff00_0000_ff00_00ff != 0;
-    (!is_more && !is_other && seconds < 60)
+    let has_wrong_separator = lanes & 0xff00_0000_ff00_00ff != 0;
+    (!has_non_digit && !has_wrong_separator && seconds < 60)
         .then(|| seconds * 1000 + digit(4) * 100 + digit(5) * 10 + digit(6))
 }
 
-/// The minute a time begins with.
-fn minutes(text: &[u8; 16]) -> Option<i64> {
-    let two = |at: usize| {
-        let (tens, ones) = (text[at].wrapping_sub(b'0'), text[at + 1].wrapping_sub(b'0'));
+/// Parses a `YYYY-MM-DDTHH:MM` prefix to minutes since the Unix epoch.
+fn parse_minute_prefix(text: &[u8; 16]) -> Option<i64> {
+    let two_digits = |i: usize| {
+        let (tens, ones) = (text[i].wrapping_sub(b'0'), text[i + 1].wrapping_sub(b'0'));
         (tens < 10 && ones < 10).then(|| i64::from(tens) * 10 + i64::from(ones))
     };
     if text[4] != b'-' || text[7] != b'-' || text[13] != b':' || !matches!(text[10], b'T' | b't' | b' ') {
         return None;
     }
-    let (year, month, day) = (two(0)? * 100 + two(2)?, two(5)?, two(8)?);
-    let (hour, minute) = (two(11)?, two(14)?);
-    if hour > 23 || minute > 59 || day < 1 || day > days_in(year, month)? {
+    let (year, month, day) = (two_digits(0)? * 100 + two_digits(2)?, two_digits(5)?, two_digits(8)?);
+    let (hour, minute) = (two_digits(11)?, two_digits(14)?);
+    if hour > 23 || minute > 59 || day < 1 || day > days_in_month(year, month)? {
         return None;
     }
-    Some((days_before(year, month, day) * 24 + hour) * 60 + minute)
+    Some((days_from_civil(year, month, day) * 24 + hour) * 60 + minute)
 }
 
-/// The microseconds of some digits, and what follows them.
+/// Parses fractional-second digits to microseconds, and returns the remaining input.
 #[inline]
-fn fraction(text: &[u8]) -> Option<(i64, &[u8])> {
+fn parse_fraction(text: &[u8]) -> Option<(i64, &[u8])> {
     let (mut micros, mut unit, mut digits) = (0, 100_000, 0);
     while let Some(digit) = text.get(digits).map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
         micros += i64::from(digit) * unit;
@@ -130,8 +133,8 @@ fn fraction(text: &[u8]) -> Option<(i64, &[u8])> {
     (digits > 0).then(|| (micros, &text[digits..]))
 }
 
-/// A day such as 2026-01-31, in days since 1970.
-pub fn days_of_text(text: &str) -> Option<i32> {
+/// Parses a date such as `2026-01-31` to days since the Unix epoch.
+pub fn parse_days(text: &str) -> Option<i32> {
     let bytes: &[u8; 10] = text.as_bytes().try_into().ok()?;
     let number = |digits: &[u8]| {
         digits
@@ -139,21 +142,21 @@ pub fn days_of_text(text: &str) -> Option<i32> {
             .try_fold(0, |value, digit| digit.is_ascii_digit().then(|| value * 10 + i64::from(digit - b'0')))
     };
     let (year, month, day) = (number(&bytes[..4])?, number(&bytes[5..7])?, number(&bytes[8..])?);
-    let fits = bytes[4] == b'-' && bytes[7] == b'-' && day >= 1 && day <= days_in(year, month)?;
-    fits.then(|| days_before(year, month, day)).and_then(|days| i32::try_from(days).ok())
+    let is_valid = bytes[4] == b'-' && bytes[7] == b'-' && day >= 1 && day <= days_in_month(year, month)?;
+    is_valid.then(|| days_from_civil(year, month, day)).and_then(|days| i32::try_from(days).ok())
 }
 
-/// Minutes east of Greenwich.
+/// Parses a time zone suffix to minutes east of UTC.
 #[inline]
-fn offset(zone: &[u8]) -> Option<i64> {
+fn parse_offset(zone: &[u8]) -> Option<i64> {
     match zone {
         [b'Z' | b'z'] | [] => Some(0),
-        other => offset_in_digits(other.trim_ascii_start()),
+        other => parse_explicit_offset(other.trim_ascii_start()),
     }
 }
 
-/// `+01:00`, `+0100`, `+01`, or the name UTC has.
-fn offset_in_digits(zone: &[u8]) -> Option<i64> {
+/// Parses `+01:00`, `+0100`, `+01`, `UTC`, `GMT` or `Z`.
+fn parse_explicit_offset(zone: &[u8]) -> Option<i64> {
     let (sign, digits) = match zone {
         b"UTC" | b"GMT" | b"Z" => return Some(0),
         [b'+', rest @ ..] => (1, rest),
@@ -165,41 +168,41 @@ fn offset_in_digits(zone: &[u8]) -> Option<i64> {
         [h, hh] => ([h, hh], [&b'0', &b'0']),
         _ => return None,
     };
-    let two = |[tens, ones]: [&u8; 2]| {
+    let two_digits = |[tens, ones]: [&u8; 2]| {
         (tens.is_ascii_digit() && ones.is_ascii_digit())
             .then(|| i64::from(tens - b'0') * 10 + i64::from(ones - b'0'))
     };
-    let (hours, minutes) = (two(hours)?, two(minutes)?);
+    let (hours, minutes) = (two_digits(hours)?, two_digits(minutes)?);
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
 }
 
-/// RFC 3339 in UTC, with as many digits as it needs: none, three or six.
-pub fn write(time_us: i64, to: &mut String) {
-    let (days, rest) = (time_us.div_euclid(DAY_US), time_us.rem_euclid(DAY_US));
-    let (year, month, day) = civil(days);
+/// Appends a timestamp to `out` as RFC 3339 in UTC, with zero, three or six fractional digits as needed.
+pub fn write_rfc3339(time_us: i64, out: &mut String) {
+    let (days, rest) = (time_us.div_euclid(MICROS_PER_DAY), time_us.rem_euclid(MICROS_PER_DAY));
+    let (year, month, day) = civil_from_days(days);
     let (seconds, micros) = (rest / 1_000_000, rest % 1_000_000);
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let _ = write!(to, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
+    let _ = write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     let _ = match micros {
         0 => Ok(()),
-        micros if micros % 1000 == 0 => write!(to, ".{:03}", micros / 1000),
-        micros => write!(to, ".{micros:06}"),
+        micros if micros % 1000 == 0 => write!(out, ".{:03}", micros / 1000),
+        micros => write!(out, ".{micros:06}"),
     };
-    to.push('Z');
+    out.push('Z');
 }
 
-fn days_in(year: i64, month: i64) -> Option<i64> {
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
+fn days_in_month(year: i64, month: i64) -> Option<i64> {
+    let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
     match month {
         1 | 3 | 5 | 7 | 8 | 10 | 12 => Some(31),
         4 | 6 | 9 | 11 => Some(30),
-        2 => Some(if leap { 29 } else { 28 }),
+        2 => Some(if is_leap { 29 } else { 28 }),
         _ => None,
     }
 }
 
-/// Days since 1970; years are counted from March, so that the leap day is the last.
-fn days_before(year: i64, month: i64, day: i64) -> i64 {
+/// Converts a date to days since the Unix epoch. Years start in March here, so that the leap day comes last.
+fn days_from_civil(year: i64, month: i64, day: i64) -> i64 {
     let year = if month < 3 { year - 1 } else { year };
     let months = (month + 9) % 12;
     year * 365 + year.div_euclid(4) - year.div_euclid(100)
@@ -209,8 +212,9 @@ fn days_before(year: i64, month: i64, day: i64) -> i64 {
         - 719_469
 }
 
-/// The other way round, after Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
-fn civil(days: i64) -> (i64, i64, i64) {
+/// Converts days since the Unix epoch to year, month and day, following Howard Hinnant, "chrono-Compatible
+/// Low-Level Date Algorithms".
+fn civil_from_days(days: i64) -> (i64, i64, i64) {
     let days = days + 719_468;
     let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
     let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
@@ -224,15 +228,15 @@ fn civil(days: i64) -> (i64, i64, i64) {
 mod tests {
     use super::*;
 
-    fn written(time_us: i64) -> String {
+    fn format_micros(time_us: i64) -> String {
         let mut text = String::new();
-        write(time_us, &mut text);
+        write_rfc3339(time_us, &mut text);
         text
     }
 
     #[test]
-    fn times_are_read_and_written_as_rfc_3339_says() {
-        for (text, same) in [
+    fn parses_variants_and_formats_as_rfc_3339() {
+        for (text, expected) in [
             ("1970-01-01T00:00:00Z", "1970-01-01T00:00:00Z"),
             ("2026-01-01t00:00:00.120z", "2026-01-01T00:00:00.120Z"),
             ("2026-01-01 00:30:00.123456789+01:00", "2025-12-31T23:30:00.123456Z"),
@@ -247,75 +251,86 @@ mod tests {
             ("2026-01-01T12:00", "2026-01-01T12:00:00Z"),
             ("2026-01-01", "2026-01-01T00:00:00Z"),
         ] {
-            assert_eq!(of_text(text).map(written).as_deref(), Some(same), "{text}");
+            assert_eq!(parse_micros(text).map(format_micros).as_deref(), Some(expected), "{text}");
         }
     }
 
     #[test]
-    fn the_milliseconds_of_a_minute_are_digits_at_their_places() {
-        let form = b":09.120Z";
-        for (at, byte) in (0..8).flat_map(|at| (0..=255_u8).map(move |byte| (at, byte))) {
-            let mut text = *form;
-            text[at] = byte;
-            let most = if at == 1 { b'5' } else { b'9' };
-            let fits = byte == form[at] || ![0, 3, 7].contains(&at) && (b'0'..=most).contains(&byte);
+    fn fast_path_validates_every_byte_of_the_suffix() {
+        let template = b":09.120Z";
+        for (index, byte) in (0..8).flat_map(|index| (0..=255_u8).map(move |byte| (index, byte))) {
+            let mut text = *template;
+            text[index] = byte;
+            let max_digit = if index == 1 { b'5' } else { b'9' };
+            let is_valid =
+                byte == template[index] || ![0, 3, 7].contains(&index) && (b'0'..=max_digit).contains(&byte);
             let number = |from: usize, to: usize| {
                 text[from..to]
                     .iter()
                     .fold(0, |number, digit| number * 10 + i64::from(digit.wrapping_sub(b'0')))
             };
-            assert_eq!(millis(text), fits.then(|| number(1, 3) * 1000 + number(4, 7)), "{byte} at {at}");
+            assert_eq!(
+                parse_millis_suffix(text),
+                is_valid.then(|| number(1, 3) * 1000 + number(4, 7)),
+                "{byte} at {index}"
+            );
         }
     }
 
     #[test]
-    fn zeros_are_no_digits_that_are_lost() {
-        assert!(is_finer("2026-01-01T00:00:00.1234567Z") && is_finer("2026-01-01 00:00:00,0000001"));
-        assert!(!is_finer("2026-01-01T00:00:00.123456000Z") && !is_finer("2026-01-01"));
-        assert_eq!(["10:00:00.050", "10:00:00,0+01", "10:00"].map(digits_of_seconds), [2, 0, 0]);
+    fn trailing_zeros_do_not_count_as_precision() {
+        assert!(
+            has_submicrosecond_digits("2026-01-01T00:00:00.1234567Z")
+                && has_submicrosecond_digits("2026-01-01 00:00:00,0000001")
+        );
+        assert!(
+            !has_submicrosecond_digits("2026-01-01T00:00:00.123456000Z")
+                && !has_submicrosecond_digits("2026-01-01")
+        );
+        assert_eq!(["10:00:00.050", "10:00:00,0+01", "10:00"].map(fraction_digits), [2, 0, 0]);
     }
 
     #[test]
-    fn a_zone_is_utc_or_another() {
+    fn detects_utc_offsets() {
         assert!(
             ["2026-01-01", "2026-01-01T00:00Z", "2026-01-01 00:00:00.5 +0000", "2026-01-01T00:00:00"]
                 .map(is_utc)
                 .iter()
-                .all(|yes| *yes)
+                .all(|is_utc| *is_utc)
         );
         assert!(!is_utc("2026-01-01T00:00+02") && !is_utc("2026-01-01 00:00:00 -03:00"));
     }
 
     #[test]
-    fn a_clock_that_has_seen_other_times_reads_the_same() {
-        let mut clock = Clock::default();
+    fn the_minute_cache_does_not_change_results() {
+        let mut parser = TimestampParser::default();
         for text in ["", "2026-01-01T00:01:02.5Z", "2026-01-01T00:01:59+01:00", "2026-01-01T00:61:00Z"] {
-            assert_eq!(clock.of_text(text), of_text(text), "{text}");
+            assert_eq!(parser.parse(text), parse_micros(text), "{text}");
         }
-        // What is no minute is none the second time, either.
-        assert_eq!(clock.of_text("2026-01-01T00:61:00Z"), None);
-        assert_eq!(clock.of_text("2026-01-01T00:01:59Z"), of_text("2026-01-01T00:01:59Z"));
+        // An invalid prefix must not be cached.
+        assert_eq!(parser.parse("2026-01-01T00:61:00Z"), None);
+        assert_eq!(parser.parse("2026-01-01T00:01:59Z"), parse_micros("2026-01-01T00:01:59Z"));
     }
 
     #[test]
-    fn every_day_of_four_centuries_comes_back() {
+    fn every_day_of_four_centuries_round_trips() {
         for day in -10_000..150_000 {
-            let text = written(day * DAY_US);
-            assert_eq!(of_text(&text), Some(day * DAY_US), "{text}");
+            let text = format_micros(day * MICROS_PER_DAY);
+            assert_eq!(parse_micros(&text), Some(day * MICROS_PER_DAY), "{text}");
         }
     }
 
     #[test]
-    fn days_are_counted_from_1970() {
-        assert_eq!(days_of_text("1970-01-01"), Some(0));
-        assert_eq!(days_of_text("2026-03-01"), Some(20_513));
+    fn parses_dates_to_days_since_the_epoch() {
+        assert_eq!(parse_days("1970-01-01"), Some(0));
+        assert_eq!(parse_days("2026-03-01"), Some(20_513));
         for bad in ["2026-02-29", "2026-1-01", "2026/01/01", "2026-01-01T", "", "é026-01-1"] {
-            assert_eq!(days_of_text(bad), None, "{bad}");
+            assert_eq!(parse_days(bad), None, "{bad}");
         }
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn rejects_invalid_timestamps() {
         for text in [
             "",
             "2026-01",
@@ -335,7 +350,7 @@ mod tests {
             "+026-01-01T00:00:00Z",
             "\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0:00Z",
         ] {
-            assert_eq!(of_text(text), None, "{text}");
+            assert_eq!(parse_micros(text), None, "{text}");
         }
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 
 use image_records::Vulnerability;
-use text_input::Foreign;
 use sbom::Purl;
 use serde::Deserialize;
 use serde_json::Value;
+use text_input::Foreign;
 
 use crate::product::{Product, keys_of};
 use crate::{Error, Subject, csaf, cyclonedx, openvex};
@@ -136,7 +136,7 @@ impl Vex {
 impl Statement {
     /// When it was made, in microseconds since 1970; `None` if it does not say.
     pub fn made_us(&self) -> Option<i64> {
-        self.timestamp.as_deref().and_then(values::time::of_text)
+        self.timestamp.as_deref().and_then(values::time::parse_micros)
     }
 
     /// Whether it does no harm; the reason, if so.

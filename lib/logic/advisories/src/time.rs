@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime};
 /// Reads a time. What is before 1971 is a placeholder, and not known.
 pub(crate) fn seconds(text: &str) -> u64 {
     const YEAR: u64 = 365 * 24 * 3600;
-    let since = values::time::system(text).and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
+    let since = values::time::parse_system_time(text)
+        .and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
     since.map(|since| since.as_secs()).filter(|seconds| *seconds >= YEAR).unwrap_or_default()
 }
 

@@ -142,7 +142,7 @@ impl State {
                 distinct.add(json.as_bytes());
             }
             (Self::Distinct(distinct), Input::Json(json)) => {
-                distinct.add(values::number::key(json).as_bytes());
+                distinct.add(values::number::canonical(json).as_bytes());
             }
             (Self::Quantile(_, quantiles), Input::Number(number)) => quantiles.add(number),
             _ => {}

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use pipeline::Zone;
-use values::time::DAY_US;
+use values::time::MICROS_PER_DAY;
 
 /// Cuts time at midnights.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Days {
     fn find(&self, time_us: i64) -> (i64, i64) {
         let offset =
             Timestamp::from_microsecond(time_us).map_or(0, |time| self.zone.to_offset(time).seconds());
-        let day = time_us.saturating_add(i64::from(offset) * 1_000_000).div_euclid(DAY_US);
+        let day = time_us.saturating_add(i64::from(offset) * 1_000_000).div_euclid(MICROS_PER_DAY);
         let mut day = day - (day - self.first).rem_euclid(self.count);
         // Where clocks are put back over midnight, that day is over all the same.
         while self.midnight(day + self.count) <= time_us
@@ -60,11 +60,11 @@ impl Days {
     /// When a day begins: where midnight is left out, later.
     fn midnight(&self, day: i64) -> i64 {
         let mut text = String::new();
-        values::time::write(day.saturating_mul(DAY_US), &mut text);
+        values::time::write_rfc3339(day.saturating_mul(MICROS_PER_DAY), &mut text);
         let date = text.split('T').next().and_then(|date| date.parse::<Date>().ok());
         let there = date.and_then(|date| self.zone.to_timestamp(date.at(0, 0, 0, 0)).ok());
         // Outside of the calendar there are no zones.
-        there.map_or(day.saturating_mul(DAY_US), Timestamp::as_microsecond)
+        there.map_or(day.saturating_mul(MICROS_PER_DAY), Timestamp::as_microsecond)
     }
 }
 
@@ -74,10 +74,10 @@ mod tests {
 
     fn around(zone: &str, count: u8, first: u8, time: &str) -> [String; 2] {
         let days = Days::new(count, first, zone.parse().unwrap());
-        let (start, end) = days.around(values::time::of_text(time).unwrap());
+        let (start, end) = days.around(values::time::parse_micros(time).unwrap());
         [start, end].map(|time_us| {
             let mut text = String::new();
-            values::time::write(time_us, &mut text);
+            values::time::write_rfc3339(time_us, &mut text);
             text
         })
     }
@@ -116,7 +116,7 @@ mod tests {
     fn every_moment_is_in_one_window_and_they_follow_each_other() {
         for zone in ["America/St_Johns", "Australia/Lord_Howe", "Pacific/Apia", "America/Sao_Paulo"] {
             let days = Days::new(1, 0, zone.parse().unwrap());
-            let mut time_us = values::time::of_text("2009-12-30T00:00:00Z").unwrap();
+            let mut time_us = values::time::parse_micros("2009-12-30T00:00:00Z").unwrap();
             for _ in 0..1200 {
                 let (start, end) = days.around(time_us);
                 assert!(start <= time_us && time_us < end, "{zone}: {start} {time_us} {end}");

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 
 use pipeline::Zone;
-use values::time::DAY_US;
+use values::time::MICROS_PER_DAY;
 
 use crate::Aggregate;
 use crate::bytes::Writer;
@@ -60,7 +60,7 @@ impl Windows {
         match self {
             Self::Tumbling { size_us } | Self::Hopping { size_us, .. } => size_us,
             // The clocks are never put back by more than a day.
-            Self::Days { count, .. } => (i64::from(count) + 1) * DAY_US,
+            Self::Days { count, .. } => (i64::from(count) + 1) * MICROS_PER_DAY,
             Self::Session { gap_us } => gap_us,
         }
     }

@@ -59,7 +59,8 @@ impl Credentials {
         })?;
         let time = |text: Option<String>| {
             text.map(|text| {
-                values::time::system(&text).ok_or_else(|| broken(format!("`{text}` is not a time")))
+                values::time::parse_system_time(&text)
+                    .ok_or_else(|| broken(format!("`{text}` is not a time")))
             })
             .transpose()
         };
@@ -273,7 +274,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("not/there/credentials.json");
         let mut known = parse_join_command(PRINTED).unwrap();
-        known.token_expires = values::time::system("2026-11-24T00:00:00Z");
+        known.token_expires = values::time::parse_system_time("2026-11-24T00:00:00Z");
         known.store(&path).unwrap();
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         let read = Credentials::load(&path).unwrap();

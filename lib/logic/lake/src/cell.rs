@@ -30,11 +30,11 @@ impl<'a> Cell<'a> {
         match (of, value) {
             (Type::Bool, Value::Bool(yes)) => Ok(Self::Bool(yes)),
             (Type::Bool, Value::Number(text)) => {
-                values::boolean(text).map(Self::Bool).ok_or_else(|| "neither true nor false".to_owned())
+                values::parse_boolean(text).map(Self::Bool).ok_or_else(|| "neither true nor false".to_owned())
             }
             (Type::Int, Value::Number(text)) => int(text).map(Self::Int),
             (Type::Double, Value::Number(text)) => match text.parse() {
-                Ok(value) if number::is_binary(text, false) => Ok(Self::Double(value)),
+                Ok(value) if number::fits_float(text, false) => Ok(Self::Double(value)),
                 _ => Err("more digits than a double can store".to_owned()),
             },
             (Type::Decimal { precision, scale }, Value::Number(text)) => {
@@ -47,7 +47,7 @@ impl<'a> Cell<'a> {
                 Some(text) => micros(text).map(Self::Int),
                 None => micros(&text.plain()).map(Self::Int),
             },
-            (Type::Date, Value::Text(text)) => time::days_of_text(&text.plain())
+            (Type::Date, Value::Text(text)) => time::parse_days(&text.plain())
                 .map(|days| Self::Int(i64::from(days)))
                 .ok_or_else(|| "not a day such as 2026-01-31".to_owned()),
             (Type::Json, value) => Ok(Self::Text(Cow::Borrowed(match value {
@@ -72,10 +72,10 @@ fn int(text: &str) -> Result<i64, String> {
 
 /// A time, if no digit of it is lost.
 pub(crate) fn micros(text: &str) -> Result<i64, String> {
-    if time::is_finer(text) {
+    if time::has_submicrosecond_digits(text) {
         return Err("finer than a microsecond".to_owned());
     }
-    time::of_text(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())
+    time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())
 }
 
 #[cfg(test)]

@@ -118,12 +118,12 @@ fn write(of: Option<Type>, field: &Field, line: &mut Vec<u8>) -> Option<()> {
         (Type::Json, Field::Str(value)) => line.extend_from_slice(value.as_bytes()),
         (Type::Timestamp, Field::TimestampMicros(micros)) => {
             let mut moment = String::new();
-            time::write(*micros, &mut moment);
+            time::write_rfc3339(*micros, &mut moment);
             text(&moment, line);
         }
         (Type::Date, Field::Date(days)) => {
             let mut moment = String::new();
-            time::write(i64::from(*days) * time::DAY_US, &mut moment);
+            time::write_rfc3339(i64::from(*days) * time::MICROS_PER_DAY, &mut moment);
             text(moment.split('T').next().unwrap_or_default(), line);
         }
         _ => return None,

@@ -57,7 +57,7 @@ impl Type {
     /// The type that also holds this number.
     fn with(self, value: &Value) -> Option<Self> {
         let (Value::Number(text), (whole, part)) = (value, self.digits()?) else { return None };
-        let (more_whole, more_part) = decimal::digits(&number::key(text));
+        let (more_whole, more_part) = decimal::digits(&number::canonical(text));
         Self::of_digits(whole.max(more_whole), part.max(more_part))
     }
 
@@ -306,7 +306,7 @@ impl Seen {
             Value::Number(text) => self.number(text),
             Value::Text(text) => {
                 let text = text.plain();
-                if time::days_of_text(&text).is_some() {
+                if time::parse_days(&text).is_some() {
                     DAY
                 } else if crate::cell::micros(&text).is_ok() && text.as_bytes()[10] == b'T' {
                     TIME
@@ -321,7 +321,7 @@ impl Seen {
         if text.contains(['e', 'E']) {
             return DOUBLE;
         }
-        self.long |= !number::is_binary(text, false);
+        self.long |= !number::fits_float(text, false);
         let (whole, mut part) = decimal::digits(text);
         // 12.50 and 12.00 are money; 7.0 is how some write 7.
         let written = text.split_once('.').map_or(0, |(_, part)| part.len());

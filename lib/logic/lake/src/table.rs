@@ -110,7 +110,7 @@ fn value(folder: &PartitionOf, cell: &Cell, of: Type, to: &mut String) {
         (Cell::Text(text), _) if text.is_empty() => to.push_str(NULL),
         (Cell::Text(text), _) => escape(text, to),
         (Cell::Bool(yes), _) => to.push_str(if *yes { "true" } else { "false" }),
-        (Cell::Int(days), Type::Date) => moment(days * time::DAY_US, false, to),
+        (Cell::Int(days), Type::Date) => moment(days * time::MICROS_PER_DAY, false, to),
         (Cell::Int(micros), Type::Timestamp) => moment(*micros, matches!(folder, PartitionOf::Hour(_)), to),
         (Cell::Decimal(value), Type::Decimal { scale, .. }) => to.push_str(&decimal::written(*value, scale)),
         (Cell::Int(value), _) => to.push_str(&value.to_string()),
@@ -122,7 +122,7 @@ fn value(folder: &PartitionOf, cell: &Cell, of: Type, to: &mut String) {
 /// A time's day, and its hour if that is wanted.
 fn moment(micros: i64, hour: bool, to: &mut String) {
     let mut text = String::new();
-    time::write(micros, &mut text);
+    time::write_rfc3339(micros, &mut text);
     let (day, rest) = text.split_once('T').unwrap_or((&text, ""));
     to.push_str(day);
     if hour {

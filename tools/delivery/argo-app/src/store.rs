@@ -229,7 +229,8 @@ impl Objects for Store {
     /// An application that this command has never written, or that is newer than the journal, is a copy.
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
         let Some(live) = self.get(name)? else { return Ok(true) };
-        let created_at = live["metadata"]["creationTimestamp"].as_str().and_then(values::time::system);
+        let created_at =
+            live["metadata"]["creationTimestamp"].as_str().and_then(values::time::parse_system_time);
         let has_written =
             live["metadata"]["managedFields"].is_null() || metadata::own_field_sets(&live).next().is_some();
         Ok(has_written && created_at.is_none_or(|created_at| created_at <= applied_at + CLOCK_SKEW))

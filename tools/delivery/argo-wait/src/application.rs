@@ -185,7 +185,7 @@ impl Application {
     /// the rest of the status says is then of before.
     pub(crate) fn is_in_motion(&self) -> bool {
         let Some(last) = &self.status.operation_state else { return self.operation.is_some() };
-        let time = |text: &Option<String>| text.as_deref().and_then(time::system);
+        let time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
         let (finished, looked) = (time(&last.finished_at), time(&self.status.reconciled_at));
         self.operation.is_some() || finished.is_none() || looked < finished
     }

@@ -223,7 +223,7 @@ fn word(field: &Field) -> Option<String> {
 }
 
 fn duration(field: &Field) -> Option<Duration> {
-    let time = values::duration(&field.text()?).filter(|time| time.as_secs() > 0);
+    let time = values::parse_duration(&field.text()?).filter(|time| time.as_secs() > 0);
     if time.is_none() {
         field.wrong("not a duration such as 90s or 20m");
     }

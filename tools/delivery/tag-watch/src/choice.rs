@@ -262,7 +262,12 @@ impl Job<'_> {
         if !look.fits {
             return Ok(Err("platform"));
         }
-        Ok(look.created.as_deref().and_then(values::time::system).map(Weight::Made).ok_or("no_date"))
+        Ok(look
+            .created
+            .as_deref()
+            .and_then(values::time::parse_system_time)
+            .map(Weight::Made)
+            .ok_or("no_date"))
     }
 
     /// What an image says of itself. What a digest stands for never changes: it is asked for once.

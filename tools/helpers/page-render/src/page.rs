@@ -140,13 +140,13 @@ fn side(column: &Column) -> &'static str {
 /// The day all times of a column are of, if there is one.
 fn only_day(part: &Part, at: usize) -> Option<String> {
     let days = part.rows.iter().filter_map(|row| match &row[at] {
-        Cell::Time(time_us) => Some(time_us.div_euclid(values::time::DAY_US)),
+        Cell::Time(time_us) => Some(time_us.div_euclid(values::time::MICROS_PER_DAY)),
         _ => None,
     });
     let mut days = days.peekable();
     let first = *days.peek()?;
     let one = part.columns[at].kind == Kind::Time && days.all(|day| day == first);
-    one.then(|| words::time(first * values::time::DAY_US, true)[..10].to_owned())
+    one.then(|| words::time(first * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }
 
 #[cfg(test)]

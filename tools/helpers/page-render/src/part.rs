@@ -102,7 +102,7 @@ fn cell(value: &Value) -> Cell {
         Value::Text(text) => {
             let text = text.plain();
             // A day is no moment to whoever reads a table.
-            let time = time::of_text(&text).filter(|_| time::days_of_text(&text).is_none());
+            let time = time::parse_micros(&text).filter(|_| time::parse_days(&text).is_none());
             time.map_or_else(|| Cell::Text(text.into_owned()), Cell::Time)
         }
         Value::Array(text) | Value::Object(text) => Cell::Text((*text).to_owned()),

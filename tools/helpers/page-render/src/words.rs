@@ -25,7 +25,7 @@ pub(crate) fn colour(column: &Column, cell: &Cell) -> &'static str {
 /// A time to the second, without the day if the reader knows it.
 pub(crate) fn time(time_us: i64, with_day: bool) -> String {
     let mut text = String::new();
-    values::time::write(time_us - time_us.rem_euclid(1_000_000), &mut text);
+    values::time::write_rfc3339(time_us - time_us.rem_euclid(1_000_000), &mut text);
     let text = text.trim_end_matches('Z').replace('T', " ");
     if with_day { text } else { text[11..].to_owned() }
 }

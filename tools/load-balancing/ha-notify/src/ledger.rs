@@ -22,7 +22,7 @@ impl FromStr for Flap {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let parts = text.split_once('/').and_then(|(count, within)| {
-            Some(Self { count: count.parse().ok()?, within: values::duration(within)? })
+            Some(Self { count: count.parse().ok()?, within: values::parse_duration(within)? })
         });
         let fits = |flap: &Self| (1..=MOST).contains(&flap.count) && flap.within <= MEMORY;
         parts.filter(fits).ok_or_else(|| {
@@ -93,7 +93,7 @@ fn lasting(state: VrrpState) -> VrrpState {
 }
 
 fn ago(moment: &str, now: SystemTime) -> Option<Duration> {
-    now.duration_since(values::time::system(moment)?).ok()
+    now.duration_since(values::time::parse_system_time(moment)?).ok()
 }
 
 #[cfg(test)]

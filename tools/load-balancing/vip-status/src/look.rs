@@ -177,7 +177,7 @@ fn transitions(file: &Path, instance: &str) -> Option<u32> {
 
 fn recent(transitions: &[String], now: SystemTime) -> u32 {
     let hour = Duration::from_hours(1);
-    let moments = transitions.iter().filter_map(|text| values::time::system(text));
+    let moments = transitions.iter().filter_map(|text| values::time::parse_system_time(text));
     let recent = moments.filter(|moment| now.duration_since(*moment).is_ok_and(|ago| ago <= hour));
     u32::try_from(recent.count()).unwrap_or(u32::MAX)
 }
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn only_the_last_hour_counts() {
-        let now = values::time::system("2026-01-01T12:00:00Z").unwrap();
+        let now = values::time::parse_system_time("2026-01-01T12:00:00Z").unwrap();
         let times = ["2026-01-01T10:59:59Z", "2026-01-01T11:00:01Z", "2026-01-01T11:59:59Z", "later"];
         assert_eq!(recent(&times.map(str::to_owned), now), 2);
     }

@@ -76,7 +76,7 @@ impl<'a> Event<'a> {
             ndjson::quote(value, rows);
         };
         let mut time = String::new();
-        values::time::write(cursor.time_us(), &mut time);
+        values::time::write_rfc3339(cursor.time_us(), &mut time);
         rows.extend_from_slice(b"{\"_id\":");
         ndjson::quote(&id(cursor), rows);
         text("@timestamp", &time, rows);

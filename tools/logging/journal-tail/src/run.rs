@@ -305,6 +305,6 @@ impl<'a> Run<'a> {
 
 fn time(cursor: &Cursor) -> String {
     let mut time = String::new();
-    values::time::write(cursor.time_us(), &mut time);
+    values::time::write_rfc3339(cursor.time_us(), &mut time);
     time
 }

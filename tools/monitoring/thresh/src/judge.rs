@@ -49,7 +49,7 @@ impl Memory {
         if limit.ignore || is_absent {
             return None;
         }
-        let (name, now) = (key(metric), values::time::system(&metric.time).map_or(0, seconds));
+        let (name, now) = (key(metric), values::time::parse_system_time(&metric.time).map_or(0, seconds));
         let series = self.series.entry(name).or_default();
         series.target = named(metric);
         series.check = metric.name.replace('_', "-");
@@ -225,7 +225,7 @@ mod tests {
         let limits = parse("version: 1\nlimits: [{from: machine}]\n").unwrap();
         let mut memory = Memory::default();
         let _ = memory.judge(&metric(Some(1.0), 0), &limits.all[0]);
-        let at = |text| values::time::system(text).unwrap();
+        let at = |text| values::time::parse_system_time(text).unwrap();
         let hour = Duration::from_hours(1);
         assert_eq!(memory.missing(at("2026-12-01T12:30:00Z"), hour).len(), 0);
         assert_eq!(memory.missing(at("2026-12-01T13:30:00Z"), hour).len(), 1);

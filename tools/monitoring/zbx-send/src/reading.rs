@@ -129,9 +129,8 @@ impl Reading {
             };
         }
         let time = match time {
-            Some(text) => {
-                values::time::system(text).ok_or_else(|| bad("time", "not a time in RFC 3339 format"))?
-            }
+            Some(text) => values::time::parse_system_time(text)
+                .ok_or_else(|| bad("time", "not a time in RFC 3339 format"))?,
             None => SystemTime::now(),
         };
         let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();

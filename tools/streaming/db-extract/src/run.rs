@@ -4,9 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use batch_spool::Handover;
 use cli::{Answer, Context, Error, Kept, Out};
 use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
-use batch_spool::Handover;
 use process::Stop;
 use streaming_records::{Checkpoint, LogPlace};
 
@@ -387,7 +387,7 @@ impl Run<'_> {
 
 /// Whether a time is more than a day from now: no clock is so far ahead by the time zone alone.
 fn is_ahead(time: &str, now: SystemTime) -> bool {
-    values::time::system(time).is_some_and(|time| time > now + Duration::from_hours(24))
+    values::time::parse_system_time(time).is_some_and(|time| time > now + Duration::from_hours(24))
 }
 
 fn positions(position: &[Scalar]) -> Result<Vec<serde_json::Value>, serde_json::Error> {
@@ -411,7 +411,7 @@ mod tests {
 
     #[test]
     fn a_clock_may_be_ahead_by_hours_but_not_by_years() {
-        let now = values::time::system("2026-03-02T10:00:00Z").unwrap();
+        let now = values::time::parse_system_time("2026-03-02T10:00:00Z").unwrap();
         assert!(is_ahead("2062-03-02 10:01:00", now) && !is_ahead("2026-03-02 23:59:59", now));
         assert!(!is_ahead("no time", now));
     }

@@ -261,7 +261,7 @@ fn json<'a>(found: &Value<'a>, path: &str) -> Result<Cow<'a, str>, Bad> {
         Value::Missing => return Err(Bad::field(path, "missing in the value")),
         Value::Null => "null".into(),
         Value::Bool(yes) => if *yes { "true" } else { "false" }.into(),
-        Value::Number(text) => values::number::key(text),
+        Value::Number(text) => values::number::canonical(text),
         Value::Array(text) | Value::Object(text) => (*text).into(),
         Value::Text(text) => text.quoted().into(),
     })

@@ -253,7 +253,8 @@ impl FromStr for Begin {
 /// `ts:` and a time, in milliseconds since 1970.
 fn time(text: &str) -> Option<i64> {
     let text = text.strip_prefix("ts:")?;
-    let time_ms = values::time::of_text(text).map(|us| us.div_euclid(1000)).or_else(|| text.parse().ok());
+    let time_ms =
+        values::time::parse_micros(text).map(|us| us.div_euclid(1000)).or_else(|| text.parse().ok());
     time_ms.filter(|time_ms| *time_ms >= 0)
 }
 

@@ -79,7 +79,7 @@ pub(crate) fn tables(place: &Place, stop: &Arc<Stop>, out: &mut Out) -> cli::Res
         let newest = lake.latest(&topic).doing(format!("reading the lake {url}"))?;
         let newest = newest.map(|micros| {
             let mut text = String::new();
-            time::write(micros, &mut text);
+            time::write_rfc3339(micros, &mut text);
             text
         });
         let columns = topic.schema.columns().iter();

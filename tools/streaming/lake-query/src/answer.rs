@@ -138,8 +138,8 @@ fn value(form: Form, text: &str, column: &Column) -> Value {
         (Form::Null, _) => Value::Null,
         (_, Kind::Number) => text.parse().map_or(Value::Null, Value::Number),
         (_, Kind::Time) => {
-            let day = || time::days_of_text(text).map(|days| i64::from(days) * time::DAY_US);
-            time::of_text(text).or_else(day).map_or(Value::Null, Value::Time)
+            let day = || time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY);
+            time::parse_micros(text).or_else(day).map_or(Value::Null, Value::Time)
         }
         (_, Kind::Text) => Value::Text(text.to_owned()),
     }

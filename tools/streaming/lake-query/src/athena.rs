@@ -322,9 +322,9 @@ fn value(text: &str, kind: &str, to: &mut String) -> Form {
     if kind.starts_with("timestamp") {
         // The lake's times are in UTC, which Athena leaves out.
         let plain = text.strip_suffix(" UTC").unwrap_or(text);
-        return match time::of_text(&format!("{plain}Z")) {
+        return match time::parse_micros(&format!("{plain}Z")) {
             Some(micros) => {
-                time::write(micros, to);
+                time::write_rfc3339(micros, to);
                 Form::Text
             }
             None => push(text, Form::Text, to),

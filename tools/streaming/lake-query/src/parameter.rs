@@ -28,7 +28,7 @@ fn scalar(text: &str, wanted: Option<&DataType>) -> std::result::Result<ScalarVa
         Some(number) if number.is_numeric() => self::number(text).ok_or("a number"),
         Some(DataType::Timestamp(..)) => moment(text).ok_or("a time such as 2026-01-31T12:00:00Z"),
         Some(DataType::Date32 | DataType::Date64) => {
-            let day = time::days_of_text(text).map(|days| ScalarValue::Date32(Some(days)));
+            let day = time::parse_days(text).map(|days| ScalarValue::Date32(Some(days)));
             day.or_else(|| moment(text)).ok_or("a day such as 2026-01-31")
         }
         Some(DataType::Boolean) => {
@@ -39,8 +39,8 @@ fn scalar(text: &str, wanted: Option<&DataType>) -> std::result::Result<ScalarVa
 }
 
 fn moment(text: &str) -> Option<ScalarValue> {
-    let micros =
-        time::of_text(text).or_else(|| time::days_of_text(text).map(|days| i64::from(days) * time::DAY_US));
+    let micros = time::parse_micros(text)
+        .or_else(|| time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY));
     micros.map(|micros| ScalarValue::TimestampMicrosecond(Some(micros), Some("UTC".into())))
 }
 

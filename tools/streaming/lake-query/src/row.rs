@@ -155,8 +155,8 @@ fn write(array: &dyn Array, at: usize, to: &mut String) -> Form {
         DataType::Utf8View => text(array.as_string_view().value(at), to),
         DataType::Date32 => {
             let start = to.len();
-            time::write(
-                i64::from(array.as_primitive::<Date32Type>().value(at)).saturating_mul(time::DAY_US),
+            time::write_rfc3339(
+                i64::from(array.as_primitive::<Date32Type>().value(at)).saturating_mul(time::MICROS_PER_DAY),
                 to,
             );
             to.truncate(start + to[start..].find('T').unwrap_or_default());
@@ -225,9 +225,9 @@ fn moment(value: i64, of_second: i64, to: &mut String) {
     let nanos = value.rem_euclid(of_second) * (1_000_000_000 / of_second);
     let second = value.div_euclid(of_second).saturating_mul(1_000_000);
     if nanos % 1000 == 0 {
-        time::write(second.saturating_add(nanos / 1000), to);
+        time::write_rfc3339(second.saturating_add(nanos / 1000), to);
     } else {
-        time::write(second, to);
+        time::write_rfc3339(second, to);
         to.pop();
         let _ = write!(to, ".{nanos:09}Z");
     }

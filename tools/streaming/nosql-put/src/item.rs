@@ -39,7 +39,7 @@ impl Item {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Key {
     Text(String),
-    /// As [`number::key`] has it.
+    /// As [`number::canonical`] has it.
     Number(String),
     /// As a topic's key has it: a number, or a text that looks like one.
     Either(String),
@@ -141,7 +141,7 @@ impl Reading {
         } else {
             let pk = match serde_json::from_str(key) {
                 Ok(serde_json::Value::String(text)) => Key::Text(text),
-                Ok(serde_json::Value::Number(_)) => Key::Either(number::key(key).into_owned()),
+                Ok(serde_json::Value::Number(_)) => Key::Either(number::canonical(key).into_owned()),
                 _ => Key::Text(key.to_owned()),
             };
             (pk, None)
@@ -172,7 +172,7 @@ fn key(name: &str, value: Value) -> Result<Key, Bad> {
             text if text.is_empty() => Err(Bad::field(name, "key", "empty")),
             text => Ok(Key::Text(text.into_owned())),
         },
-        Value::Number(text) => Ok(Key::Number(number::key(text).into_owned())),
+        Value::Number(text) => Ok(Key::Number(number::canonical(text).into_owned())),
         other => {
             Err(Bad::field(name, "key", format!("a key is a text or a number, this is {}", other.kind())))
         }
@@ -183,7 +183,7 @@ fn key(name: &str, value: Value) -> Result<Key, Bad> {
 fn both(key: &str) -> Option<(Key, Key)> {
     let part = |json: &RawValue| match serde_json::from_str(json.get()) {
         Ok(serde_json::Value::String(text)) if !text.is_empty() => Some(Key::Text(text)),
-        Ok(serde_json::Value::Number(_)) => Some(Key::Number(number::key(json.get()).into_owned())),
+        Ok(serde_json::Value::Number(_)) => Some(Key::Number(number::canonical(json.get()).into_owned())),
         _ => None,
     };
     let [pk, sk] = serde_json::from_str::<[&RawValue; 2]>(key).ok()?;
@@ -197,8 +197,8 @@ fn version(value: Value) -> Result<u64, String> {
         Value::Text(text) => text.plain(),
         other => return Err(format!("a version is a whole number or a time, this is {}", other.kind())),
     };
-    let time = || time::of_text(&text).and_then(|micros| u64::try_from(micros).ok());
-    let whole = || number::whole(&text).and_then(|whole| u64::try_from(whole).ok());
+    let time = || time::parse_micros(&text).and_then(|micros| u64::try_from(micros).ok());
+    let whole = || number::parse_integer(&text).and_then(|whole| u64::try_from(whole).ok());
     whole().or_else(time).ok_or_else(|| "neither a whole number up to 2^64 nor a time since 1970".to_owned())
 }
 

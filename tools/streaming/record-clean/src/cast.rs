@@ -54,7 +54,7 @@ fn int(json: &str, kind: Kind, written: &str) -> Result<Option<String>, String> 
     if kind == Kind::Bool {
         return Err(wrong());
     }
-    let whole = Decimal::parse(written).filter(Decimal::is_whole).and_then(|number| number.with_part(0));
+    let whole = Decimal::parse(written).filter(Decimal::is_integer).and_then(|number| number.with_scale(0));
     let number: i64 = match whole {
         Some(whole) => whole
             .to_string()
@@ -83,11 +83,11 @@ fn decimal(
     let mut number = number.ok_or_else(|| format!("`{}` is not a number", shown(written)))?;
     if let Some((all, after)) = digits {
         let before = usize::from(all - after);
-        if number.whole_digits() > before {
+        if number.integer_digits() > before {
             return Err(format!("`{}` has more than {before} digits before the point", shown(written)));
         }
         number = number
-            .with_part(usize::from(after))
+            .with_scale(usize::from(after))
             .ok_or_else(|| format!("`{}` has more than {after} digits after the point", shown(written)))?;
     }
     let wanted = number.to_string();
@@ -98,7 +98,7 @@ fn boolean(kind: Kind, written: &str) -> Result<Option<String>, String> {
     if kind == Kind::Bool {
         return Ok(None);
     }
-    let word = values::boolean(written).map(|word| Some(word.to_string()));
+    let word = values::parse_boolean(written).map(|word| Some(word.to_string()));
     word.ok_or_else(|| format!("`{}` is neither true nor false", shown(written)))
 }
 
@@ -122,7 +122,7 @@ fn timestamp(kind: Kind, written: &str, formats: &[String]) -> Result<DateTime, 
 
 /// A time as RFC 3339 writes it, or nearly so; UTC if it has no offset.
 pub(crate) fn rfc3339(written: &str) -> Option<DateTime> {
-    let since = SignedDuration::from_micros(values::time::of_text(written)?);
+    let since = SignedDuration::from_micros(values::time::parse_micros(written)?);
     date(1970, 1, 1).at(0, 0, 0, 0).checked_add(since).ok().filter(|time| time.year() >= 0)
 }
 
@@ -147,7 +147,7 @@ fn utc(time: DateTime, offset: Option<Offset>) -> Option<DateTime> {
 /// Seconds since 1970, the point `shift` digits further to the right; down to nanoseconds.
 fn unix(written: &str, shift: usize) -> Option<DateTime> {
     let number = Decimal::parse(written)?;
-    let nanos = number.with_part(9 - shift)?.to_string().replace('.', "").parse::<i128>().ok()?;
+    let nanos = number.with_scale(9 - shift)?.to_string().replace('.', "").parse::<i128>().ok()?;
     let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok()?;
     let rest = i32::try_from(nanos.rem_euclid(1_000_000_000)).ok()?;
     let time = Timestamp::from_duration(SignedDuration::new(seconds, rest)).ok()?;

@@ -415,7 +415,7 @@ pub(crate) fn key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Wron
         let Some(json) = row.valued(path)? else { return Ok(None) };
         match text(json).filter(|_| json.contains('\\')) {
             None if kind(json) == Kind::Number => {
-                key.push_str(&values::number::key(json));
+                key.push_str(&values::number::canonical(json));
             }
             Some(plain) => key.push_str(&quoted(&plain)),
             None => key.push_str(json),

@@ -143,9 +143,9 @@ pub(crate) fn ours(step: &Step, unit: Option<Unit>, sample: &Path) -> cli::Resul
 /// A row of output as stream-agg writes it.
 fn text(step: &Step, row: &event_windows::Row) -> String {
     let mut text = String::from("{\"window_start\":\"");
-    values::time::write(row.start_us, &mut text);
+    values::time::write_rfc3339(row.start_us, &mut text);
     text.push_str("\",\"window_end\":\"");
-    values::time::write(row.end_us, &mut text);
+    values::time::write_rfc3339(row.end_us, &mut text);
     text.push('"');
     let key = String::from_utf8_lossy(row.key);
     let keys = step.keys.iter().zip(key.split(BETWEEN).map(str::to_owned));
@@ -217,7 +217,7 @@ impl Reader {
         let mut found = self.fields.none();
         self.fields.find(line, &mut found).ok()?;
         let time_us = match (&found[self.time], self.unit) {
-            (Value::Text(text), _) => values::time::of_text(&text.plain()),
+            (Value::Text(text), _) => values::time::parse_micros(&text.plain()),
             (Value::Number(text), Some(unit)) => {
                 let number: event_windows::Decimal = text.parse().ok()?;
                 number.times(unit.us()).and_then(|us| i64::try_from(us).ok())
@@ -227,7 +227,7 @@ impl Reader {
         let time_us = time_us.filter(|us| (0..END_US).contains(us))?;
         let key = |slot: &usize| match &found[*slot] {
             Value::Array(_) | Value::Object(_) => None,
-            Value::Number(text) => Some(values::number::key(text).into_owned()),
+            Value::Number(text) => Some(values::number::canonical(text).into_owned()),
             value => Some(written(value)),
         };
         let keys = self.keys.iter().map(key).collect::<Option<Vec<_>>>()?;
@@ -248,7 +248,7 @@ impl Reader {
 }
 
 /// 2200-01-01, in microseconds since 1970.
-const END_US: i64 = 84_006 * values::time::DAY_US;
+const END_US: i64 = 84_006 * values::time::MICROS_PER_DAY;
 
 /// What differs: `before` is stream-agg's, `after` is Spark's.
 pub(crate) fn differences(step: &Step, ours: &Answers, sparks: &Answers) -> Vec<Difference> {

@@ -8,7 +8,7 @@ use cli::{Context, Error};
 use event_windows::{Plan, Windows};
 use message::change::{NotPlain, PlainFields};
 use pipeline::{Aggregate, NoZone, Span, Weekday, Zone};
-use values::time::DAY_US;
+use values::time::MICROS_PER_DAY;
 
 use crate::read::{Origin, Place, Reading};
 use crate::words::{List, Maybe};
@@ -173,7 +173,7 @@ impl Asked {
             aggregates: self.aggregates.iter().map(|agg| (&agg.what).into()).collect(),
         };
         plan.check().invalid(doing)?;
-        if matches!(plan.windows, Windows::Tumbling { size_us } if size_us % (7 * DAY_US) == 0) {
+        if matches!(plan.windows, Windows::Tumbling { size_us } if size_us % (7 * MICROS_PER_DAY) == 0) {
             cli::warn_hint(
                 "windows of seven days begin on Thursdays, like 1970",
                 "--window week begins them on Mondays, week:Europe/Berlin,sunday on Sundays there",

@@ -4,7 +4,7 @@ use event_windows::{Decimal, Input, Side};
 use ndjson::{Block, Fields, Habit, Line, Value};
 use records::Reject;
 
-use crate::time::{self, Clock, Unit};
+use crate::time::{self, TimestampParser, Unit};
 
 /// The longest line: 1 MiB.
 pub(crate) const LINE_BYTES: usize = 1 << 20;
@@ -131,7 +131,7 @@ enum Kept {
 #[derive(Debug)]
 pub(crate) struct Room {
     found: [Vec<Value<'static>>; 2],
-    clock: Clock,
+    clock: TimestampParser,
     habit: Habit,
 }
 
@@ -185,7 +185,7 @@ impl Batch {
 impl Reading {
     pub(crate) fn room(&self) -> Room {
         let found = [self.fields[0].none(), self.fields[1].none()];
-        Room { found, clock: Clock::default(), habit: Habit::default() }
+        Room { found, clock: TimestampParser::default(), habit: Habit::default() }
     }
 
     /// Reads the lines of a block; blank ones are passed over.
@@ -287,7 +287,7 @@ impl Reading {
     }
 
     #[inline]
-    fn left(&self, found: &[Value], clock: &mut Clock, batch: &mut Batch) -> Result<Found, Bad> {
+    fn left(&self, found: &[Value], clock: &mut TimestampParser, batch: &mut Batch) -> Result<Found, Bad> {
         let time_us = self.time(&self.time[0], found, clock)?;
         let joins = self.joined.is_some();
         let both = [found, &[]];
@@ -301,7 +301,7 @@ impl Reading {
         Ok(Found { time_us, key, values, identity, topic: (0, 0), partition: 0, side: Side::Left })
     }
 
-    fn right(&self, found: &[Value], clock: &mut Clock, batch: &mut Batch) -> Result<Found, Bad> {
+    fn right(&self, found: &[Value], clock: &mut TimestampParser, batch: &mut Batch) -> Result<Found, Bad> {
         let time_us = self.time(&self.time[1], found, clock)?;
         let both = [&[], found];
         let key = key_of(&self.on[1], both, batch)?;
@@ -311,11 +311,11 @@ impl Reading {
     }
 
     #[inline]
-    fn time(&self, place: &Place, found: &[Value], clock: &mut Clock) -> Result<i64, Bad> {
+    fn time(&self, place: &Place, found: &[Value], clock: &mut TimestampParser) -> Result<i64, Bad> {
         let time = match (found[place.slot], self.unit) {
             (Value::Text(text), unit) => match text.unescaped() {
-                Some(text) => clock.of_text(text),
-                None => clock.of_text(&text.plain()),
+                Some(text) => clock.parse(text),
+                None => clock.parse(&text.plain()),
             }
             // A number since 1970 may be kept as text, too.
             .or_else(|| time::of_number(&text.plain(), unit?))
@@ -403,7 +403,7 @@ fn key_of(places: &[Place], found: [&[Value]; 2], batch: &mut Batch) -> Result<S
         match value(place, found) {
             Value::Missing | Value::Null => batch.text.push_str("null"),
             Value::Bool(yes) => batch.text.push_str(if yes { "true" } else { "false" }),
-            Value::Number(text) => batch.text.push_str(&values::number::key(text)),
+            Value::Number(text) => batch.text.push_str(&values::number::canonical(text)),
             Value::Text(text) => match text.unescaped() {
                 Some(_) => batch.text.push_str(text.quoted()),
                 None => batch.text.push_str(&canonical(&text)),

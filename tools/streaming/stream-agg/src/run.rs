@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use cli::{Batch as Given, Context, Error, Input, Kept, Out};
 use event_windows::{Engine, Row};
-use text_input::Intake;
 use ndjson::{Block, Line, Lines};
 use process::{Awaited, Stop};
 use serde::{Deserialize, Serialize};
+use text_input::Intake;
 
 use crate::checkpoint::{self, Checkpoint, Place};
 use crate::crew::{Crew, Shift};
@@ -469,7 +469,7 @@ impl Run<'_> {
 /// What makes a row of a topic the same as another of it: a later one is its revision.
 pub(crate) fn row_key(row: &Row, job: &Job, key: &mut String) {
     key.push_str("{\"window_start\":\"");
-    time::write(row.start_us, key);
+    time::write_rfc3339(row.start_us, key);
     key.push('"');
     let parts = row.key.split(|byte| *byte == BETWEEN);
     for (name, value) in job.keys.iter().zip(parts) {
@@ -482,9 +482,9 @@ pub(crate) fn row_key(row: &Row, job: &Job, key: &mut String) {
 pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, written: &mut u64) {
     *written += 1;
     rows.push_str("{\"window_start\":\"");
-    time::write(row.start_us, rows);
+    time::write_rfc3339(row.start_us, rows);
     rows.push_str("\",\"window_end\":\"");
-    time::write(row.end_us, rows);
+    time::write_rfc3339(row.end_us, rows);
     rows.push('"');
     let parts = row.key.split(|byte| *byte == BETWEEN);
     for (name, value) in job.keys.iter().zip(parts) {

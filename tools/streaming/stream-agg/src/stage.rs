@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use event_windows::{Engine, Input, Join, NoState, Row, Seen, Side, Windows};
 
-use values::time::DAY_US;
+use values::time::MICROS_PER_DAY;
 
 use crate::job::Job;
 use crate::read::{BETWEEN, Bad, Batch, Found};
@@ -47,7 +47,7 @@ pub(crate) enum Fate {
 /// A day after now: the time of a zone to the east may have been written without it.
 fn horizon_us() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(now.as_micros()).unwrap_or(i64::MAX).saturating_add(DAY_US)
+    i64::try_from(now.as_micros()).unwrap_or(i64::MAX).saturating_add(MICROS_PER_DAY)
 }
 
 /// Whether a key has no value somewhere: as in SQL, null is equal to nothing.
@@ -179,7 +179,7 @@ impl<'a> Stage<'a> {
     pub(crate) fn tell_of_ahead(&mut self) {
         let Some((count, first_us)) = self.ahead.take() else { return };
         let mut first = String::new();
-        crate::time::write(first_us, &mut first);
+        crate::time::write_rfc3339(first_us, &mut first);
         cli::warn_hint(
             format!("rows more than a day ahead of the clock: {count}, the first of {first}"),
             "they are counted in their windows and close no others; check the clock of the sender",

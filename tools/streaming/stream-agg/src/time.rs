@@ -1,7 +1,7 @@
 //! Times of rows, and of windows.
 
-use values::time::DAY_US;
-pub(crate) use values::time::{Clock, write};
+use values::time::MICROS_PER_DAY;
+pub(crate) use values::time::{TimestampParser, write_rfc3339};
 
 /// What a number that is a time counts, since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -15,7 +15,7 @@ pub(crate) enum Unit {
 }
 
 /// 2200-01-01, in microseconds since 1970.
-const END_US: i64 = 84_006 * DAY_US;
+const END_US: i64 = 84_006 * MICROS_PER_DAY;
 
 /// A time as a number, in microseconds; a part of one is dropped.
 pub(crate) fn of_number(text: &str, unit: Unit) -> Option<i64> {
@@ -39,7 +39,7 @@ mod tests {
 
     fn written(time_us: i64) -> String {
         let mut text = String::new();
-        write(time_us, &mut text);
+        write_rfc3339(time_us, &mut text);
         text
     }
 
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn the_years_rows_may_be_of_end_in_2200() {
-        let sane = |text: &str| values::time::of_text(text).is_some_and(is_sane);
+        let sane = |text: &str| values::time::parse_micros(text).is_some_and(is_sane);
         assert!(sane("1970-01-01T00:00:00Z") && sane("2199-12-31T23:59:59.999999Z"));
         assert!(!sane("1969-12-31T23:59:59Z") && !sane("2200-01-01T00:00:00Z"));
     }

@@ -225,7 +225,7 @@ fn quote(copied: &[u8], out: &mut Vec<u8>) {
 fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match (column.holds, value) {
         (Holds::Bool, Value::Bool(yes)) => out.push(if yes { b't' } else { b'f' }),
-        (Holds::Bool, Value::Number(text)) => match values::boolean(text) {
+        (Holds::Bool, Value::Number(text)) => match values::parse_boolean(text) {
             Some(yes) => out.push(if yes { b't' } else { b'f' }),
             None => return Err(wrong(column, "a number")),
         },
@@ -286,14 +286,14 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
         }
         (Holds::Interval(digits), Value::Text(text)) => {
             let text = text.plain();
-            if time::digits_of_seconds(&text) > usize::from(digits) {
+            if time::fraction_digits(&text) > usize::from(digits) {
                 return Err(rounded(column));
             }
             return escape(&text, out);
         }
         (Holds::Day, Value::Text(text)) => {
             let text = text.plain();
-            if time::days_of_text(&text).is_none() {
+            if time::parse_days(&text).is_none() {
                 return Err("not a day such as 2026-01-31".to_owned());
             }
             out.extend_from_slice(text.as_bytes());
@@ -334,7 +334,7 @@ fn is_number(text: &str) -> bool {
 }
 
 fn int(text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
-    let whole = number::whole(text).filter(|whole| match bytes {
+    let whole = number::parse_integer(text).filter(|whole| match bytes {
         2 => i16::try_from(*whole).is_ok(),
         4 => i32::try_from(*whole).is_ok(),
         _ => i64::try_from(*whole).is_ok(),
@@ -346,7 +346,7 @@ fn int(text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
 
 /// A number that is the same in a column of binary ones.
 fn real(column: &Column, text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
-    if !number::is_binary(text, bytes == 4) {
+    if !number::fits_float(text, bytes == 4) {
         return Err(rounded(column));
     }
     out.extend_from_slice(text.as_bytes());
@@ -355,7 +355,7 @@ fn real(column: &Column, text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(),
 
 /// An amount, written as the server writes it.
 fn money(column: &Column, text: &str, digits: u8, point: char, out: &mut Vec<u8>) -> Result<(), String> {
-    let amount = number::Decimal::parse(text).and_then(|amount| amount.with_part(digits.into()));
+    let amount = number::Decimal::parse(text).and_then(|amount| amount.with_scale(digits.into()));
     let amount = amount.ok_or_else(|| rounded(column))?.to_string();
     out.extend_from_slice(amount.replace('.', &point.to_string()).as_bytes());
     Ok(())
@@ -374,7 +374,7 @@ fn clock(column: &Column, text: &str, digits: u8, zoned: bool, out: &mut Vec<u8>
     if !zone.is_empty() && !zoned {
         return Err("the column has no time zone, but this value has one".to_owned());
     }
-    if time::digits_of_seconds(text) > usize::from(digits) {
+    if time::fraction_digits(text) > usize::from(digits) {
         return Err(rounded(column));
     }
     escape(text, out)
@@ -421,18 +421,19 @@ fn instant(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result
         out.extend_from_slice(text.as_bytes());
         return Ok(());
     }
-    if time::is_finer(text) {
+    if time::has_submicrosecond_digits(text) {
         return Err("finer than a microsecond".to_owned());
     }
-    if digits < 6 && time::digits_of_seconds(text) > usize::from(digits) {
+    if digits < 6 && time::fraction_digits(text) > usize::from(digits) {
         return Err(rounded(column));
     }
-    let micros = time::of_text(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
+    let micros =
+        time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
     if matches!(column.holds, Holds::LocalTime(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
     let mut written = String::new();
-    time::write(micros, &mut written);
+    time::write_rfc3339(micros, &mut written);
     out.extend_from_slice(written.as_bytes());
     Ok(())
 }
