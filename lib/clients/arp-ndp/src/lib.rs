@@ -23,7 +23,7 @@ pub use survey::{Survey, ask, holders};
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why nobody could be asked.
 #[derive(Debug, thiserror::Error)]
@@ -52,10 +52,10 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::NoInterface(_) | Self::NotEthernet(_) => Kind::Invalid,
-            Self::Down(_) | Self::NotPermitted | Self::Io(_) | Self::Refused(_) => Kind::Unavailable,
+            Self::NoInterface(_) | Self::NotEthernet(_) => FaultKind::Invalid,
+            Self::Down(_) | Self::NotPermitted | Self::Io(_) | Self::Refused(_) => FaultKind::Unavailable,
             Self::Process(error) => error.kind(),
         }
     }

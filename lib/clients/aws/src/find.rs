@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use fault::{Fault, Reason};
+use fault::{FailureReason, Fault};
 use http_client::Trust;
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ impl Finder<'_> {
     ///
     /// # Errors
     /// Fails if a file cannot be read.
-    pub fn region(&self) -> Result<Option<String>, Reason> {
+    pub fn region(&self) -> Result<Option<String>, FailureReason> {
         if let Some(region) = self.said_region()? {
             return Ok(Some(region));
         }
@@ -38,7 +38,7 @@ impl Finder<'_> {
     ///
     /// # Errors
     /// Fails if a file cannot be read, or a role is refused.
-    pub fn credentials(&self) -> Result<Option<Credentials>, Reason> {
+    pub fn credentials(&self) -> Result<Option<Credentials>, FailureReason> {
         if let Some(found) = self.of_environment() {
             return Ok(Some(found));
         }
@@ -46,7 +46,7 @@ impl Finder<'_> {
         let profile = Profile::load(named.as_deref().unwrap_or("default"), self.set)?;
         if !profile.is_there && named.is_some() {
             let why = format!("no profile {} in ~/.aws/config or ~/.aws/credentials", profile.name);
-            return Err(Reason::invalid("absent", why).hint("AWS_PROFILE names it"));
+            return Err(FailureReason::invalid("absent", why).hint("AWS_PROFILE names it"));
         }
         if profile.get("role_arn").is_none()
             && let (Some(file), Some(role)) =
@@ -70,7 +70,7 @@ impl Finder<'_> {
         Some(Credentials { key_id, secret, session: set("AWS_SESSION_TOKEN") })
     }
 
-    fn said_region(&self) -> Result<Option<String>, Reason> {
+    fn said_region(&self) -> Result<Option<String>, FailureReason> {
         let set = self.set;
         if let Some(region) = set("AWS_REGION").or_else(|| set("AWS_DEFAULT_REGION")) {
             return Ok(Some(region));
@@ -79,7 +79,7 @@ impl Finder<'_> {
         Ok(Profile::load(&name, set)?.get("region").map(str::to_owned))
     }
 
-    fn of_profile(&self, profile: &Profile, depth: u32) -> Result<Option<Credentials>, Reason> {
+    fn of_profile(&self, profile: &Profile, depth: u32) -> Result<Option<Credentials>, FailureReason> {
         if let Some(role) = profile.get("role_arn") {
             return self.of_role(role, profile, depth).map(Some);
         }
@@ -97,7 +97,7 @@ impl Finder<'_> {
         }
     }
 
-    fn of_role(&self, role: &str, profile: &Profile, depth: u32) -> Result<Credentials, Reason> {
+    fn of_role(&self, role: &str, profile: &Profile, depth: u32) -> Result<Credentials, FailureReason> {
         let name = profile.get("role_session_name");
         if let Some(file) = profile.get("web_identity_token_file") {
             return self.by_token(file, role, name);
@@ -106,7 +106,7 @@ impl Finder<'_> {
             return Err(by_their_tools(profile, "mfa_serial"));
         }
         let none = |whose: &str| {
-            Reason::invalid(
+            FailureReason::invalid(
                 "auth",
                 format!("the profile {} assumes a role with {whose}, which are missing", profile.name),
             )
@@ -118,7 +118,7 @@ impl Finder<'_> {
                     of = of.without_role();
                 }
                 let depth = depth.checked_sub(1).ok_or_else(|| {
-                    Reason::invalid(
+                    FailureReason::invalid(
                         "auth",
                         format!("the profile {} assumes a role from itself", profile.name),
                     )
@@ -148,9 +148,9 @@ impl Finder<'_> {
     }
 
     /// A pod's token is good for a role.
-    fn by_token(&self, file: &str, role: &str, name: Option<&str>) -> Result<Credentials, Reason> {
+    fn by_token(&self, file: &str, role: &str, name: Option<&str>) -> Result<Credentials, FailureReason> {
         let token = files::read(file.as_ref(), 64 << 10);
-        let token = token.map_err(|error| Reason::new("file", error.kind(), error.to_string()))?;
+        let token = token.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
         let body = json!({
             "RoleArn": role,
             "RoleSessionName": name.unwrap_or("bareplane"),
@@ -160,31 +160,35 @@ impl Finder<'_> {
         taken(role, self.sts(nobody)?.call_as_nobody("AssumeRoleWithWebIdentity", &body))
     }
 
-    fn sts(&self, who: Credentials) -> Result<Service, Reason> {
+    fn sts(&self, who: Credentials) -> Result<Service, FailureReason> {
         let region = self.said_region()?.unwrap_or_else(|| "us-east-1".to_owned());
         let endpoint = (self.set)("AWS_ENDPOINT_URL_STS").or_else(|| (self.set)("AWS_ENDPOINT_URL"));
         let attempt = Duration::from_secs(10);
         let options = Options { endpoint, trust: self.trust.clone(), attempt, ..Options::new(who, &region) };
-        Service::new(STS, options).map_err(|why| Reason::invalid("invalid", why))
+        Service::new(STS, options).map_err(|why| FailureReason::invalid("invalid", why))
     }
 }
 
-fn taken(role: &str, answer: Result<Value, Refusal>) -> Result<Credentials, Reason> {
+fn taken(role: &str, answer: Result<Value, Refusal>) -> Result<Credentials, FailureReason> {
     let answer = answer.map_err(|refusal| {
-        let reason = Reason::new("auth", refusal.kind(), format!("assuming the role {role}: {refusal}"));
-        Reason { hint: refusal.hint(), ..reason }
+        let reason =
+            FailureReason::new("auth", refusal.kind(), format!("assuming the role {role}: {refusal}"));
+        FailureReason { hint: refusal.hint(), ..reason }
     })?;
     let said = |name: &str| answer["Credentials"][name].as_str().map(str::to_owned);
     let found = said("AccessKeyId").zip(said("SecretAccessKey"));
     let found = found.map(|(key_id, secret)| Credentials { key_id, secret, session: said("SessionToken") });
     found.ok_or_else(|| {
-        Reason::unavailable("garbled", format!("assuming the role {role}: no credentials in the answer"))
+        FailureReason::unavailable(
+            "garbled",
+            format!("assuming the role {role}: no credentials in the answer"),
+        )
     })
 }
 
-fn by_their_tools(profile: &Profile, way: &str) -> Reason {
+fn by_their_tools(profile: &Profile, way: &str) -> FailureReason {
     let name = &profile.name;
     let why = format!("the profile {name} uses {way}, which only Amazon's tools support");
-    Reason::invalid("auth", why)
+    FailureReason::invalid("auth", why)
         .hint(format!("eval \"$(aws configure export-credentials --profile {name} --format env)\""))
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind, Reason};
+use fault::{FailureReason, Fault, FaultKind};
 use http_client::{Client, Request, Response};
 use serde_json::Value;
 
@@ -18,18 +18,18 @@ const AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "[fd00:ec2::23]"];
 type Set<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Those of a container; none if it has none.
-pub(crate) fn of_container(set: Set) -> Result<Option<Credentials>, Reason> {
+pub(crate) fn of_container(set: Set) -> Result<Option<Credentials>, FailureReason> {
     let relative =
         set("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI").map(|path| format!("http://{}{path}", AGENTS[0]));
     let Some(url) = relative.or_else(|| set("AWS_CONTAINER_CREDENTIALS_FULL_URI")) else { return Ok(None) };
     if !is_near(&url) {
         let why = "AWS_CONTAINER_CREDENTIALS_FULL_URI is neither https:// nor an address of this machine";
-        return Err(Reason::invalid("invalid", why));
+        return Err(FailureReason::invalid("invalid", why));
     }
     let token = match set("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
         Some(path) => {
             let text = files::read(path.as_ref(), ANSWER_BYTES);
-            let text = text.map_err(|error| Reason::new("file", error.kind(), error.to_string()))?;
+            let text = text.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
             Some(String::from_utf8_lossy(&text).trim().to_owned())
         }
         None => set("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
@@ -40,7 +40,7 @@ pub(crate) fn of_container(set: Set) -> Result<Option<Credentials>, Reason> {
     }
     let answer = ask(&client()?, &request).and_then(|answer| answer.success()?.json(ANSWER_BYTES));
     let answer: Value = answer.map_err(|error| {
-        Reason::new(error.word(), error.kind(), format!("asking the container's agent: {error}"))
+        FailureReason::new(error.word(), error.kind(), format!("asking the container's agent: {error}"))
     })?;
     given(&answer).map(Some)
 }
@@ -68,7 +68,7 @@ pub(crate) struct Instance {
 
 impl Instance {
     /// Where this machine is one, and may ask.
-    pub(crate) fn open(set: Set) -> Result<Option<Self>, Reason> {
+    pub(crate) fn open(set: Set) -> Result<Option<Self>, FailureReason> {
         if set("AWS_EC2_METADATA_DISABLED").is_some_and(|word| word.eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
@@ -87,12 +87,12 @@ impl Instance {
     }
 
     /// The region it is in.
-    pub(crate) fn region(&self) -> Result<Option<String>, Reason> {
+    pub(crate) fn region(&self) -> Result<Option<String>, FailureReason> {
         self.get("placement/region")
     }
 
     /// Those of the role it has; none if it has none.
-    pub(crate) fn credentials(&self) -> Result<Option<Credentials>, Reason> {
+    pub(crate) fn credentials(&self) -> Result<Option<Credentials>, FailureReason> {
         const ROLES: &str = "iam/security-credentials/";
         let Some(role) = self.get(ROLES)? else { return Ok(None) };
         let role = role.lines().next().unwrap_or_default();
@@ -100,7 +100,7 @@ impl Instance {
         given(&serde_json::from_str(&answer).unwrap_or_default()).map(Some)
     }
 
-    fn get(&self, path: &str) -> Result<Option<String>, Reason> {
+    fn get(&self, path: &str) -> Result<Option<String>, FailureReason> {
         let request = Request::get(&format!("{}/latest/meta-data/{path}", self.server))
             .header("x-aws-ec2-metadata-token", &self.token);
         let answer = ask(&self.client, &request).and_then(|answer| match answer.status() {
@@ -108,13 +108,14 @@ impl Instance {
             _ => answer.success()?.text(ANSWER_BYTES).map(Some),
         });
         answer.map_err(|error| {
-            Reason::new(error.word(), error.kind(), format!("asking the instance's metadata: {error}"))
+            FailureReason::new(error.word(), error.kind(), format!("asking the instance's metadata: {error}"))
         })
     }
 }
 
-fn client() -> Result<Client, Reason> {
-    Client::new(&http_client::Options::default()).map_err(|error| Reason::invalid("local", error.to_string()))
+fn client() -> Result<Client, FailureReason> {
+    Client::new(&http_client::Options::default())
+        .map_err(|error| FailureReason::invalid("local", error.to_string()))
 }
 
 fn ask(client: &Client, request: &Request) -> http_client::Result<Response> {
@@ -122,13 +123,13 @@ fn ask(client: &Client, request: &Request) -> http_client::Result<Response> {
 }
 
 /// `{"AccessKeyId": …, "SecretAccessKey": …, "Token": …}`.
-fn given(answer: &Value) -> Result<Credentials, Reason> {
+fn given(answer: &Value) -> Result<Credentials, FailureReason> {
     let said = |name: &str| answer[name].as_str().map(str::to_owned);
     if let (Some(key_id), Some(secret)) = (said("AccessKeyId"), said("SecretAccessKey")) {
         return Ok(Credentials { key_id, secret, session: said("Token") });
     }
     let why = said("Message").or_else(|| said("Code")).unwrap_or_else(|| "unexpected answer".to_owned());
-    Err(Reason::new("garbled", Kind::Unavailable, format!("the role's credentials: {why}")))
+    Err(FailureReason::new("garbled", FaultKind::Unavailable, format!("the role's credentials: {why}")))
 }
 
 #[cfg(test)]

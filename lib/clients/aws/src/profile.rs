@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use fault::{Fault, Reason};
+use fault::{FailureReason, Fault};
 
 /// Far above any such file.
 const FILE_BYTES: u64 = 1 << 20;
@@ -18,7 +18,7 @@ pub(crate) struct Profile {
 
 impl Profile {
     /// Reads both files; one that is missing says nothing.
-    pub(crate) fn load(name: &str, set: &dyn Fn(&str) -> Option<String>) -> Result<Self, Reason> {
+    pub(crate) fn load(name: &str, set: &dyn Fn(&str) -> Option<String>) -> Result<Self, FailureReason> {
         let path = |variable: &str, usual: &str| {
             let home = || set("HOME").map(|home| Path::new(&home).join(".aws").join(usual));
             set(variable).map(PathBuf::from).or_else(home)
@@ -62,10 +62,10 @@ impl Profile {
     }
 }
 
-fn read(path: Option<PathBuf>) -> Result<String, Reason> {
+fn read(path: Option<PathBuf>) -> Result<String, FailureReason> {
     let Some(path) = path.filter(|path| path.exists()) else { return Ok(String::new()) };
     let text = files::read(&path, FILE_BYTES);
-    let text = text.map_err(|error| Reason::new("file", error.kind(), error.to_string()))?;
+    let text = text.map_err(|error| FailureReason::new("file", error.kind(), error.to_string()))?;
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 

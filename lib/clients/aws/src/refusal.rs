@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use serde_json::Value;
 
 /// Why a call was not answered as it was meant to be.
@@ -153,8 +153,12 @@ impl fmt::Display for Refusal {
 impl std::error::Error for Refusal {}
 
 impl Fault for Refusal {
-    fn kind(&self) -> Kind {
-        if self.again().is_some() || self.why == Why::Clock { Kind::Unavailable } else { Kind::Invalid }
+    fn kind(&self) -> FaultKind {
+        if self.again().is_some() || self.why == Why::Clock {
+            FaultKind::Unavailable
+        } else {
+            FaultKind::Invalid
+        }
     }
 
     fn hint(&self) -> Option<String> {
@@ -169,7 +173,7 @@ impl Fault for Refusal {
 
 impl From<http_client::Error> for Refusal {
     fn from(error: http_client::Error) -> Self {
-        let why = if error.kind() == Kind::Unavailable { Why::Network } else { Why::Refused };
+        let why = if error.kind() == FaultKind::Unavailable { Why::Network } else { Why::Refused };
         Self { why, retry_after: error.retry_after(), ..Self::network(error.to_string()) }
     }
 }
@@ -201,7 +205,7 @@ mod tests {
         };
         let skewed = told("InvalidSignatureException", "Signature expired: 2 is now earlier than 1", 780);
         assert_eq!(skewed.to_string(), "this machine's clock is 13 minutes ahead of the service's");
-        assert_eq!((skewed.kind(), skewed.again()), (Kind::Unavailable, None));
+        assert_eq!((skewed.kind(), skewed.again()), (FaultKind::Unavailable, None));
         assert_eq!(told("InvalidSignatureException", "does not match", 2).why, Why::Auth);
         assert_eq!(told("ValidationException", "no", 780).why, Why::Refused);
     }

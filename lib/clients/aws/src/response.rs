@@ -54,7 +54,7 @@ fn malformed(operation: &str, error: &serde_json::Error) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fault::{Fault, Kind};
+    use fault::{Fault, FaultKind};
     use serde_json::json;
 
     #[test]
@@ -62,7 +62,7 @@ mod tests {
         for response in [json!({}), json!(""), Value::Null] {
             let error = parse_field::<String>("GetThing", response, "Name").unwrap_err();
             assert_eq!(error.to_string(), "unexpected response to GetThing: missing field `Name`");
-            assert_eq!(error.kind(), Kind::Unavailable);
+            assert_eq!(error.kind(), FaultKind::Unavailable);
         }
     }
 

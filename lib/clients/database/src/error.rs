@@ -1,6 +1,6 @@
 //! What went wrong, and whether another try could help.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -10,7 +10,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[error("{}{why}", word.map(|word| format!("{word}: ")).unwrap_or_default())]
 pub struct Error {
     /// Whether another try could help.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// A lower-case word scripts can compare.
     pub word: Option<&'static str>,
     /// In words.
@@ -23,11 +23,11 @@ pub struct Error {
 
 impl Error {
     pub(crate) fn invalid(why: impl Into<String>) -> Self {
-        Self { kind: Kind::Invalid, word: None, why: why.into(), hint: None, context: None }
+        Self { kind: FaultKind::Invalid, word: None, why: why.into(), hint: None, context: None }
     }
 
     pub(crate) fn unavailable(why: impl Into<String>) -> Self {
-        Self { kind: Kind::Unavailable, ..Self::invalid(why) }
+        Self { kind: FaultKind::Unavailable, ..Self::invalid(why) }
     }
 
     pub(crate) fn no_table(table: &str, there: &[String]) -> Self {
@@ -56,7 +56,7 @@ impl Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         self.kind
     }
 }

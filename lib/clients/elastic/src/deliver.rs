@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http_client::{Client, Request, percent_encode};
@@ -43,11 +43,11 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Http(error) => error.kind(),
-            Self::Forbidden(_) | Self::Nothing(_) => Kind::Invalid,
-            Self::GaveUp(..) => Kind::Unavailable,
+            Self::Forbidden(_) | Self::Nothing(_) => FaultKind::Invalid,
+            Self::GaveUp(..) => FaultKind::Unavailable,
         }
     }
 
@@ -168,7 +168,7 @@ impl Index {
                     continue;
                 }
                 Err(error)
-                    if error.kind() == Kind::Unavailable
+                    if error.kind() == FaultKind::Unavailable
                         || matches!(error, http_client::Error::Garbled(_)) =>
                 {
                     (which.clone(), error.to_string(), error.retry_after())

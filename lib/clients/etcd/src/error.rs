@@ -3,7 +3,7 @@
 use std::error::Error as StdError;
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use tonic::Status;
 
 /// What this crate's functions return.
@@ -120,15 +120,17 @@ fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (
 impl Fault for Error {
     /// Who is gone or has no quorum may be well next time; a certificate or
     /// a missing permission stays what it is.
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Invalid(_)
             | Self::Tls(_)
-            | Self::Denied { code: Code::Membership | Code::Permission | Code::Other, .. } => Kind::Invalid,
+            | Self::Denied { code: Code::Membership | Code::Permission | Code::Other, .. } => {
+                FaultKind::Invalid
+            }
             Self::Timeout
             | Self::Broken(_)
             | Self::Refused
-            | Self::Denied { code: Code::Unavailable | Code::Precondition, .. } => Kind::Unavailable,
+            | Self::Denied { code: Code::Unavailable | Code::Precondition, .. } => FaultKind::Unavailable,
         }
     }
 }
@@ -140,10 +142,10 @@ mod tests {
     #[test]
     fn no_leader_is_worth_another_try_and_a_missing_member_is_not() {
         let no_leader = Error::of_status(&Status::unavailable("etcdserver: no leader"));
-        assert_eq!((no_leader.kind(), no_leader.to_string().as_str()), (Kind::Unavailable, "no leader"));
+        assert_eq!((no_leader.kind(), no_leader.to_string().as_str()), (FaultKind::Unavailable, "no leader"));
         let missing = Error::of_status(&Status::not_found("etcdserver: member not found"));
         assert!(matches!(missing, Error::Denied { code: Code::Membership, .. }));
-        assert_eq!(missing.kind(), Kind::Invalid);
+        assert_eq!(missing.kind(), FaultKind::Invalid);
     }
 
     #[test]
@@ -151,6 +153,6 @@ mod tests {
         let refused = io::Error::other(io::Error::from(io::ErrorKind::ConnectionRefused));
         assert!(matches!(Error::of_transport(&refused), Error::Refused));
         let alert = io::Error::new(io::ErrorKind::InvalidData, "received fatal alert: BadCertificate");
-        assert_eq!(Error::of_transport(&io::Error::other(alert)).kind(), Kind::Invalid);
+        assert_eq!(Error::of_transport(&io::Error::other(alert)).kind(), FaultKind::Invalid);
     }
 }

@@ -25,7 +25,7 @@ pub use socket::{Socket, State};
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why there is no answer from a balancer.
 #[derive(Debug, thiserror::Error)]
@@ -76,11 +76,11 @@ impl Fault for Error {
     /// A peer that is gone, silent or garbled may be well again next time
     /// (a reload takes the socket away for a moment); one that refuses, or a
     /// socket that may not be opened, will do so again.
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::Connect(error) if error.kind() == io::ErrorKind::PermissionDenied => Kind::Invalid,
-            Self::Refused(_) => Kind::Invalid,
-            _ => Kind::Unavailable,
+            Self::Connect(error) if error.kind() == io::ErrorKind::PermissionDenied => FaultKind::Invalid,
+            Self::Refused(_) => FaultKind::Invalid,
+            _ => FaultKind::Unavailable,
         }
     }
 }

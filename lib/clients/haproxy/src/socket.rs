@@ -214,12 +214,12 @@ mod tests {
 
     #[test]
     fn garbage_is_an_error_worth_another_try() {
-        use fault::{Fault, Kind};
+        use fault::{Fault, FaultKind};
         for answer in [&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], b"\xff\xfe\x00\n", b"S.3.1\n"] {
             let (_dir, socket) = answering(answer);
             let error = socket.servers(None, soon()).unwrap_err();
             assert!(matches!(error, Error::Garbled(_)), "{error}");
-            assert_eq!(Fault::kind(&error), Kind::Unavailable);
+            assert_eq!(Fault::kind(&error), FaultKind::Unavailable);
         }
     }
 

@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -102,17 +102,17 @@ impl Error {
 impl Fault for Error {
     /// Who is gone, slow or overloaded may be well next time; a certificate,
     /// a refusal or a wrong address stays what it is.
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::File(error) => error.kind(),
             Self::Body(error) => Fault::kind(error),
             Self::Status { status, .. } => of_status(*status),
-            Self::Local(_) | Self::Timeout | Self::Stopped(_) | Self::Broken { .. } => Kind::Unavailable,
+            Self::Local(_) | Self::Timeout | Self::Stopped(_) | Self::Broken { .. } => FaultKind::Unavailable,
             Self::Request(_)
             | Self::Certificates(_)
             | Self::Tls { .. }
             | Self::TooLong { .. }
-            | Self::Garbled(_) => Kind::Invalid,
+            | Self::Garbled(_) => FaultKind::Invalid,
         }
     }
 
@@ -124,13 +124,13 @@ impl Fault for Error {
     }
 }
 
-fn of_status(status: u16) -> Kind {
+fn of_status(status: u16) -> FaultKind {
     match status {
         // Not Implemented, Version Not Supported: that will not change.
-        501 | 505 => Kind::Invalid,
+        501 | 505 => FaultKind::Invalid,
         // Request Timeout, Too Early, Too Many Requests.
-        408 | 425 | 429 | 500.. => Kind::Unavailable,
-        _ => Kind::Invalid,
+        408 | 425 | 429 | 500.. => FaultKind::Unavailable,
+        _ => FaultKind::Invalid,
     }
 }
 
@@ -216,17 +216,17 @@ fn of_system(error: &io::Error, text: String) -> Error {
 mod tests {
     use super::*;
 
-    fn kind(status: u16) -> Kind {
+    fn kind(status: u16) -> FaultKind {
         Error::Status { status, retry_after: None, text: String::new() }.kind()
     }
 
     #[test]
     fn an_overloaded_server_is_worth_another_try_and_a_refusal_is_not() {
         for status in [408, 425, 429, 500, 502, 503, 504] {
-            assert_eq!(kind(status), Kind::Unavailable, "{status}");
+            assert_eq!(kind(status), FaultKind::Unavailable, "{status}");
         }
         for status in [301, 400, 401, 403, 404, 409, 501, 505] {
-            assert_eq!(kind(status), Kind::Invalid, "{status}");
+            assert_eq!(kind(status), FaultKind::Invalid, "{status}");
         }
     }
 

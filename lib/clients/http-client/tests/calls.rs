@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::{Client, Error, Identity, Options, Request, Token, Trust};
 use process::Stop;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -84,7 +84,7 @@ fn a_stream_gives_every_byte_in_order() {
 fn a_body_that_breaks_off_is_worth_another_try() {
     let url = answering("HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello");
     let error = plain().get(&url, soon()).unwrap().bytes(100).unwrap_err();
-    assert_eq!(error.kind(), Kind::Unavailable, "{error:?}");
+    assert_eq!(error.kind(), FaultKind::Unavailable, "{error:?}");
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn the_deadline_holds_before_the_answer_and_within_the_body() {
         let answer =
             plain().get(&format!("http://{address}/"), deadline).and_then(|answer| answer.bytes(100));
         let error = answer.unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("timeout", Kind::Unavailable));
+        assert_eq!((error.word(), error.kind()), ("timeout", FaultKind::Unavailable));
     }
 }
 
@@ -109,7 +109,7 @@ fn a_call_ends_when_the_end_is_asked_for() {
     let stop = Stop::on_signals().unwrap().at(Some(start + Duration::from_millis(200))).unwrap();
     let client = plain().stopped_by(&Arc::new(stop));
     let error = client.get(&format!("http://{address}/"), start + Duration::from_hours(1)).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("interrupted", Kind::Unavailable), "{error:?}");
+    assert_eq!((error.word(), error.kind()), ("interrupted", FaultKind::Unavailable), "{error:?}");
 }
 
 #[test]
@@ -119,7 +119,10 @@ fn a_refusal_is_quoted_and_says_how_long_to_wait() {
     );
     let error = plain().get(&url, soon()).unwrap().success().unwrap_err();
     assert_eq!(error.retry_after(), Some(Duration::from_secs(7)));
-    assert_eq!((error.to_string().as_str(), error.kind()), ("answered 429: slow down", Kind::Unavailable));
+    assert_eq!(
+        (error.to_string().as_str(), error.kind()),
+        ("answered 429: slow down", FaultKind::Unavailable)
+    );
 }
 
 #[test]
@@ -216,14 +219,14 @@ fn nonsense_is_refused_before_anybody_is_asked() {
         Request::get("http://127.0.0.1:1/").header("a", "b\nc"),
     ] {
         let error = plain().send(&request, soon()).unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("invalid", Kind::Invalid), "{request:?}: {error:?}");
+        assert_eq!((error.word(), error.kind()), ("invalid", FaultKind::Invalid), "{request:?}: {error:?}");
     }
 }
 
 #[test]
 fn a_name_without_an_address_is_worth_another_try() {
     let error = plain().get("http://nobody.invalid/", soon()).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("resolve", Kind::Unavailable), "{error:?}");
+    assert_eq!((error.word(), error.kind()), ("resolve", FaultKind::Unavailable), "{error:?}");
 }
 
 /// A certificate authority, a server that wants certificates of it, a client's certificate.
@@ -294,15 +297,15 @@ fn both_sides_show_their_certificates() {
     // Another authority, another name, no certificate of our own.
     let stranger = Options { trust: Trust::System, ..right.clone() };
     let error = ask(&stranger, &url).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("certificate", Kind::Invalid), "{error:?}");
+    assert_eq!((error.word(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
     let error = ask(&right, &format!("https://{}/", tls.address)).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("certificate", Kind::Invalid), "{error:?}");
+    assert_eq!((error.word(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
     // Who named exactly this one means it, whatever name it is for.
     let named = Options { trust: Trust::Ca(tls.own.into_bytes()), ..right.clone() };
     assert_eq!(ask(&named, &format!("https://{}/", tls.address)).unwrap(), "ok");
     let nobody = Options { identity: None, ..right.clone() };
     let error = ask(&nobody, &url).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("tls", Kind::Invalid), "{error:?}");
+    assert_eq!((error.word(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
     assert_eq!(ask(&Options { trust: Trust::Anybody, ..right }, &url).unwrap(), "ok");
 }
 
@@ -331,7 +334,7 @@ fn who_speaks_an_old_tls_or_none_is_named_with_a_way_out() {
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), "no TLS on this port"),
     ] {
         let error = plain().get(&answers(bytes), soon()).unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("tls", Kind::Invalid), "{error:?}");
+        assert_eq!((error.word(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
         assert!(error.to_string().contains(why) && error.hint().unwrap().contains("http://"), "{error:?}");
     }
 }

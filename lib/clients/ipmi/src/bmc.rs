@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fault::Kind;
+use fault::FaultKind;
 use process::Stop;
 
 use crate::cipher::Cipher;
@@ -112,7 +112,7 @@ impl<'a> Bmc<'a> {
     pub fn open(address: &str, access: &'a Access, known: Option<Cipher>) -> Result<Self> {
         let too_long = |what, most| {
             let why = format!("IPMI has no {what} of more than {most} bytes");
-            Err(Error::new("auth", Kind::Invalid, why).the_end())
+            Err(Error::new("auth", FaultKind::Invalid, why).the_end())
         };
         if access.user.len() > NAME {
             return too_long("name", NAME);
@@ -136,12 +136,12 @@ impl<'a> Bmc<'a> {
     fn choose(&mut self, first: Cipher) -> Result<Session> {
         let error = match log_in(&mut self.link, self.access, first, GUESSES.min(self.access.tries)) {
             // Some leave a suite they do not know without an answer.
-            Err(error) if matches!(error.reason.word, "cipher" | "timeout") => error,
+            Err(error) if matches!(error.reason.code, "cipher" | "timeout") => error,
             session => return session,
         };
         let other = if first == Cipher::Three { Cipher::Seventeen } else { Cipher::Three };
         let session = log_in(&mut self.link, self.access, other, self.access.tries);
-        session.map_err(|second| if second.reason.word == "cipher" { error } else { second })
+        session.map_err(|second| if second.reason.code == "cipher" { error } else { second })
     }
 
     /// Asks what it can, which needs no login: who answers this is there, whatever follows.

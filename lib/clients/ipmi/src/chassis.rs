@@ -52,7 +52,7 @@ pub(crate) fn power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     };
     // The mode of now, not that of an average.
     let answer = match bmc.ask(EXTENSION, 0x02, &[DCMI, 0x01, 0x00, 0x00]) {
-        Err(error) if error.reason.word == "unsupported" => return Ok(Vec::new()),
+        Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
         answer => answer?,
     };
     let (Some(&DCMI), Some(&[low, high]), Some(state)) =

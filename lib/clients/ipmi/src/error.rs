@@ -1,6 +1,6 @@
 //! Why a controller did not tell something.
 
-use fault::{Kind, Reason};
+use fault::{FailureReason, FaultKind};
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -10,7 +10,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[error("{reason}")]
 pub struct Error {
     /// What records and people are told.
-    pub reason: Reason,
+    pub reason: FailureReason,
     /// The controller's own code; `None` if it did not answer.
     pub(crate) code: Option<u8>,
     /// Whether nothing else would be answered either.
@@ -29,12 +29,12 @@ pub(crate) mod code {
 }
 
 impl Error {
-    pub(crate) fn new(word: &'static str, kind: Kind, why: impl Into<String>) -> Self {
-        Self { reason: Reason::new(word, kind, why), code: None, is_the_end: false }
+    pub(crate) fn new(word: &'static str, kind: FaultKind, why: impl Into<String>) -> Self {
+        Self { reason: FailureReason::new(word, kind, why), code: None, is_the_end: false }
     }
 
     pub(crate) fn protocol(why: impl Into<String>) -> Self {
-        Self::new("protocol", Kind::Invalid, why)
+        Self::new("protocol", FaultKind::Invalid, why)
     }
 
     pub(crate) fn hint(self, hint: &str) -> Self {
@@ -43,7 +43,7 @@ impl Error {
 
     /// What a code other than 0 says (the IPMI specification 2.0, table 5-2).
     pub(crate) fn of_code(code: u8) -> Self {
-        use Kind::{Invalid, Unavailable};
+        use FaultKind::{Invalid, Unavailable};
         let (word, kind, why) = match code {
             code::BUSY | 0xc3 | 0xce => ("busy", Unavailable, "it is busy"),
             code::UNKNOWN_COMMAND | code::UNKNOWN_UNIT => {

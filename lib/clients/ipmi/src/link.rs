@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use fault::Kind;
+use fault::FaultKind;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -92,7 +92,7 @@ impl<'a> Link<'a> {
         }
         self.silence += 1;
         let why = format!("no answer after {tries} tries");
-        let error = Error::new("timeout", Kind::Unavailable, why);
+        let error = Error::new("timeout", FaultKind::Unavailable, why);
         Err(if self.slowest.is_some() && self.silence < SILENCE { error } else { error.the_end() })
     }
 
@@ -144,10 +144,10 @@ impl<'a> Link<'a> {
 /// Fails once the time is over, or the end was asked for.
 pub(crate) fn still_wanted(access: &Access, now: Instant) -> Result<()> {
     if access.stop.requested() {
-        return Err(Error::new("interrupted", Kind::Unavailable, access.stop.why()).the_end());
+        return Err(Error::new("interrupted", FaultKind::Unavailable, access.stop.why()).the_end());
     }
     if now >= access.deadline {
-        return Err(Error::new("deadline", Kind::Unavailable, "not finished within --timeout").the_end());
+        return Err(Error::new("deadline", FaultKind::Unavailable, "not finished within --timeout").the_end());
     }
     Ok(())
 }
@@ -160,7 +160,7 @@ fn failed(error: &io::Error) -> Error {
         }
         _ => ("connect", error.to_string()),
     };
-    Error::new(word, Kind::Unavailable, why).the_end()
+    Error::new(word, FaultKind::Unavailable, why).the_end()
 }
 
 /// Finds the address of `host`, `host:port` or `[::1]:port`. The system looks a name up without a
@@ -174,14 +174,14 @@ fn resolve(address: &str, access: &Access) -> Result<SocketAddr> {
     }
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) => {
-            let port = port
-                .parse()
-                .map_err(|_| Error::new("resolve", Kind::Invalid, "its port is not a number").the_end())?;
+            let port = port.parse().map_err(|_| {
+                Error::new("resolve", FaultKind::Invalid, "its port is not a number").the_end()
+            })?;
             (host.to_owned(), port)
         }
         None => (address.to_owned(), PORT),
     };
-    let unknown = |why: String| Error::new("resolve", Kind::Unavailable, why).the_end();
+    let unknown = |why: String| Error::new("resolve", FaultKind::Unavailable, why).the_end();
     let (answer, answered) = mpsc::channel();
     let asking = thread::Builder::new().spawn(move || {
         let _ = answer.send((host, port).to_socket_addrs().map(|mut found| found.next()));

@@ -27,7 +27,7 @@ const FIRST: [u8; 2] = [0; 2];
 pub(crate) fn fill(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let about = match bmc.ask(STORAGE, 0x40, &[]) {
         Ok(about) => about,
-        Err(error) if error.reason.word == "unsupported" => return Ok(Vec::new()),
+        Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
     let [_, n0, n1, f0, f1, ..] = about[..] else {

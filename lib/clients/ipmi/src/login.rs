@@ -3,7 +3,7 @@
 //! Chapters 13.17 to 13.24 of the IPMI specification 2.0: an exchange that opens a session, and
 //! four messages (RAKP 1 to 4).
 
-use fault::Kind;
+use fault::FaultKind;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 
@@ -60,11 +60,11 @@ fn prove(link: &mut Link, access: &Access, cipher: Cipher, ours: u32, theirs: [u
     let dice: [u8; 16] = random();
     let request = [&[2, 0, 0, 0], &theirs[..], &dice, &who[..1], &[0, 0], &who[1..]].concat();
     let answer =
-        step(link, access.tries, RAKP_1, &request, cipher).map_err(|error| match error.reason.word {
+        step(link, access.tries, RAKP_1, &request, cipher).map_err(|error| match error.reason.code {
             "timeout" => {
                 let why = "it is reachable, but does not answer the login";
                 let hint = "some controllers ignore unknown users: check --user";
-                Error::new("timeout", Kind::Unavailable, why).hint(hint).the_end()
+                Error::new("timeout", FaultKind::Unavailable, why).hint(hint).the_end()
             }
             _ => error,
         })?;
@@ -85,7 +85,9 @@ fn prove(link: &mut Link, access: &Access, cipher: Cipher, ours: u32, theirs: [u
     let proof = hmac::sign(&secret, &[&dice[..], &theirs, &guid].concat());
     if answer.get(8..) != Some(&proof.as_ref()[..cipher.signature()]) {
         let hint = "set --kg file:PATH to the controller's extra key (Kg), or leave it out if it has none";
-        return Err(Error::new("auth", Kind::Invalid, "its extra key (Kg) differs").the_end().hint(hint));
+        return Err(Error::new("auth", FaultKind::Invalid, "its extra key (Kg) differs")
+            .the_end()
+            .hint(hint));
     }
     Ok(Session {
         theirs: u32::from_le_bytes(theirs),
@@ -117,7 +119,7 @@ fn step(link: &mut Link, tries: u32, kind: u8, request: &[u8], cipher: Cipher) -
 /// What a status other than 0 says (table 13-15).
 fn denied(status: u8, cipher: Cipher) -> Error {
     match status {
-        0x01 | 0x0b => Error::new("busy", Kind::Unavailable, "it has no free session")
+        0x01 | 0x0b => Error::new("busy", FaultKind::Unavailable, "it has no free session")
             .hint("another client leaves sessions open; controllers close them, mostly within a minute")
             .the_end(),
         0x03..=0x07 | 0x10..=0x12 => lacks(cipher),
@@ -131,12 +133,12 @@ fn denied(status: u8, cipher: Cipher) -> Error {
 }
 
 fn refused(why: &str) -> Error {
-    Error::new("auth", Kind::Invalid, why).hint("--user NAME --password file:PATH").the_end()
+    Error::new("auth", FaultKind::Invalid, why).hint("--user NAME --password file:PATH").the_end()
 }
 
 fn lacks(cipher: Cipher) -> Error {
     let why = format!("it does not support cipher suite {}", cipher.number());
-    Error::new("cipher", Kind::Invalid, why).hint("choose another with --cipher").the_end()
+    Error::new("cipher", FaultKind::Invalid, why).hint("choose another with --cipher").the_end()
 }
 
 /// So many bytes of an answer.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fault::Reason;
+use fault::FailureReason;
 use monitoring_records::{HardwareEvent, Metric, Missed};
 
 use crate::cipher::Cipher;
@@ -58,8 +58,8 @@ pub struct Told {
 
 impl Told {
     pub(crate) fn miss(&mut self, id: &str, error: &Error) {
-        let Reason { word, why, .. } = &error.reason;
-        self.missed.push(Missed { id: id.to_owned(), error: (*word).to_owned(), why: why.clone() });
+        let FailureReason { code, message, .. } = &error.reason;
+        self.missed.push(Missed { id: id.to_owned(), error: (*code).to_owned(), why: message.clone() });
     }
 
     /// Notes why a part is missing, unless nothing else would be answered either.

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use data_encoding::HEXLOWER;
-use fault::Kind;
+use fault::FaultKind;
 use serde::{Deserialize, Serialize};
 
 use crate::bmc::{APPLICATION, Bmc, SENSOR, STORAGE, To};
@@ -179,7 +179,7 @@ impl Reader<'_> {
         self.reserved += 1;
         if self.reserved > RESERVATIONS {
             let why = "other clients keep interrupting its list of sensors";
-            return Err(Error::new("busy", Kind::Unavailable, why));
+            return Err(Error::new("busy", FaultKind::Unavailable, why));
         }
         let answer = bmc.ask(self.list.group, self.list.reserve, &[])?;
         let reservation = answer.first_chunk().ok_or_else(|| Error::protocol("it gave no reservation"))?;

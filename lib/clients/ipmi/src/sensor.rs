@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fault::Kind;
+use fault::FaultKind;
 use ipmi_event::{kind, state};
 use monitoring_records::{Health, Limits, Metric};
 
@@ -24,7 +24,7 @@ pub(crate) fn read(bmc: &mut Bmc, sensors: &[Sensor], told: &mut Told) -> Result
     let mut limited = Vec::new();
     for sensor in sensors.iter().filter(|sensor| sensor.is_readable) {
         let reading = if silent.contains(&sensor.at.owner) {
-            Err(Error::new("timeout", Kind::Unavailable, "its controller does not answer"))
+            Err(Error::new("timeout", FaultKind::Unavailable, "its controller does not answer"))
         } else {
             reading(bmc, sensor)
         };
@@ -37,7 +37,7 @@ pub(crate) fn read(bmc: &mut Bmc, sensors: &[Sensor], told: &mut Told) -> Result
             }
             Err(error) if error.is_the_end => return Err(error),
             Err(error) => {
-                if matches!(error.reason.word, "timeout" | "unreachable") && sensor.at.is_behind() {
+                if matches!(error.reason.code, "timeout" | "unreachable") && sensor.at.is_behind() {
                     silent.insert(sensor.at.owner);
                 }
                 told.miss(&sensor.id(), &error);
@@ -48,7 +48,7 @@ pub(crate) fn read(bmc: &mut Bmc, sensors: &[Sensor], told: &mut Told) -> Result
         match bmc.ask_at(sensor.at, SENSOR, 0x27, &[sensor.number]) {
             Ok(answer) => told.metrics[at].limits = limits(sensor, &answer),
             Err(error) if error.is_the_end => return Err(error),
-            Err(error) if error.reason.word == "unsupported" => {}
+            Err(error) if error.reason.code == "unsupported" => {}
             Err(error) => told.miss(&format!("{} limits", sensor.id()), &error),
         }
     }

@@ -1,6 +1,6 @@
 //! What went wrong, and whether another try could help.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
 /// What this crate's functions return.
@@ -198,7 +198,7 @@ pub(crate) fn words(code: Code) -> String {
 
 impl Fault for Error {
     /// Brokers come back and leaders are found; a name, a right or a limit stays what it is.
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Network(_)
             | Self::Overdue(_)
@@ -207,7 +207,7 @@ impl Fault for Error {
             | Self::Timeout
             | Self::Rebalanced
             | Self::Stuck
-            | Self::Other(_) => Kind::Unavailable,
+            | Self::Other(_) => FaultKind::Unavailable,
             Self::Auth(_)
             | Self::NoSuchTopic(_)
             | Self::TopicExists(_)
@@ -215,7 +215,7 @@ impl Fault for Error {
             | Self::Fenced
             | Self::Gone(_)
             | Self::TooLarge(_)
-            | Self::Invalid(_) => Kind::Invalid,
+            | Self::Invalid(_) => FaultKind::Invalid,
         }
     }
 }
@@ -227,14 +227,14 @@ mod tests {
     #[test]
     fn a_dead_broker_is_worth_another_try_and_a_missing_topic_is_not() {
         let dead = Error::of_code(Code::BrokerTransportFailure, "V");
-        assert_eq!((dead.kind(), dead.word()), (Kind::Unavailable, "network"));
+        assert_eq!((dead.kind(), dead.word()), (FaultKind::Unavailable, "network"));
         assert_eq!(dead.to_string(), "broker transport failure");
         let gone = Error::of_code(Code::DestroyBroker, "V");
-        assert_eq!((gone.kind(), gone.word()), (Kind::Unavailable, "no_leader"));
+        assert_eq!((gone.kind(), gone.word()), (FaultKind::Unavailable, "no_leader"));
         let begun_anew = Error::of_code(Code::FencedLeaderEpoch, "V");
-        assert_eq!((begun_anew.kind(), begun_anew.word()), (Kind::Unavailable, "no_leader"));
+        assert_eq!((begun_anew.kind(), begun_anew.word()), (FaultKind::Unavailable, "no_leader"));
         let missing = Error::of_code(Code::UnknownTopicOrPartition, "V");
-        assert_eq!((missing.kind(), missing.to_string().as_str()), (Kind::Invalid, "no topic V"));
+        assert_eq!((missing.kind(), missing.to_string().as_str()), (FaultKind::Invalid, "no topic V"));
     }
 
     #[test]

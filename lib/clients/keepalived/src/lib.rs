@@ -22,7 +22,7 @@ pub use instance::Instance;
 use std::io;
 use std::path::PathBuf;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why keepalived could not be asked.
 #[derive(Debug, thiserror::Error)]
@@ -53,12 +53,12 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::NoPid(_) | Self::NoSignal => Kind::Invalid,
+            Self::NoPid(_) | Self::NoSignal => FaultKind::Invalid,
             // A daemon may end while it is looked at: its /proc entries are gone then.
-            Self::Process(_) | Self::NoDump { .. } | Self::Io(_) => Kind::Unavailable,
+            Self::Process(_) | Self::NoDump { .. } | Self::Io(_) => FaultKind::Unavailable,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use yaml::Problem;
 
 /// What this crate's functions return.
@@ -83,13 +83,13 @@ impl Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Http(error) => error.kind(),
             Self::File(error) => error.kind(),
             // Conflict: somebody was quicker. 410: a list took longer than its snapshot is kept.
-            Self::Refused { status: 408 | 409 | 410 | 429 | 500.., .. } => Kind::Unavailable,
-            Self::Config(_) | Self::Refused { .. } => Kind::Invalid,
+            Self::Refused { status: 408 | 409 | 410 | 429 | 500.., .. } => FaultKind::Unavailable,
+            Self::Config(_) | Self::Refused { .. } => FaultKind::Invalid,
         }
     }
 }

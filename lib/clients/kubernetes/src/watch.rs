@@ -104,7 +104,7 @@ fn broken(error: io::Error) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fault::{Fault, Kind};
+    use fault::{Fault, FaultKind};
 
     fn told(line: &str) -> Result<Option<Event<crate::Node>>> {
         event(line.as_bytes())
@@ -122,7 +122,7 @@ mod tests {
     fn a_version_that_the_server_has_forgotten_is_worth_another_question() {
         let line = r#"{"type": "ERROR", "object": {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version: 1 (9)"}}"#;
         let error = told(line).unwrap_err();
-        assert_eq!((error.kind(), error.word()), (Kind::Unavailable, "status"));
+        assert_eq!((error.kind(), error.word()), (FaultKind::Unavailable, "status"));
         assert!(error.to_string().contains("too old"), "{error}");
         assert!(told("{\"type").is_err());
     }

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kubernetes::{Client, Config, Error, Node, Pod};
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ fn a_server_with_too_much_to_do_is_asked_again_when_it_says_so() {
     // Whoever has no time to wait is told at once.
     let (client, _) = server(vec![busy()]);
     let error = client.version(Instant::now() + Duration::from_millis(500)).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("throttled", Kind::Unavailable));
+    assert_eq!((error.word(), error.kind()), ("throttled", FaultKind::Unavailable));
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_budget_in_the_way_is_told_at_once_and_not_asked_again() {
     body["details"] = json!({"retryAfterSeconds": 10, "causes": [{"reason": "DisruptionBudget"}]});
     let (client, asked) = server(vec![(429, "", body)]);
     let error = client.evict(&pod(), Some(5), soon()).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("budget", Kind::Unavailable));
+    assert_eq!((error.word(), error.kind()), ("budget", FaultKind::Unavailable));
     assert!(
         matches!(error, Error::Refused { retry_after: Some(wait), .. } if wait == Duration::from_secs(10))
     );
@@ -117,14 +117,14 @@ fn a_budget_in_the_way_is_told_at_once_and_not_asked_again() {
 #[test]
 fn a_no_has_a_word_and_the_servers_own_words() {
     for (code, word, kind) in [
-        (401, "unauthorized", Kind::Invalid),
-        (403, "forbidden", Kind::Invalid),
-        (404, "not-found", Kind::Invalid),
-        (409, "conflict", Kind::Unavailable),
-        (410, "status", Kind::Unavailable),
-        (422, "status", Kind::Invalid),
-        (500, "server-error", Kind::Unavailable),
-        (503, "server-error", Kind::Unavailable),
+        (401, "unauthorized", FaultKind::Invalid),
+        (403, "forbidden", FaultKind::Invalid),
+        (404, "not-found", FaultKind::Invalid),
+        (409, "conflict", FaultKind::Unavailable),
+        (410, "status", FaultKind::Unavailable),
+        (422, "status", FaultKind::Invalid),
+        (500, "server-error", FaultKind::Unavailable),
+        (503, "server-error", FaultKind::Unavailable),
     ] {
         let (client, _) = server(vec![(code, "", status("Reason", "because\nof this"))]);
         let error = client.get::<Node>("/api/v1/nodes/w1", soon()).unwrap_err();
@@ -137,7 +137,7 @@ fn a_no_has_a_word_and_the_servers_own_words() {
 fn an_answer_that_is_no_object_makes_no_sense() {
     let (client, _) = server(vec![(200, "", json!("text"))]);
     let error = client.get::<Node>("/x", soon()).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("garbled", Kind::Invalid));
+    assert_eq!((error.word(), error.kind()), ("garbled", FaultKind::Invalid));
 }
 
 #[test]

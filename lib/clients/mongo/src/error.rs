@@ -2,7 +2,7 @@
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use serde_json::Value;
 
 /// What this crate's functions return.
@@ -60,14 +60,14 @@ impl Error {
             Self::Tls(_) => "tls",
             Self::Auth(_) => "auth",
             Self::Garbled => "garbled",
-            Self::Refused { .. } if self.kind() == Kind::Unavailable => "throttled",
+            Self::Refused { .. } if self.kind() == FaultKind::Unavailable => "throttled",
             Self::Refused { .. } => "refused",
         }
     }
 
     /// Whether the conversation has to begin anew.
     pub(crate) fn ends_it(&self) -> bool {
-        !matches!(self, Self::Refused { .. }) || self.kind() == Kind::Unavailable
+        !matches!(self, Self::Refused { .. }) || self.kind() == FaultKind::Unavailable
     }
 }
 
@@ -105,11 +105,11 @@ pub fn passes(code: i64) -> bool {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::Network(_) | Self::NoPrimary => Kind::Unavailable,
-            Self::Refused { code, .. } if passes(*code) => Kind::Unavailable,
-            _ => Kind::Invalid,
+            Self::Network(_) | Self::NoPrimary => FaultKind::Unavailable,
+            Self::Refused { code, .. } if passes(*code) => FaultKind::Unavailable,
+            _ => FaultKind::Invalid,
         }
     }
 }

@@ -100,7 +100,7 @@ pub(crate) fn parse_items<T: DeserializeOwned>(path: &str, items: Vec<Value>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fault::{Fault, Kind};
+    use fault::{Fault, FaultKind};
     use serde_json::json;
 
     #[test]
@@ -108,7 +108,7 @@ mod tests {
         let queue = json!({"sourceName": "a", "destinationName": "b"});
         let error = parse_items::<ConnectionStatusSnapshot>("/status", vec![queue]).unwrap_err();
         assert_eq!(error.to_string(), "unexpected response to GET /status: missing field `flowFilesQueued`");
-        assert_eq!(error.kind(), Kind::Unavailable);
+        assert_eq!(error.kind(), FaultKind::Unavailable);
     }
 
     #[test]

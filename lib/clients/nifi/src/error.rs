@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
@@ -34,12 +34,12 @@ pub enum Error {
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Http(error) => error.kind(),
-            Self::Deadline(_) | Self::MalformedResponse(..) => Kind::Unavailable,
+            Self::Deadline(_) | Self::MalformedResponse(..) => FaultKind::Unavailable,
             Self::File(_, error) => Fault::kind(error),
-            _ => Kind::Invalid,
+            _ => FaultKind::Invalid,
         }
     }
 }

@@ -42,7 +42,7 @@ pub use url::at_address;
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use stream::Stream;
 
 /// Why there is nobody to ask.
@@ -76,11 +76,11 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::Resolve { .. } => Kind::Unavailable,
+            Self::Resolve { .. } => FaultKind::Unavailable,
             Self::CaFile(error) => error.kind(),
-            Self::Url { .. } | Self::ServerName(_) | Self::Ca(_) => Kind::Invalid,
+            Self::Url { .. } | Self::ServerName(_) | Self::Ca(_) => FaultKind::Invalid,
         }
     }
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response};
 use process::Stop;
 use serde_json::{Value, json};
@@ -99,9 +99,9 @@ impl<'a> Bmc<'a> {
             requests: AtomicU64::new(0),
         };
         // Whoever asks for the root needs no login, and hears where sessions are made.
-        let root = bmc.get("/redfish/v1/").map_err(|error| match error.word {
+        let root = bmc.get("/redfish/v1/").map_err(|error| match error.code {
             "absent" => {
-                Error::new("protocol", Kind::Invalid, "it has no Redfish (/redfish/v1/ answered 404)")
+                Error::new("protocol", FaultKind::Invalid, "it has no Redfish (/redfish/v1/ answered 404)")
             }
             _ => error,
         })?;
@@ -118,7 +118,7 @@ impl<'a> Bmc<'a> {
             match begun {
                 // No sessions, or none left: what a session would ask goes without.
                 Err(error)
-                    if access.auth == Auth::Auto && matches!(error.word, "busy" | "absent" | "status") =>
+                    if access.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
                 {
                     bmc.state().is_basic = true;
                 }
@@ -140,7 +140,7 @@ impl<'a> Bmc<'a> {
     /// Begins a session.
     fn begin(&self) -> Result<()> {
         let Some(place) = self.state().place.clone() else {
-            return Err(Error::new("absent", Kind::Invalid, "it gives no address for sessions"));
+            return Err(Error::new("absent", FaultKind::Invalid, "it gives no address for sessions"));
         };
         let (user, password) = self.access.login.as_ref().expect("only who has a login begins a session");
         let login = json!({"UserName": user, "Password": password}).to_string();
@@ -162,7 +162,7 @@ impl<'a> Bmc<'a> {
         });
         session.token = token;
         if session.token.is_none() {
-            return Err(Error::new("protocol", Kind::Invalid, "it started a session without a token"));
+            return Err(Error::new("protocol", FaultKind::Invalid, "it started a session without a token"));
         }
         Ok(())
     }
@@ -201,7 +201,7 @@ impl<'a> Bmc<'a> {
                 answer.header("location").map(local).filter(|to| to.starts_with('/')).unwrap_or_default();
             request = Request::get(&format!("{}{to}", self.url)).header("accept", "application/json");
         }
-        Err(Error::new("protocol", Kind::Invalid, "it redirects too often"))
+        Err(Error::new("protocol", FaultKind::Invalid, "it redirects too often"))
     }
 
     /// The request with who we are.
@@ -226,7 +226,7 @@ impl<'a> Bmc<'a> {
             };
             tried += 1;
             // Who hangs once hangs again; who is gone may be back, but not for everybody's patience.
-            let again = match error.word {
+            let again = match error.code {
                 "busy" | "reset" | "truncated" => true,
                 "refused" => self.requests() > 1,
                 _ => false,
@@ -244,7 +244,7 @@ impl Source for Bmc<'_> {
     fn get(&self, path: &str) -> Result<Value> {
         let answer = self.patiently(|| self.ask(path));
         let mut session = self.state();
-        let ended = answer.as_ref().is_err_and(|error| error.word == "auth") && session.token.is_some();
+        let ended = answer.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
         if !ended || session.is_fresh {
             session.is_fresh &= answer.is_err();
             return answer;
@@ -269,7 +269,7 @@ impl Drop for Bmc<'_> {
 }
 
 fn refused() -> Error {
-    Error::new("auth", Kind::Invalid, "wrong user or password").hint("--user NAME --password file:PATH")
+    Error::new("auth", FaultKind::Invalid, "wrong user or password").hint("--user NAME --password file:PATH")
 }
 
 fn judged(answer: Response) -> Result<Response> {
@@ -277,11 +277,11 @@ fn judged(answer: Response) -> Result<Response> {
     let error = match status {
         200..300 => return Ok(answer),
         401 => return Err(refused()),
-        403 => ("forbidden", Kind::Invalid),
-        404 | 410 => ("absent", Kind::Invalid),
-        429 | 503 => ("busy", Kind::Unavailable),
-        500.. => ("status", Kind::Unavailable),
-        _ => ("status", Kind::Invalid),
+        403 => ("forbidden", FaultKind::Invalid),
+        404 | 410 => ("absent", FaultKind::Invalid),
+        429 | 503 => ("busy", FaultKind::Unavailable),
+        500.. => ("status", FaultKind::Unavailable),
+        _ => ("status", FaultKind::Invalid),
     };
     let why = answer.success().err().map_or_else(|| format!("answered {status}"), |error| error.to_string());
     Err(Error::new(error.0, error.1, why))

@@ -1,6 +1,6 @@
 //! Why a resource is not there.
 
-pub use fault::Reason as Error;
+pub use fault::FailureReason as Error;
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -18,5 +18,5 @@ pub(crate) fn is_the_end(error: &Error) -> bool {
         "deadline",
         "interrupted",
     ];
-    END.contains(&error.word)
+    END.contains(&error.code)
 }

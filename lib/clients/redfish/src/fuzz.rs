@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use fault::Kind;
+use fault::FaultKind;
 use serde_json::Value;
 
 use crate::collect::read;
@@ -23,7 +23,7 @@ impl Source for Anything {
     fn get(&self, _: &str) -> Result<Value> {
         if self.left.fetch_sub(1, Ordering::Relaxed) <= 1 {
             self.left.store(1, Ordering::Relaxed);
-            return Err(Error::new("deadline", Kind::Unavailable, "enough"));
+            return Err(Error::new("deadline", FaultKind::Unavailable, "enough"));
         }
         Ok(self.answer.clone())
     }

@@ -78,7 +78,7 @@ mod tests {
 
     impl Source for Machine {
         fn get(&self, path: &str) -> Result<Value> {
-            let absent = || Error::new("absent", fault::Kind::Invalid, "not found");
+            let absent = || Error::new("absent", fault::FaultKind::Invalid, "not found");
             self.0.get(path.trim_end_matches('/')).cloned().ok_or_else(absent)
         }
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use fault::Kind;
+use fault::FaultKind;
 use serde_json::Value;
 
 use crate::error::{Error, Result};
@@ -34,7 +34,7 @@ impl Tree {
             .or_else(|| is(folder.to_owned(), false))
             .ok_or_else(|| {
                 let why = format!("{}: not a saved tree: it has no redfish/v1/index.json", folder.display());
-                Error::new("invalid", Kind::Invalid, why)
+                Error::new("invalid", FaultKind::Invalid, why)
                     .hint("unpack an archive first, or create a tree with --save DIR")
             })
     }
@@ -50,14 +50,14 @@ impl Tree {
 
 impl Source for Tree {
     fn get(&self, path: &str) -> Result<Value> {
-        let absent = || Error::new("absent", Kind::Invalid, "not in the saved tree");
+        let absent = || Error::new("absent", FaultKind::Invalid, "not in the saved tree");
         let below = below(path).ok_or_else(absent)?;
         let file = self.file(&below);
         if !file.is_file() {
             return Err(absent());
         }
         let text = files::read(&file, LIMIT_BYTES)
-            .map_err(|error| Error::new("local", Kind::Invalid, error.to_string()))?;
+            .map_err(|error| Error::new("local", FaultKind::Invalid, error.to_string()))?;
         parse(&text)
     }
 }
@@ -79,13 +79,13 @@ impl<'a> Saving<'a> {
 impl Source for Saving<'_> {
     fn get(&self, path: &str) -> Result<Value> {
         let answer = self.source.get(path)?;
-        let local = |error: files::Error| Error::new("local", Kind::Unavailable, error.to_string());
+        let local = |error: files::Error| Error::new("local", FaultKind::Unavailable, error.to_string());
         if let Some(below) = below(path) {
             let tree = Tree { root: self.folder.join("redfish/v1"), is_flat: false };
             let file = tree.file(&below);
             let folder = file.parent().unwrap_or(&self.folder);
             std::fs::create_dir_all(folder).map_err(|error| {
-                Error::new("local", Kind::Unavailable, format!("{}: {error}", folder.display()))
+                Error::new("local", FaultKind::Unavailable, format!("{}: {error}", folder.display()))
             })?;
             let text = format!("{:#}\n", without_secrets(answer.clone()));
             files::replace(&file, text.as_bytes(), &files::Attributes::mode(0o600)).map_err(local)?;
@@ -121,7 +121,7 @@ pub(crate) fn parse(body: &[u8]) -> Result<Value> {
     let text = body.trim_ascii_start();
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let other = |what: &str| {
-        Error::new("protocol", Kind::Invalid, format!("it answered with {what}, not with Redfish"))
+        Error::new("protocol", FaultKind::Invalid, format!("it answered with {what}, not with Redfish"))
     };
     if text.starts_with(b"<") {
         return Err(other("a web page"));
@@ -129,9 +129,9 @@ pub(crate) fn parse(body: &[u8]) -> Result<Value> {
     let from = text.iter().position(|&byte| byte == b'{').ok_or_else(|| other("something else"))?;
     serde_json::from_slice(&text[from..]).map_err(|error| {
         if error.is_eof() {
-            return Error::new("truncated", Kind::Unavailable, "its answer is cut off");
+            return Error::new("truncated", FaultKind::Unavailable, "its answer is cut off");
         }
-        Error::new("protocol", Kind::Invalid, format!("its answer is not JSON: {error}"))
+        Error::new("protocol", FaultKind::Invalid, format!("its answer is not JSON: {error}"))
     })
 }
 
@@ -178,7 +178,7 @@ mod tests {
     fn json_is_found_behind_what_stands_before_it() {
         assert_eq!(parse("\u{feff} Copyright. {\"a\": 1}".as_bytes()).unwrap(), json!({"a": 1}));
         for (body, word) in [("<html>", "protocol"), ("hello", "protocol"), ("{\"a\": [1,", "truncated")] {
-            assert_eq!(parse(body.as_bytes()).unwrap_err().word, word);
+            assert_eq!(parse(body.as_bytes()).unwrap_err().code, word);
         }
     }
 

@@ -196,7 +196,7 @@ impl<'a> Walk<'a> {
         let Some(expand) = self.expand.filter(|_| self.told.end.is_none()) else { return self.get(path) };
         match self.source.get(&format!("{path}?{}", expand.query(levels.min(expand.levels)))) {
             Ok(value) => Some(value),
-            Err(error) if error.is_absence() || is_the_end(&error) => self.judged(path, Err(error)),
+            Err(error) if error.is_not_found() || is_the_end(&error) => self.judged(path, Err(error)),
             // It offers what it cannot do, or breaks over a long answer: one by one, then.
             Err(_) => {
                 self.expand = None;
@@ -240,13 +240,13 @@ impl<'a> Walk<'a> {
     fn judged(&mut self, path: &str, answer: Result<Value>) -> Option<Value> {
         match answer {
             Ok(value) => return Some(value),
-            Err(error) if error.is_absence() || self.told.end.is_some() => {}
+            Err(error) if error.is_not_found() || self.told.end.is_some() => {}
             Err(error) if is_the_end(&error) => self.told.end = Some(error),
             Err(error) => {
                 self.told.missed.push(Missed {
                     id: path.to_owned(),
-                    error: error.word.to_owned(),
-                    why: error.why,
+                    error: error.code.to_owned(),
+                    why: error.message,
                 });
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::Error as Http;
 use oci::Digest;
 use serde::Deserialize;
@@ -88,12 +88,12 @@ impl Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Call { source, .. } => source.kind(),
             Self::Login { source, .. } => source.kind(),
             Self::Image(error) => error.kind(),
-            Self::Nonsense { .. } | Self::Mismatch { .. } => Kind::Invalid,
+            Self::Nonsense { .. } | Self::Mismatch { .. } => FaultKind::Invalid,
         }
     }
 }
@@ -174,8 +174,8 @@ mod tests {
 
     #[test]
     fn a_registry_that_is_overloaded_is_worth_another_try_and_a_wrong_password_is_not() {
-        assert_eq!((refused(503, "").kind(), refused(503, "").word()), (Kind::Unavailable, "remote"));
-        assert_eq!((refused(401, "").kind(), refused(401, "").word()), (Kind::Invalid, "denied"));
-        assert_eq!(oci::Error::from(refused(429, "")).kind(), Kind::Unavailable);
+        assert_eq!((refused(503, "").kind(), refused(503, "").word()), (FaultKind::Unavailable, "remote"));
+        assert_eq!((refused(401, "").kind(), refused(401, "").word()), (FaultKind::Invalid, "denied"));
+        assert_eq!(oci::Error::from(refused(429, "")).kind(), FaultKind::Unavailable);
     }
 }

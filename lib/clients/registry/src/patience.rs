@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 use crate::Error;
 
@@ -31,7 +31,7 @@ impl Patience {
 
     /// Waits until another try makes sense; gives the error back if none does.
     pub(crate) fn wait(&mut self, error: Error) -> Result<(), Error> {
-        if error.kind() == Kind::Invalid {
+        if error.kind() == FaultKind::Invalid {
             return Err(error);
         }
         self.again(error)

@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use oci::{Descriptor, Digest, Index, Layout, Manifest, Sink, Verified, media_type, to_json};
 use registry::login::{Login, Logins};
 use registry::{Error, Given, Repository, Target};
@@ -107,7 +107,7 @@ fn a_blob_that_never_gets_further_ends() {
         asked.path.contains("sha256").then_some(Reply::Cut { head, body: Vec::new() })
     });
     let error = read(&open(&stand), &Descriptor::of(media_type::LAYER, b"hello")).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("remote", Kind::Unavailable), "{error}");
+    assert_eq!((error.word(), error.kind()), ("remote", FaultKind::Unavailable), "{error}");
     assert!(stand.asked("GET /v2/team/app/blobs") <= 8);
 }
 
@@ -231,7 +231,7 @@ fn a_registry_that_greets_everybody_is_shown_what_it_asked_for_once() {
 fn tokens_that_are_never_good_end() {
     let stand = with_tokens(|_| false);
     let error = open(&stand).digest("1").unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("denied", Kind::Invalid));
+    assert_eq!((error.word(), error.kind()), ("denied", FaultKind::Invalid));
     assert!(stand.asked("GET /token") <= 3, "{:?}", stand.state().log);
 }
 
@@ -249,7 +249,7 @@ fn a_registry_that_is_busy_is_asked_again_when_it_says() {
         Stand::new(|asked, _| asked.path.contains("manifests").then(|| say(503).with("retry-after", "3600")));
     // An hour is longer than the deadline: nobody waits for it.
     let error = open(&stand).digest("1").unwrap_err();
-    assert_eq!((error.kind(), stand.asked("manifests")), (Kind::Unavailable, 1));
+    assert_eq!((error.kind(), stand.asked("manifests")), (FaultKind::Unavailable, 1));
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn an_upload_the_registry_gives_up_is_begun_anew_a_bounded_number_of_times() {
     let stand = Stand::new(first(2, lost));
     assert_eq!(give(&open(&stand), &content()).0.unwrap(), Given::Uploaded);
     let stand = Stand::new(lost);
-    assert_eq!(give(&open(&stand), &content()).0.unwrap_err().kind(), Kind::Unavailable);
+    assert_eq!(give(&open(&stand), &content()).0.unwrap_err().kind(), FaultKind::Unavailable);
     assert!(stand.asked("POST") <= 4);
 }
 
@@ -501,5 +501,5 @@ fn tags_are_waited_for_as_long_as_the_registry_asks() {
     let stand = Stand::new(|asked, _| {
         if asked.query.contains("last=2") { Some(say(429).with("retry-after", "0")) } else { listed(asked) }
     });
-    assert_eq!(open(&stand).tags().unwrap_err().kind(), Kind::Unavailable);
+    assert_eq!(open(&stand).tags().unwrap_err().kind(), FaultKind::Unavailable);
 }

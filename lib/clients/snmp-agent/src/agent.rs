@@ -77,7 +77,7 @@ impl Agent {
                 (None, _) => {
                     return Err(Error::unavailable("protocol", "its answer does not match the request"));
                 }
-                (Some(error), [name]) if error.is_absence() => {
+                (Some(error), [name]) if error.is_not_found() => {
                     found.push(Ok(Binding { oid: name.clone(), value: Value::NoObject }));
                 }
                 (Some(error), [_]) => found.push(Err(error)),
@@ -130,7 +130,7 @@ impl Agent {
     ) -> Result<ControlFlow<()>> {
         if let [(name, _)] = open[..] {
             // Those who know no better word for the end are at it.
-            return Ok(if error.is_absence() { CONTINUE } else { each(name, Err(error)) });
+            return Ok(if error.is_not_found() { CONTINUE } else { each(name, Err(error)) });
         }
         for one in open {
             if self.go_on(names, vec![one], each)?.is_break() {
@@ -143,7 +143,7 @@ impl Agent {
     /// Whether an error says something of the names that were asked for, and not of the machine.
     /// Some are silent about one table alone.
     fn is_of_one(&mut self, error: &Error) -> bool {
-        match error.word {
+        match error.code {
             "timeout" => self.exchange.is_answered && self.get(&[Oid::default().with(UPTIME)]).is_ok(),
             word => matches!(word, "absent" | "failed" | "forbidden" | "too-big"),
         }
@@ -158,7 +158,7 @@ impl Agent {
             let question = Pdu { kind: Kind::GetBulk, index: rows, ..Pdu::asking(after) };
             let answer = self.put(question, if rows > 1 { 1 } else { self.tries });
             let is_too_much =
-                |error: &Error| matches!(error.word, "timeout" | "protocol" | "failed" | "too-big");
+                |error: &Error| matches!(error.code, "timeout" | "protocol" | "failed" | "too-big");
             if !answer.as_ref().is_err_and(is_too_much) {
                 return answer;
             }

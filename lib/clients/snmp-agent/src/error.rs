@@ -1,6 +1,6 @@
 //! Why a machine does not tell something.
 
-pub use fault::Reason as Error;
+pub use fault::FailureReason as Error;
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;

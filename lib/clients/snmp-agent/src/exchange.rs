@@ -100,7 +100,7 @@ impl Exchange {
                 // A late answer to an earlier question is none.
                 Ok(Heard::Answer(pdu)) if pdu.id != question.id || pdu.kind != Kind::Response => {}
                 Ok(heard) => return Ok(Some(heard)),
-                Err(error) if error.word == "auth" => return Err(error),
+                Err(error) if error.code == "auth" => return Err(error),
                 Err(error) => *odd = Some(error),
             }
         }

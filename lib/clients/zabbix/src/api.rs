@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::{Client, Request};
 use process::Stop;
 use serde::Deserialize;
@@ -120,7 +120,7 @@ impl Api {
         loop {
             let until = Instant::now() + self.patience.attempt;
             let error = match self.call(method, params, until) {
-                Err(error) if error.kind() == Kind::Unavailable => error,
+                Err(error) if error.kind() == FaultKind::Unavailable => error,
                 answer => return answer,
             };
             tried += 1;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// What this crate's functions return.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -37,11 +37,11 @@ fn said(error: &io::Error) -> String {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::Network(_) => Kind::Unavailable,
+            Self::Network(_) => FaultKind::Unavailable,
             Self::Http(error) => error.kind(),
-            Self::Tls(_) | Self::Garbled(_) | Self::Refused(_) => Kind::Invalid,
+            Self::Tls(_) | Self::Garbled(_) | Self::Refused(_) => FaultKind::Invalid,
         }
     }
 

@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use openssl::ssl::SslConnector;
 use process::{Patient, Stop};
 
@@ -58,7 +58,7 @@ impl Sender {
             }
         }
         // The one that may be well next time is told last, and decides.
-        failures.sort_by_key(|(_, error)| error.kind() == Kind::Unavailable);
+        failures.sort_by_key(|(_, error)| error.kind() == FaultKind::Unavailable);
         Err(failures)
     }
 

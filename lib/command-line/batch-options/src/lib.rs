@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use cli::{Context, Error, Result};
-use fault::{Fault, Kind};
 use batch_spool::{Failure, Handover, Left, Pipeline, Settings};
+use cli::{Context, Error, Result};
+use fault::{Fault, FaultKind};
 use process::Stop;
 use serde::Serialize;
 use units::{Size, Span};
@@ -70,7 +70,7 @@ impl Into {
 pub fn finish(handover: Handover, state: &impl Serialize, stop: &Stop, endless: bool) -> Result<()> {
     let Left { mut failures, batches, rows } = handover.finish(state).doing("handing over")?;
     // The status is that of one that another try could help.
-    failures.sort_by_key(|failure| failure.error.kind() == Kind::Unavailable);
+    failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last = failures.pop();
     for Failure { command, error } in failures {
         cli::warn(format!("handing over to {command}: {error}"));
@@ -86,8 +86,8 @@ pub fn finish(handover: Handover, state: &impl Serialize, stop: &Stop, endless: 
         Some(Failure { command, error }) => {
             let doing = format!("handing over to {command}");
             match error.kind() {
-                Kind::Invalid => Error::invalid(doing, error),
-                Kind::Unavailable => Error::unavailable(doing, error),
+                FaultKind::Invalid => Error::invalid(doing, error),
+                FaultKind::Unavailable => Error::unavailable(doing, error),
             }
         }
     };

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// What a command's `run` returns.
 pub type Result<T = crate::Answer> = std::result::Result<T, Error>;
@@ -11,7 +11,7 @@ pub type Result<T = crate::Answer> = std::result::Result<T, Error>;
 /// whether another try could help.
 #[derive(Debug)]
 pub struct Error {
-    kind: Kind,
+    kind: FaultKind,
     doing: String,
     /// At least one; a document's errors are all told at once.
     reasons: Vec<String>,
@@ -21,19 +21,19 @@ pub struct Error {
 impl Error {
     /// The caller's to fix: status 2.
     pub fn invalid(doing: impl Display, why: impl Display) -> Self {
-        Self::new(Kind::Invalid, doing, vec![why.to_string()])
+        Self::new(FaultKind::Invalid, doing, vec![why.to_string()])
     }
 
     /// Worth another try: status 3.
     pub fn unavailable(doing: impl Display, why: impl Display) -> Self {
-        Self::new(Kind::Unavailable, doing, vec![why.to_string()])
+        Self::new(FaultKind::Unavailable, doing, vec![why.to_string()])
     }
 
     /// Several faults of one input, told together: status 2.
     pub fn invalid_all(doing: impl Display, reasons: impl IntoIterator<Item = impl Display>) -> Self {
         let reasons: Vec<_> = reasons.into_iter().map(|reason| reason.to_string()).collect();
         debug_assert!(!reasons.is_empty(), "an error has a reason");
-        Self::new(Kind::Invalid, doing, reasons)
+        Self::new(FaultKind::Invalid, doing, reasons)
     }
 
     /// Adds the way out, where it is known.
@@ -44,15 +44,15 @@ impl Error {
     }
 
     /// Whether another try could help.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> FaultKind {
         self.kind
     }
 
     /// The process's exit status.
     pub fn status(&self) -> u8 {
         match self.kind {
-            Kind::Invalid => 2,
-            Kind::Unavailable => 3,
+            FaultKind::Invalid => 2,
+            FaultKind::Unavailable => 3,
         }
     }
 
@@ -69,7 +69,7 @@ impl Error {
         self.hint.as_deref()
     }
 
-    fn new(kind: Kind, doing: impl Display, reasons: Vec<String>) -> Self {
+    fn new(kind: FaultKind, doing: impl Display, reasons: Vec<String>) -> Self {
         Self { kind, doing: doing.to_string(), reasons, hint: None }
     }
 }
@@ -94,14 +94,14 @@ pub trait Context<T> {
         Self: HasFault;
 }
 
-/// A result whose error knows its [`Kind`], and perhaps the way out.
+/// A result whose error knows its [`FaultKind`], and perhaps the way out.
 pub trait HasFault {
     /// The kind of the error and its hint; `None` if there is none.
-    fn fault(&self) -> Option<(Kind, Option<String>)>;
+    fn fault(&self) -> Option<(FaultKind, Option<String>)>;
 }
 
 impl<T, E: Fault> HasFault for std::result::Result<T, E> {
-    fn fault(&self) -> Option<(Kind, Option<String>)> {
+    fn fault(&self) -> Option<(FaultKind, Option<String>)> {
         self.as_ref().err().map(|error| (error.kind(), error.hint()))
     }
 }
@@ -119,7 +119,7 @@ impl<T, E: std::error::Error> Context<T> for std::result::Result<T, E> {
     where
         Self: HasFault,
     {
-        let (kind, hint) = self.fault().unwrap_or((Kind::Invalid, None));
+        let (kind, hint) = self.fault().unwrap_or((FaultKind::Invalid, None));
         self.map_err(|error| Error { hint, ..Error::new(kind, doing, vec![chain(&error)]) })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use fault::Secret;
+use fault::SecretRef;
 
 use crate::{Context, Error, Result};
 
@@ -13,13 +13,13 @@ const LIMIT_BYTES: u64 = 64 << 10;
 ///
 /// # Errors
 /// Fails if the variable is not set, or the file cannot be read.
-pub fn secret(place: &Secret) -> Result<String> {
+pub fn secret(place: &SecretRef) -> Result<String> {
     let doing = format!("reading the secret {place}");
     let text = match place {
-        Secret::Env(name) => {
+        SecretRef::Env(name) => {
             std::env::var(name).map_err(|_| Error::invalid(&doing, "the variable is not set, or not text"))?
         }
-        Secret::File(path) => {
+        SecretRef::File(path) => {
             let bytes = files::read(Path::new(path), LIMIT_BYTES).doing(&doing)?;
             String::from_utf8(bytes).map_err(|_| Error::invalid(&doing, "not text"))?
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration as Span, Instant, SystemTime, UNIX_EPOCH};
 
-use fault::Kind;
+use fault::FaultKind;
 use process::Stop;
 
 use crate::{Answer, Context, Duration, Error, Metrics, Out, Result};
@@ -71,7 +71,7 @@ impl Watch {
             let Some(every) = self.every else { return answer };
             match answer {
                 _ if stop.requested() || out.is_closed() => return Ok(Answer::Yes),
-                Err(error) if error.kind() == Kind::Invalid => return Err(error),
+                Err(error) if error.kind() == FaultKind::Invalid => return Err(error),
                 Err(error) => crate::warn(error.to_string()),
                 Ok(_) => {}
             }

@@ -20,7 +20,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use cli::{Context, Duration, Look, Result, secret};
-use fault::Secret;
+use fault::SecretRef;
 use http_client::{Client, Identity, Options, Token, Trust};
 
 pub use http_client::{Request, percent_encode};
@@ -69,10 +69,10 @@ pub struct Way {
     user: Option<String>,
     /// Password, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "user")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Token, from a variable or a file, instead of a user name and password
     #[arg(long, value_name = "env:NAME|file:PATH", conflicts_with = "user")]
-    token: Option<Secret>,
+    token: Option<SecretRef>,
     /// Extra header for every request; its value can come from a variable or a file
     #[arg(long = "header", value_name = "NAME=TEXT|env:NAME|file:PATH")]
     headers: Vec<Header>,
@@ -109,7 +109,7 @@ struct Header {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Value {
     Text(String),
-    Secret(Secret),
+    Secret(SecretRef),
 }
 
 impl FromStr for Header {
@@ -205,7 +205,7 @@ impl Way {
         };
         let token = match &self.token {
             // Tokens are renewed in place: the file is read again for every request.
-            Some(Secret::File(path)) => Some(Token::File(path.into())),
+            Some(SecretRef::File(path)) => Some(Token::File(path.into())),
             Some(place) => Some(Token::Text(secret(place)?)),
             None => self.login()?.map(|(user, password)| Token::Login { user, password }),
         };

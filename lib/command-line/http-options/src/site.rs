@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response};
 use process::Stop;
 use serde::de::DeserializeOwned;
@@ -139,7 +139,7 @@ impl Site {
             tried += 1;
             let pause = error.retry_after().unwrap_or_else(|| process::pause(PAUSES.0, PAUSES.1, tried));
             let late = pause >= self.deadline.saturating_duration_since(Instant::now());
-            if tried >= self.tries || late || error.kind() == Kind::Invalid || self.stop.sleep(pause) {
+            if tried >= self.tries || late || error.kind() == FaultKind::Invalid || self.stop.sleep(pause) {
                 return Err::<T, _>(error).doing(format!("asking {}", request.url())).map_err(hinted);
             }
         }

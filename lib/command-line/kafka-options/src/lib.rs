@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use kafka::Connection;
-use pipeline::{Kafka, Secret};
+use pipeline::{Kafka, SecretRef};
 
 use cli::{Context, Duration, HostPort, Result, secret};
 
@@ -15,7 +15,7 @@ pub struct Brokers {
     first: Vec<HostPort>,
     /// Secret client settings, lines of NAME=VALUE: a file or a variable
     #[arg(long, value_name = "file:PATH|env:NAME")]
-    security: Option<Secret>,
+    security: Option<SecretRef>,
     /// Client setting, by its librdkafka name; may be repeated
     #[arg(long = "kafka-config", value_name = "NAME=VALUE")]
     config: Vec<String>,

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Instant, SystemTime};
 
 use cli::{Answer, Error, Look, Out, Result};
-use fault::{Kind, Reason};
+use fault::{FailureReason, FaultKind};
 use monitoring_records::{Metric, Scrape};
 
 use crate::{Reading, Shown, Target};
@@ -86,7 +86,7 @@ pub fn measure(
         return Ok(Answer::from(well));
     }
     // Nobody told anything: if one of them may be well next time, another try makes sense.
-    failures.sort_by_key(|(_, failure)| failure.kind == Kind::Invalid);
+    failures.sort_by_key(|(_, failure)| failure.kind == FaultKind::Invalid);
     let Some((last, others)) = failures.split_first() else { return Ok(Answer::Yes) };
     others.iter().for_each(|(target, failure)| tell(target, failure));
     Err(error(&last.0, &last.1))
@@ -95,7 +95,7 @@ pub fn measure(
 fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Reading) -> Done {
     let began = Instant::now();
     let mut reading = if look.stop.requested() {
-        let failure = Reason::unavailable("interrupted", look.stop.why());
+        let failure = FailureReason::unavailable("interrupted", look.stop.why());
         Reading { failure: Some(failure), ..Reading::default() }
     } else {
         read(target)
@@ -110,7 +110,7 @@ fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Readin
     // These words may be the machine's.
     let heard = reading.missed.iter_mut().map(|missed| &mut missed.why);
     heard
-        .chain(reading.failure.iter_mut().map(|failure| &mut failure.why))
+        .chain(reading.failure.iter_mut().map(|failure| &mut failure.message))
         .for_each(|why| *why = cli::plain(why));
     reading.events.iter_mut().for_each(|event| event.target.clone_from(&target.name));
     let key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
@@ -120,8 +120,8 @@ fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Readin
         target: target.name.clone(),
         source: job.source.to_owned(),
         complete: failure.is_none() && reading.missed.is_empty(),
-        error: failure.map(|failure| failure.word.to_owned()),
-        why: failure.map(|failure| failure.why.clone()),
+        error: failure.map(|failure| failure.code.to_owned()),
+        why: failure.map(|failure| failure.message.clone()),
         missed: std::mem::take(&mut reading.missed),
         metrics: reading.metrics.len() as u64,
         requests: reading.requests,
@@ -131,19 +131,19 @@ fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Readin
     Done { reading, scrape }
 }
 
-fn tell(target: &str, failure: &Reason) {
-    let message = format!("asking {target}: {}", failure.why);
+fn tell(target: &str, failure: &FailureReason) {
+    let message = format!("asking {target}: {}", failure.message);
     match &failure.hint {
         Some(hint) => cli::warn_hint(message, hint),
         None => cli::warn(message),
     }
 }
 
-fn error(target: &str, failure: &Reason) -> Error {
+fn error(target: &str, failure: &FailureReason) -> Error {
     let doing = format!("asking {target}");
     let error = match failure.kind {
-        Kind::Invalid => Error::invalid(doing, &failure.why),
-        Kind::Unavailable => Error::unavailable(doing, &failure.why),
+        FaultKind::Invalid => Error::invalid(doing, &failure.message),
+        FaultKind::Unavailable => Error::unavailable(doing, &failure.message),
     };
     match &failure.hint {
         Some(hint) => error.hint(hint),

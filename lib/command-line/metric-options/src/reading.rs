@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use fault::Reason;
+use fault::FailureReason;
 use monitoring_records::{HardwareEvent, Metric, Missed};
 
 /// What one machine told, and what it did not.
@@ -17,7 +17,7 @@ pub struct Reading {
     /// Questions asked.
     pub requests: u64,
     /// Why the reading ended early; `None` if it did not.
-    pub failure: Option<Reason>,
+    pub failure: Option<FailureReason>,
 }
 
 impl Reading {

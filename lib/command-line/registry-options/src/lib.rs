@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::{Duration as Span, Instant};
 
-use fault::{Fault, Secret};
+use fault::{Fault, SecretRef};
 use registry::login::{Access, Login, Logins};
 
 use cli::{Context, Duration, Error, Result, secret};
@@ -47,7 +47,7 @@ pub struct Registries {
 struct Named {
     user: String,
     registry: String,
-    password: Secret,
+    password: SecretRef,
 }
 
 impl FromStr for Named {
@@ -140,7 +140,7 @@ mod tests {
         let named = |text: &str| text.parse::<Named>();
         let robot = named("a@b.lan@registry.lan:5000=env:PW").unwrap();
         assert_eq!((&*robot.user, &*robot.registry), ("a@b.lan", "registry.lan:5000"));
-        assert_eq!(named("ci@r=file:/a=b").unwrap().password, Secret::File("/a=b".to_owned()));
+        assert_eq!(named("ci@r=file:/a=b").unwrap().password, SecretRef::File("/a=b".to_owned()));
         for wrong in ["", "ci", "ci@r", "ci=env:A", "@r=env:A", "ci@=env:A", "ci@r=hunter2", "ci:hunter2@r"] {
             let why = named(wrong).unwrap_err();
             assert!(!why.contains("hunter2"), "{why}");

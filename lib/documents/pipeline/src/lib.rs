@@ -30,7 +30,7 @@ pub use model::{
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use units::{Size, Span};
-pub use words::{Aggregate, Function, Partition, PartitionOf, Secret};
+pub use words::{Aggregate, Function, Partition, PartitionOf, SecretRef};
 pub use yaml::{LIMIT_BYTES, Problem};
 pub use zone::{NoZone, Weekday, Zone};
 

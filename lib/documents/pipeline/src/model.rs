@@ -7,7 +7,7 @@ use units::{Size, Span};
 
 use crate::clean::Rule;
 use crate::defaults;
-use crate::words::{Aggregate, Partition, Secret};
+use crate::words::{Aggregate, Partition, SecretRef};
 use crate::zone::{Weekday, Zone};
 
 /// From databases to topics to windows to stores.
@@ -53,7 +53,7 @@ pub struct Database {
     pub url: String,
     /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
-    pub password: Option<Secret>,
+    pub password: Option<SecretRef>,
 }
 
 /// The brokers.
@@ -66,7 +66,7 @@ pub struct Kafka {
     pub brokers: Vec<String>,
     /// Where the client's secret settings are found, `key=value` lines; null if there are none.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
-    pub security: Option<Secret>,
+    pub security: Option<SecretRef>,
     /// Further settings of the client, by librdkafka's names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
@@ -386,7 +386,7 @@ pub struct Warehouse {
     pub url: String,
     /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
-    pub password: Option<Secret>,
+    pub password: Option<SecretRef>,
     /// The role Redshift reads the lake with: its ARN, or `default`; null for that one, and for
     /// other databases.
     pub role: Option<String>,
@@ -440,7 +440,7 @@ pub struct Nosql {
     pub version_field: Option<String>,
     /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
-    pub password: Option<Secret>,
+    pub password: Option<SecretRef>,
 }
 
 /// A kind of store.

@@ -1,6 +1,6 @@
 //! What the texts of the document must look like, each rule by itself.
 
-use fault::Secret;
+use fault::SecretRef;
 use units::Span;
 use yaml::Field;
 
@@ -96,7 +96,7 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     let text = field.text()?;
     let scheme = text.split_once(':').map_or("", |(scheme, _)| scheme);
     if matches!(scheme, "env" | "file") && !(scheme == "file" && schemes.contains(&"file")) {
-        let ok = text.parse::<Secret>().is_ok();
+        let ok = text.parse::<SecretRef>().is_ok();
         if !ok {
             field.wrong("use env:NAME or file:PATH");
         }

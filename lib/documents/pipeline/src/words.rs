@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-pub use fault::Secret;
+pub use fault::SecretRef;
 use serde::{Serialize, Serializer};
 use units::shown;
 

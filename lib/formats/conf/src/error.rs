@@ -1,6 +1,6 @@
 //! What is wrong with a text.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why a text is no configuration, and where.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum Problem {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }

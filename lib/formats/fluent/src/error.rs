@@ -1,6 +1,6 @@
 //! Why bytes are no message.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why bytes are no message, or none that we take.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,8 +36,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
     /// The same bytes are the same the next time.
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 
     fn hint(&self) -> Option<String> {

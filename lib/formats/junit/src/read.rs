@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use xml::{Node, said};
 
 use crate::{Case, Cause, Outcome};
@@ -44,8 +44,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

@@ -15,7 +15,7 @@ mod sarif;
 mod spotbugs;
 
 pub use delivery_records::LintLevel as Level;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// What a report says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,8 +73,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

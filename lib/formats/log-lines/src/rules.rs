@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use regex::Regex;
 
 use crate::row;
@@ -22,8 +22,8 @@ pub enum RuleError {
 }
 
 impl Fault for RuleError {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, ErrorKind, Read};
 
-use fault::Advised;
+use fault::HintedError;
 
 use crate::Named;
 
@@ -200,7 +200,9 @@ impl<R: Read> Lines<R> {
                     let from = if self.named.has_begun() { self.end.saturating_sub(NAME_BYTES) } else { 0 };
                     self.end += read;
                     let looked = self.named.look(&self.buffer[from..self.end], read == 0);
-                    looked.map_err(|wrong| io::Error::new(ErrorKind::InvalidData, Advised::of(&wrong)))?;
+                    looked.map_err(|wrong| {
+                        io::Error::new(ErrorKind::InvalidData, HintedError::from_fault(&wrong))
+                    })?;
                     return Ok(read > 0);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

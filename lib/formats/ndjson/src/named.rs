@@ -3,7 +3,7 @@
 //! A slip in a name hides nothing, filters nothing, counts nothing, and nobody hears of it. So the
 //! first rows are looked at before anybody gets them, and what no row had is known at the end.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use memchr::memmem::Finder;
 
 use crate::{PathError, Value, each, names};
@@ -44,8 +44,8 @@ pub struct Mistaken {
 }
 
 impl Fault for Mistaken {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 
     fn hint(&self) -> Option<String> {

@@ -4,7 +4,7 @@ use std::error::Error as StdError;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 use crate::Digest;
 
@@ -56,7 +56,7 @@ pub enum Error {
         /// The lower-case word for records: `remote`, `timeout`, …
         word: &'static str,
         /// Whether another try could help.
-        kind: Kind,
+        kind: FaultKind,
         /// What it said.
         source: Box<dyn StdError + Send + Sync>,
     },
@@ -81,12 +81,12 @@ impl Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
             Self::Files(error) => error.kind(),
             Self::Elsewhere { kind, .. } => *kind,
-            _ => Kind::Invalid,
+            _ => FaultKind::Invalid,
         }
     }
 }
@@ -123,6 +123,6 @@ mod tests {
     #[test]
     fn a_connection_that_broke_is_worth_another_try() {
         let broken = Error::from(io::Error::from(io::ErrorKind::ConnectionReset));
-        assert_eq!(broken.kind(), Kind::Unavailable);
+        assert_eq!(broken.kind(), FaultKind::Unavailable);
     }
 }

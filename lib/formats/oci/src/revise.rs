@@ -101,7 +101,7 @@ fn meant(there: &[String], name: Option<&str>) -> impl Fn(&[String]) -> bool {
 
 fn gone(revision: &Revision) -> Error {
     let source = format!("{} no longer exists: the image was changed", revision.old).into();
-    Error::Elsewhere { word: "changed", kind: fault::Kind::Unavailable, source }
+    Error::Elsewhere { word: "changed", kind: fault::FaultKind::Unavailable, source }
 }
 
 type Changes = BTreeMap<String, Option<Vec<u8>>>;

@@ -25,7 +25,7 @@ mod signature;
 
 pub use key::{Key, Subkey};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// No keyring is larger.
 pub const LIMIT_BYTES: u64 = 1 << 20;
@@ -83,8 +83,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

@@ -22,11 +22,11 @@ mod told;
 
 use std::io::Read as _;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use image_records::{Package, PackageList};
-use text_input::{Foreign, Intake};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
+use text_input::{Foreign, Intake};
 
 pub use cyclonedx::write as cyclonedx;
 pub use envelope::opened;
@@ -81,12 +81,12 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::CutOff | Self::Empty => Kind::Unavailable,
+            Self::CutOff | Self::Empty => FaultKind::Unavailable,
             // Whoever wrote it was cut off within a record.
-            Self::Json(source) | Self::Record { source, .. } if source.is_eof() => Kind::Unavailable,
-            _ => Kind::Invalid,
+            Self::Json(source) | Self::Record { source, .. } if source.is_eof() => FaultKind::Unavailable,
+            _ => FaultKind::Invalid,
         }
     }
 

@@ -1,6 +1,6 @@
 //! What is written comes back whole, and others' documents are understood.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use image_records::{Confidence, Package, PackageLayer, PackageList, Unread};
 use proptest::prelude::*;
 use records::PackageType;
@@ -97,7 +97,11 @@ fn a_list_without_its_end_was_cut_off() {
     let list = format!("{package}\n{}", serde_json::to_string(&PackageList::default()).unwrap());
     assert!(read(list.as_bytes()).is_ok());
     for length in 1..list.len() {
-        assert_eq!(read(&list.as_bytes()[..length]).unwrap_err().kind(), Kind::Unavailable, "{length} bytes");
+        assert_eq!(
+            read(&list.as_bytes()[..length]).unwrap_err().kind(),
+            FaultKind::Unavailable,
+            "{length} bytes"
+        );
     }
 }
 

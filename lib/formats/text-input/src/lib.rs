@@ -28,7 +28,7 @@ use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::time::Duration;
 
-use fault::{Advised, Fault, Kind};
+use fault::{Fault, FaultKind, HintedError};
 use process::Awaited;
 
 pub use crate::foreign::Foreign;
@@ -62,8 +62,8 @@ pub enum Error {
 type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 
     fn hint(&self) -> Option<String> {
@@ -77,7 +77,7 @@ impl Fault for Error {
 
 impl From<Error> for io::Error {
     fn from(error: Error) -> Self {
-        Self::new(io::ErrorKind::InvalidData, Advised::of(&error))
+        Self::new(io::ErrorKind::InvalidData, HintedError::from_fault(&error))
     }
 }
 

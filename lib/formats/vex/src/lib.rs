@@ -20,7 +20,7 @@ mod product;
 mod statement;
 mod waiver;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use text_input::Foreign;
 
 pub use product::Subject;
@@ -48,8 +48,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

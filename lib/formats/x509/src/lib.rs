@@ -21,7 +21,7 @@ pub use certificate::Certificate;
 pub use key::public_key;
 pub use kubeconfig::{Held, Material, kubeconfig};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{self, PemObject};
 
@@ -43,8 +43,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

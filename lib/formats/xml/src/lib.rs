@@ -11,7 +11,7 @@
 //! # Ok::<(), xml::Error>(())
 //! ```
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use roxmltree::ParsingOptions;
 pub use roxmltree::{Document, Node};
 
@@ -33,8 +33,8 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

@@ -30,7 +30,7 @@ pub use node::{Node, Style, Value};
 pub use sops::is_sops_encrypted;
 pub use stream::{Document, LIMIT_BYTES, LIMIT_DEPTH, Stream};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why a stream cannot be read or edited.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -68,7 +68,7 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::fmt;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// One thing that is wrong in a document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,8 +34,8 @@ impl fmt::Display for Problem {
 impl std::error::Error for Problem {}
 
 impl Fault for Problem {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

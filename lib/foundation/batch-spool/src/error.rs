@@ -2,7 +2,7 @@
 
 use std::io;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why rows are not handed over.
 #[derive(Debug, thiserror::Error)]
@@ -56,13 +56,13 @@ pub enum Error {
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::File(error) => error.kind(),
             Self::Io { source, .. } => Fault::kind(source),
             // Invalid, and programs that are not there or cannot be run: another try changes nothing.
-            Self::Kept(_) | Self::NoShell | Self::Status { status: 2 | 126 | 127, .. } => Kind::Invalid,
-            Self::Status { .. } | Self::Signal { .. } | Self::Unread { .. } => Kind::Unavailable,
+            Self::Kept(_) | Self::NoShell | Self::Status { status: 2 | 126 | 127, .. } => FaultKind::Invalid,
+            Self::Status { .. } | Self::Signal { .. } | Self::Unread { .. } => FaultKind::Unavailable,
         }
     }
 }

@@ -1,61 +1,60 @@
-//! Whether trying again could help.
+//! Classification of errors as retryable or not.
 
-/// What a failure means to whoever might try again.
+/// The class of a failure, which decides whether a retry could help.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Bad usage, bad document, bad input: running it again changes nothing (status 2).
+pub enum FaultKind {
+    /// Invalid usage, document or input: a retry would fail again (exit status 2).
     Invalid,
-    /// Refused, timed out, throttled, disk full: running it again may work (status 3).
+    /// Connection refused, timeout, throttling or a full disk: a retry may succeed (exit status 3).
     Unavailable,
 }
 
-/// An error that knows whether trying again could help.
+/// An error that reports whether a retry could help.
 ///
-/// Library crates implement it on their own error types; the command line
-/// turns the answer into an exit status.
+/// Library crates implement this for their own error types; the command line turns the kind into an exit
+/// status.
 pub trait Fault: std::error::Error {
-    /// What the failure means to whoever might try again.
-    fn kind(&self) -> Kind;
+    /// Returns whether the failure is permanent or retryable.
+    fn kind(&self) -> FaultKind;
 
-    /// The way out, where it is known.
+    /// Returns advice on how to fix the failure, if there is any.
     fn hint(&self) -> Option<String> {
         None
     }
 }
 
-/// A failure with the way out, on its way through an [`std::io::Error`].
+/// An error message and its hint, for carrying a hint inside an [`std::io::Error`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Advised {
-    why: String,
+pub struct HintedError {
+    message: String,
     hint: Option<String>,
 }
 
-impl Advised {
-    /// What an error says, and its hint.
-    pub fn of(error: &impl Fault) -> Self {
-        Self { why: error.to_string(), hint: error.hint() }
+impl HintedError {
+    /// Copies the message and the hint of an error.
+    pub fn from_fault(error: &impl Fault) -> Self {
+        Self { message: error.to_string(), hint: error.hint() }
     }
 }
 
-impl std::fmt::Display for Advised {
+impl std::fmt::Display for HintedError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.why)
+        f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Advised {}
+impl std::error::Error for HintedError {}
 
-/// Text that is no JSON stays so.
+/// Invalid JSON stays invalid on a retry.
 impl Fault for serde_json::Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 
-/// The machine's own trouble is worth another try; a wrong path or missing
-/// permission is not.
+/// A wrong path, missing permission or invalid data is permanent; other system errors are retryable.
 impl Fault for std::io::Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         use std::io::ErrorKind as E;
         match self.kind() {
             E::NotFound
@@ -69,12 +68,12 @@ impl Fault for std::io::Error {
             | E::DirectoryNotEmpty
             | E::ReadOnlyFilesystem
             | E::InvalidFilename
-            | E::Unsupported => Kind::Invalid,
-            _ => Kind::Unavailable,
+            | E::Unsupported => FaultKind::Invalid,
+            _ => FaultKind::Unavailable,
         }
     }
 
     fn hint(&self) -> Option<String> {
-        self.get_ref()?.downcast_ref::<Advised>()?.hint.clone()
+        self.get_ref()?.downcast_ref::<HintedError>()?.hint.clone()
     }
 }

@@ -1,14 +1,14 @@
-//! What every crate says of its failures, and where secrets are.
+//! Error classification and secret references, shared by all crates.
 //!
-//! A library has its own error type; through [`Fault`] the command line learns
-//! whether another try could help. A [`Secret`] is the place of a secret, never
-//! the secret itself. A [`Reason`] is an error for libraries that need no more of one than its word
-//! for records, a sentence and a hint.
+//! Each library has its own error type and implements [`Fault`] for it, which tells the command line whether
+//! a retry could help. [`FailureReason`] is a ready-made error for libraries that need only an error code for
+//! records, a message and a hint. A [`SecretRef`] names the location of a secret and never holds the secret
+//! itself.
 
 mod fault;
 mod reason;
 mod secret;
 
-pub use fault::{Advised, Fault, Kind};
-pub use reason::Reason;
-pub use secret::Secret;
+pub use fault::{Fault, FaultKind, HintedError};
+pub use reason::FailureReason;
+pub use secret::SecretRef;

@@ -1,60 +1,62 @@
-//! Why somebody who was asked did not tell something.
+//! A general-purpose error for failed requests.
 
 use std::fmt;
 
-use crate::{Fault, Kind};
+use crate::{Fault, FaultKind};
 
-/// Why somebody who was asked did not tell something: for records, for people, for whoever might try again.
+/// The reason that a request failed: an error code for records, a message for people, and whether a retry
+/// could help.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reason {
-    /// The lower-case word records carry: `auth`, `tls`, `refused`, `timeout`, `busy`, `protocol` and others.
-    pub word: &'static str,
-    /// Whether another try could help.
-    pub kind: Kind,
-    /// The same in words.
-    pub why: String,
-    /// The way out, where it is known.
+pub struct FailureReason {
+    /// The lower-case error code in records: `auth`, `tls`, `refused`, `timeout`, `busy`, `protocol` and
+    /// others.
+    pub code: &'static str,
+    /// Whether a retry could help.
+    pub kind: FaultKind,
+    /// The human-readable description.
+    pub message: String,
+    /// Advice on how to fix the failure, if there is any.
     pub hint: Option<String>,
 }
 
-impl Reason {
-    /// One of either kind.
-    pub fn new(word: &'static str, kind: Kind, why: impl Into<String>) -> Self {
-        Self { word, kind, why: why.into(), hint: None }
+impl FailureReason {
+    /// Creates a failure of the given kind, without a hint.
+    pub fn new(code: &'static str, kind: FaultKind, message: impl Into<String>) -> Self {
+        Self { code, kind, message: message.into(), hint: None }
     }
 
-    /// One that another try may not meet.
-    pub fn unavailable(word: &'static str, why: impl Into<String>) -> Self {
-        Self::new(word, Kind::Unavailable, why)
+    /// Creates a retryable failure.
+    pub fn unavailable(code: &'static str, message: impl Into<String>) -> Self {
+        Self::new(code, FaultKind::Unavailable, message)
     }
 
-    /// One that stays until somebody changes something.
-    pub fn invalid(word: &'static str, why: impl Into<String>) -> Self {
-        Self::new(word, Kind::Invalid, why)
+    /// Creates a permanent failure.
+    pub fn invalid(code: &'static str, message: impl Into<String>) -> Self {
+        Self::new(code, FaultKind::Invalid, message)
     }
 
-    /// Adds the way out.
+    /// Adds advice on how to fix the failure.
     #[must_use]
     pub fn hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    /// There is no such thing: no failure.
-    pub fn is_absence(&self) -> bool {
-        self.word == "absent"
+    /// Whether the requested item does not exist (code `absent`), which callers do not treat as a failure.
+    pub fn is_not_found(&self) -> bool {
+        self.code == "absent"
     }
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for FailureReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.why)
+        f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Reason {}
+impl std::error::Error for FailureReason {}
 
-impl Fault for Reason {
-    fn kind(&self) -> Kind {
+impl Fault for FailureReason {
+    fn kind(&self) -> FaultKind {
         self.kind
     }
 

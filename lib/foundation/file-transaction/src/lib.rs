@@ -67,7 +67,7 @@ pub use writer::Writer;
 
 use std::path::PathBuf;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why files could not be compared, changed or taken back.
 #[derive(Debug, thiserror::Error)]
@@ -116,13 +116,13 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
             // Another run compares anew.
-            Self::Unconfirmed(_) | Self::ChangedSince(_) => Kind::Unavailable,
+            Self::Unconfirmed(_) | Self::ChangedSince(_) => FaultKind::Unavailable,
             Self::Refused(refused) => refused.kind,
-            _ => Kind::Invalid,
+            _ => FaultKind::Invalid,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::path::PathBuf;
 
-use fault::Kind;
+use fault::FaultKind;
 
 /// Who reads and writes the settings of the running machine: kernel
 /// parameters, swap areas, the hostname. Names and values are its own affair.
@@ -32,7 +32,7 @@ pub trait Live: Debug {
 #[error("{why}")]
 pub struct Refused {
     /// Whether another try could help.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// What was refused, and why.
     pub why: String,
 }
@@ -40,6 +40,6 @@ pub struct Refused {
 impl Refused {
     /// The machine's trouble: another try may work.
     pub fn unavailable(why: impl Into<String>) -> Self {
-        Self { kind: Kind::Unavailable, why: why.into() }
+        Self { kind: FaultKind::Unavailable, why: why.into() }
     }
 }

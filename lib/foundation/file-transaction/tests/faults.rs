@@ -163,8 +163,8 @@ fn a_full_disk_leaves_whole_files_and_the_next_run_with_space_succeeds() {
             fill(&filler, free_pages);
             let applied = apply(&root);
             if let Err(error) = &applied {
-                use fault::{Fault, Kind};
-                assert_eq!(error.kind(), Kind::Unavailable, "{error}");
+                use fault::{Fault, FaultKind};
+                assert_eq!(error.kind(), FaultKind::Unavailable, "{error}");
                 refused += 1;
             }
             fs::remove_file(&filler).unwrap();

@@ -137,7 +137,7 @@ fn a_change_made_between_plan_and_install_is_not_overwritten() {
     fs::write(place.path("etc/a"), "by hand\n").unwrap();
     let error = writer.apply(&plan, 5).unwrap_err();
     assert!(matches!(error, Error::ChangedSince(_)));
-    assert_eq!(fault::Fault::kind(&error), fault::Kind::Unavailable, "another run compares anew");
+    assert_eq!(fault::Fault::kind(&error), fault::FaultKind::Unavailable, "another run compares anew");
     assert_eq!(place.read("etc/a"), "by hand\n");
     assert!(!place.path("etc/deep").exists());
 }

@@ -207,8 +207,8 @@ mod tests {
 
     #[test]
     fn a_full_disk_is_worth_another_try() {
-        use fault::{Fault, Kind};
+        use fault::{Fault, FaultKind};
         let full = std::io::Error::from_raw_os_error(nix::libc::ENOSPC);
-        assert_eq!(Err::<(), _>(full).at(Path::new("f")).unwrap_err().kind(), Kind::Unavailable);
+        assert_eq!(Err::<(), _>(full).at(Path::new("f")).unwrap_err().kind(), FaultKind::Unavailable);
     }
 }

@@ -29,7 +29,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use sha2::{Digest, Sha256};
 
 /// Why a file could not be read, written or locked.
@@ -78,11 +78,11 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
-            Self::TooLarge { .. } | Self::Newer { .. } | Self::Escapes { .. } => Kind::Invalid,
-            Self::Locked { .. } => Kind::Unavailable,
+            Self::TooLarge { .. } | Self::Newer { .. } | Self::Escapes { .. } => FaultKind::Invalid,
+            Self::Locked { .. } => FaultKind::Unavailable,
         }
     }
 

@@ -51,7 +51,7 @@ pub use time::instant;
 use std::io;
 use std::path::PathBuf;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why the database could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -81,10 +81,10 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
-            Self::Foreign { .. } | Self::Damaged { .. } => Kind::Invalid,
+            Self::Foreign { .. } | Self::Damaged { .. } => FaultKind::Invalid,
         }
     }
 }

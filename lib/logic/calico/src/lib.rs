@@ -35,7 +35,7 @@ pub use set::{Wanted, set};
 pub use words::{Mode, autodetect, encap, encap_named, encap_word, mode};
 pub use wrapping::{Wrapping, wrappings};
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why a manifest cannot be read or edited.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,7 +62,7 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }

@@ -1,6 +1,6 @@
 //! Saved bytes with a version and a checksum.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use sha2::{Digest, Sha256};
 
 const MAGIC: &[u8; 12] = b"bareplane-cp";
@@ -22,8 +22,8 @@ pub enum Unsealed {
 }
 
 impl Fault for Unsealed {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 
     fn hint(&self) -> Option<String> {

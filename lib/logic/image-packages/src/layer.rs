@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
 
-use fault::{Fault, Kind as Fate};
+use fault::{Fault, FaultKind as Fate};
 use oci::{Content, Descriptor, Entry, Kind, Layer, Limits, Outline, Result};
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use process::{End, Job, Many, Outcome, Sink, Stop};
 
 /// So much of what it prints is kept, of each stream.
@@ -85,11 +85,11 @@ impl Failure {
 }
 
 impl Fault for Failure {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Start(error) => error.kind(),
-            Self::Preflight(_) | Self::Document(_) => Kind::Invalid,
-            Self::GaveUp(_) | Self::Late { .. } => Kind::Unavailable,
+            Self::Preflight(_) | Self::Document(_) => FaultKind::Invalid,
+            Self::GaveUp(_) | Self::Late { .. } => FaultKind::Unavailable,
         }
     }
 }
@@ -247,10 +247,10 @@ mod tests {
             call.run().unwrap_err()
         };
         let wrong = failure("unknown flag: --skip-phase");
-        assert_eq!((wrong.word(), wrong.kind()), ("document", Kind::Invalid));
+        assert_eq!((wrong.word(), wrong.kind()), ("document", FaultKind::Invalid));
         assert!(wrong.has_changed_nothing() && wrong.to_string() == "error: unknown flag: --skip-phase");
         let late = failure("error execution phase wait-control-plane: context deadline exceeded");
-        assert_eq!((late.word(), late.kind()), ("failed", Kind::Unavailable));
+        assert_eq!((late.word(), late.kind()), ("failed", FaultKind::Unavailable));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What can be wrong.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why a document, secret or signature is no good.
 #[derive(Debug, thiserror::Error)]
@@ -20,11 +20,11 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::Random => Kind::Unavailable,
-            _ => Kind::Invalid,
+            Self::Random => FaultKind::Unavailable,
+            _ => FaultKind::Invalid,
         }
     }
 

@@ -1,6 +1,6 @@
 //! What goes wrong with a lake.
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// Why something could not be done.
 #[derive(Debug, thiserror::Error)]
@@ -63,21 +63,21 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
             Self::S3 { source, .. } => source.kind(),
             // What it says with 404 stays so.
-            Self::Store { why, .. } if why.starts_with("NoSuch") => Kind::Invalid,
+            Self::Store { why, .. } if why.starts_with("NoSuch") => FaultKind::Invalid,
             // What it says late, or makes no sense, may not. What is encoded goes to a file of ours,
             // whose disk is full, mostly.
-            Self::Store { .. } | Self::Parquet(_) | Self::Columns(_) => Kind::Unavailable,
+            Self::Store { .. } | Self::Parquet(_) | Self::Columns(_) => FaultKind::Unavailable,
             Self::Log { .. }
             | Self::Taken(_)
             | Self::Fenced { .. }
             | Self::Endpoint
             | Self::Url(_)
-            | Self::Partition(_) => Kind::Invalid,
+            | Self::Partition(_) => FaultKind::Invalid,
         }
     }
 

@@ -137,7 +137,7 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
-    use fault::{Fault, Kind};
+    use fault::{Fault, FaultKind};
 
     use super::*;
     use crate::{Limits, Store, Stream, Table};
@@ -178,7 +178,7 @@ mod tests {
         assert!(lake.read("P", &file).is_ok());
         let length = usize::try_from(file.bytes).unwrap();
         std::fs::write(folder.path().join(&file.file), vec![b'x'; length]).unwrap();
-        assert_eq!(lake.read("P", &file).unwrap_err().kind(), Kind::Invalid);
+        assert_eq!(lake.read("P", &file).unwrap_err().kind(), FaultKind::Invalid);
     }
 
     #[test]

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use fault::{Fault, FaultKind};
 use file_transaction::{Live, Refused};
-use fault::{Fault, Kind};
 use process::{End, Limits};
 
 use crate::firewall::{nft, runs};
@@ -161,7 +161,8 @@ fn run_within(command: &mut Command, limits: &Limits) -> Result<(), Refused> {
 fn failed(doing: &str, error: &std::io::Error) -> Refused {
     // A kernel that refuses a write may take it once something else is so; a
     // missing permission never goes away by itself.
-    let kind = if error.kind() == ErrorKind::PermissionDenied { Kind::Invalid } else { Kind::Unavailable };
+    let kind =
+        if error.kind() == ErrorKind::PermissionDenied { FaultKind::Invalid } else { FaultKind::Unavailable };
     Refused { kind, why: format!("{doing}: {error}") }
 }
 

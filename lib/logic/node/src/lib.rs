@@ -40,8 +40,8 @@ pub use modules::MODULES;
 pub use packages::{Upgrade, missing_commands, missing_packages};
 pub use sysctl::{PARAMETERS, Parameter};
 
+use fault::{Fault, FaultKind};
 use file_transaction::{Report, Wanted};
-use fault::{Fault, Kind};
 use platform::{Host, Platform, Role};
 
 /// Who finds, in records.
@@ -122,10 +122,10 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::Mute(_) => Kind::Unavailable,
+            Self::Mute(_) => FaultKind::Unavailable,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use base_image_records::{Base, BaseState};
 use cli::Timestamp;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use oci::{Digest, Image, Index, Place, Platform, Reference, Source};
 use registry::{Error, Registries};
 
@@ -91,7 +91,7 @@ impl Look<'_> {
         let own = Layers::from(image);
         let today = match below(&own, &source, &platform) {
             Ok(today) => today,
-            Err(error) if error.kind() == Kind::Invalid => {
+            Err(error) if error.kind() == FaultKind::Invalid => {
                 record.why = format!("the current base: {error}");
                 return Ok(record);
             }

@@ -45,7 +45,7 @@ use std::process::ExitCode;
 use base_image_records::{Base, BaseState};
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use fault::Kind;
+use fault::FaultKind;
 use oci::{Place, Platform};
 use registry::Registries;
 
@@ -101,7 +101,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     records.iter().try_for_each(|record| out.emit(record))?;
     if failed.len() == args.images.len() {
         // Where another try may help for one, it makes sense.
-        let first = failed.iter().position(|error| error.kind() == Kind::Unavailable).unwrap_or(0);
+        let first = failed.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
         let error = failed.remove(first);
         failed.iter().for_each(tell);
         return Err(error);

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use fault::{Fault, FaultKind};
 use file_transaction::{Live, Refused};
-use fault::{Fault, Kind};
 use node::Kernel;
 use process::{End, Limits};
 
@@ -92,15 +92,15 @@ fn reload_sshd() -> Result<(), Refused> {
 fn run(command: &mut Command) -> Result<(), Refused> {
     let name = command.get_program().to_string_lossy().into_owned();
     let done = process::run(command, &Limits::within(Duration::from_mins(1)));
-    let done = done.map_err(|error| refused(Kind::Unavailable, &error))?;
+    let done = done.map_err(|error| refused(FaultKind::Unavailable, &error))?;
     if done.end == End::Code(0) {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&done.stderr);
-    Err(refused(Kind::Unavailable, &format!("{name}: {}", said.lines().next().unwrap_or("it failed"))))
+    Err(refused(FaultKind::Unavailable, &format!("{name}: {}", said.lines().next().unwrap_or("it failed"))))
 }
 
-fn refused(kind: Kind, why: &dyn std::fmt::Display) -> Refused {
+fn refused(kind: FaultKind, why: &dyn std::fmt::Display) -> Refused {
     Refused { kind, why: why.to_string() }
 }
 

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 
 /// A file could not be read, or a remedy is invalid.
 #[derive(Debug)]
 pub(crate) struct Error {
-    kind: Kind,
+    kind: FaultKind,
     why: String,
 }
 
@@ -15,7 +15,7 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 impl Error {
     pub(crate) fn invalid(why: impl Into<String>) -> Self {
-        Self { kind: Kind::Invalid, why: why.into() }
+        Self { kind: FaultKind::Invalid, why: why.into() }
     }
 }
 
@@ -28,7 +28,7 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         self.kind
     }
 }

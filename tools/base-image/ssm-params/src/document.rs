@@ -117,7 +117,7 @@ fn scalar(field: &Field) -> Option<String> {
 fn place(field: &Field) -> Option<Content> {
     match field.value() {
         Value::Text(word) if word == "kept" => Some(Content::Kept),
-        _ => field.parse::<fault::Secret>().map(Content::Secret),
+        _ => field.parse::<fault::SecretRef>().map(Content::Secret),
     }
 }
 
@@ -149,8 +149,8 @@ pub(crate) fn secrets(wanted: &[Parameter]) -> Result<BTreeMap<String, Secret>> 
     Ok(secrets)
 }
 
-fn value_at(place: &fault::Secret) -> Result<String> {
-    let fault::Secret::File(path) = place else { return cli::secret(place) };
+fn value_at(place: &fault::SecretRef) -> Result<String> {
+    let fault::SecretRef::File(path) = place else { return cli::secret(place) };
     let doing = format!("reading the secret {place}");
     let bytes = files::read(Path::new(path), DOCUMENT_BYTES).doing(&doing)?;
     let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&doing, "not text"))?;

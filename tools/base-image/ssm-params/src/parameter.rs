@@ -1,6 +1,6 @@
 //! One parameter, as a document wants it.
 
-use fault::Secret;
+use fault::SecretRef;
 use serde_json::{Value, json};
 
 /// A parameter as wanted.
@@ -21,7 +21,7 @@ pub(crate) struct Parameter {
 pub(crate) enum Content {
     Text(String),
     List(Vec<String>),
-    Secret(Secret),
+    Secret(SecretRef),
     /// A secret that is there already, whatever it is.
     Kept,
 }

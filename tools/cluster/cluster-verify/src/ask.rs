@@ -5,7 +5,7 @@ use std::thread::{self, ScopedJoinHandle};
 use std::time::{Instant, SystemTime};
 
 use cli::{Context, Error};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kubernetes::{
     Client, Config, DaemonSet, Deployment, EndpointSlice, Health, IpPool, Lease, Node, Service, Version,
 };
@@ -248,14 +248,16 @@ fn reader(config: &Config, own: &Client, asked: &[Asked]) -> cli::Result<Client>
     let mut reasons: Vec<_> =
         asked.iter().filter_map(|one| Some((one.server.url.as_str(), one.failure.as_ref()?))).collect();
     // What stays wrong is told before what may be well next time.
-    reasons.sort_by_key(|(_, error)| error.kind() != Kind::Invalid);
+    reasons.sort_by_key(|(_, error)| error.kind() != FaultKind::Invalid);
     let Some((url, worst)) = reasons.first() else {
         return Err(Error::unavailable("asking the API", "not asked"));
     };
     let doing = format!("asking {url}");
     let error = match worst.kind() {
-        Kind::Invalid => Error::invalid(doing, worst),
-        Kind::Unavailable => Error::unavailable(doing, format!("{}; no control plane answers", plain(worst))),
+        FaultKind::Invalid => Error::invalid(doing, worst),
+        FaultKind::Unavailable => {
+            Error::unavailable(doing, format!("{}; no control plane answers", plain(worst)))
+        }
     };
     Err(match config.expires().filter(|end| *end < SystemTime::now()) {
         Some(end) => error.hint(format!("the kubeconfig's certificate expired at {}", cli::rfc3339(end))),

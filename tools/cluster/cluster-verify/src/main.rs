@@ -86,7 +86,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Error, Input, Out, Progress};
-use fault::Kind;
+use fault::FaultKind;
 use platform::Platform;
 
 use crate::ask::Seen;
@@ -174,7 +174,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 .iter()
                 .find(|finding| finding.is_bad())
                 .map(|bad| format!("{}: {}", bad.target, bad.check)),
-            Err(error) => (error.kind() == Kind::Unavailable).then(|| error.to_string()),
+            Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
         };
         match not_yet {
             Some(why) if Instant::now() + PAUSE < end => progress.say(format!("not yet well: {why}")),

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, Steps};
 use etcd::Code;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kubernetes::{Node, Pod};
 use process::Stop;
 use records::{Action, Change};
@@ -121,9 +121,9 @@ pub(crate) fn apply(
             Ok(Err(refusal)) => return refused(&refusal, step.name(), &mut work.steps),
             Err(error) => {
                 let failed = match error.kind() {
-                    Kind::Invalid => "invalid",
-                    Kind::Unavailable if Instant::now() + PAUSE >= deadline => "timeout",
-                    Kind::Unavailable => "unavailable",
+                    FaultKind::Invalid => "invalid",
+                    FaultKind::Unavailable if Instant::now() + PAUSE >= deadline => "timeout",
+                    FaultKind::Unavailable => "unavailable",
                 };
                 work.steps.failed(step.name(), failed)?;
                 return Err(match error.known_hint() {
@@ -338,7 +338,9 @@ impl Work<'_> {
             let doing = format!("draining {}", journal.node);
             let pods = match self.reach.pods(&journal.node, self.soon()) {
                 // An API server that restarts keeps nobody from going on.
-                Err(error) if error.kind() == Kind::Unavailable && Instant::now() + PAUSE < self.deadline => {
+                Err(error)
+                    if error.kind() == FaultKind::Unavailable && Instant::now() + PAUSE < self.deadline =>
+                {
                     self.wait()?;
                     continue;
                 }
@@ -356,7 +358,7 @@ impl Work<'_> {
                             self.tell(format!("pod/{}", pod.name()), Action::Delete)?;
                         }
                     }
-                    Err(error) if error.kind() == Kind::Unavailable => {
+                    Err(error) if error.kind() == FaultKind::Unavailable => {
                         let why = format!("{}: {error}", pod.name());
                         if blocked != why {
                             cli::note(format!("{doing}: {why}"));

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use etcd::{Members, Tls};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kubernetes::{Node, Pod};
 use platform::{Host, Platform};
 
@@ -236,7 +236,7 @@ fn nobody(said: &[Said]) -> Error {
     let why = format!("none answers: {}", reasons.join("; "));
     let doing = "asking for the members of etcd";
     // Wrong certificates stay wrong, whoever else is dead.
-    if failures.iter().any(|error| error.kind() == Kind::Invalid) {
+    if failures.iter().any(|error| error.kind() == FaultKind::Invalid) {
         return Error::invalid(doing, why);
     }
     Error::unavailable(doing, why)

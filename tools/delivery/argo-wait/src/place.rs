@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Look, Result};
-use fault::Kind;
+use fault::FaultKind;
 use http_client::{Reader, Request, percent_encode};
 use http_options::Site;
 use kubernetes::{Client, Event, Events};
@@ -91,7 +91,7 @@ impl Place {
             Self::Server(site) => {
                 // It answers once that is done, which may take long: by then it is asked for all the same.
                 match ask_server(&site.by(Instant::now() + PATIENCE), name, "refresh=normal") {
-                    Err(error) if error.kind() == Kind::Unavailable => Ok(()),
+                    Err(error) if error.kind() == FaultKind::Unavailable => Ok(()),
                     done => done.map(drop),
                 }
             }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Error, Look, Out, Result};
 use delivery_records::App;
-use fault::Kind;
+use fault::FaultKind;
 
 use crate::application::{Application, Operation};
 use crate::clone::{Clone, Kin};
@@ -59,7 +59,7 @@ impl<'a> Wait<'a> {
                 }
                 Ok(None) => return self.nobody(out),
                 // Who has answered once may be starting anew.
-                Err(error) if self.told.is_some() && error.kind() == Kind::Unavailable => {
+                Err(error) if self.told.is_some() && error.kind() == FaultKind::Unavailable => {
                     if idle == 0 && !self.is_over() {
                         cli::warn(error.to_string());
                     }

@@ -1,6 +1,6 @@
 //! What is other than before, as records.
 
-use fault::Reason;
+use fault::FailureReason;
 use records::{Action, Change};
 
 use crate::git::Git;
@@ -15,7 +15,7 @@ impl Git<'_> {
         repository: &str,
         [before, after]: [&str; 2],
         path: &str,
-    ) -> Result<Change, Reason> {
+    ) -> Result<Change, FailureReason> {
         // There is no such blob where the file is new, or gone.
         let digest = |of: &str| {
             let content = self.ask(&["cat-file", "blob", &format!("{of}:{path}")]).ok()?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::Look;
-use fault::{Fault, Reason, Secret};
+use fault::{FailureReason, Fault, SecretRef};
 use process::{End, Job, Many, Outcome, Sink};
 
 use crate::said::{self, Pushed};
@@ -51,22 +51,22 @@ pub(crate) struct Git<'a> {
 
 impl Git<'_> {
     /// An empty clone.
-    pub(crate) fn init(&self) -> Result<(), Reason> {
+    pub(crate) fn init(&self) -> Result<(), FailureReason> {
         self.ask(&["init", "--quiet"]).map(drop)
     }
 
     /// Fails if Git accepts no branch of this name.
-    pub(crate) fn check_branch_name(&self, branch: &str) -> Result<(), Reason> {
+    pub(crate) fn check_branch_name(&self, branch: &str) -> Result<(), FailureReason> {
         match self.ask(&["check-ref-format", &format!("refs/heads/{branch}")]) {
-            Err(reason) if reason.word == "git" => {
-                Err(Reason::invalid("git", format!("`{branch}` is not a valid branch name")))
+            Err(reason) if reason.code == "git" => {
+                Err(FailureReason::invalid("git", format!("`{branch}` is not a valid branch name")))
             }
             checked => checked.map(drop),
         }
     }
 
     /// Lists the branches of the repository that match a pattern.
-    pub(crate) fn branches(&self, pattern: &str) -> Result<Vec<String>, Reason> {
+    pub(crate) fn branches(&self, pattern: &str) -> Result<Vec<String>, FailureReason> {
         let listed =
             self.there(&["ls-remote", "--heads", "--", &self.address, &format!("refs/heads/{pattern}")])?;
         let names = listed.lines().filter_map(|line| line.split_once("\trefs/heads/"));
@@ -74,7 +74,7 @@ impl Git<'_> {
     }
 
     /// Fetches a branch, and returns its tip.
-    pub(crate) fn fetch(&self, branch: &str, history: History) -> Result<String, Reason> {
+    pub(crate) fn fetch(&self, branch: &str, history: History) -> Result<String, FailureReason> {
         let reference = format!("refs/heads/{branch}");
         let depth: &[&str] = match history {
             // Unlike --unshallow, this also works in a complete clone.
@@ -88,13 +88,18 @@ impl Git<'_> {
     }
 
     /// Makes the clone an exact copy of a commit.
-    pub(crate) fn checkout(&self, commit: &str) -> Result<(), Reason> {
+    pub(crate) fn checkout(&self, commit: &str) -> Result<(), FailureReason> {
         self.ask(&["reset", "--hard", "--quiet", commit])?;
         self.ask(&["clean", "-ffdxq"]).map(drop)
     }
 
     /// Merges a commit into the clone, and returns the files that conflict.
-    pub(crate) fn merge(&self, commit: &str, options: &[&str], sign: bool) -> Result<Vec<String>, Reason> {
+    pub(crate) fn merge(
+        &self,
+        commit: &str,
+        options: &[&str],
+        sign: bool,
+    ) -> Result<Vec<String>, FailureReason> {
         let words =
             [&["merge", "--quiet", "--ff", "--no-edit", "--no-verify-signatures"], options, &[commit]];
         let Err(reason) = self.authored(&words.concat(), sign, b"") else { return Ok(Vec::new()) };
@@ -103,7 +108,7 @@ impl Git<'_> {
     }
 
     /// The commit the clone is at.
-    pub(crate) fn head(&self) -> Result<String, Reason> {
+    pub(crate) fn head(&self) -> Result<String, FailureReason> {
         self.text(&["rev-parse", "HEAD"])
     }
 
@@ -113,20 +118,25 @@ impl Git<'_> {
     }
 
     /// Stages all that differs from `base`, also if it was committed since; returns the names of the files.
-    pub(crate) fn stage(&self, base: &str) -> Result<Vec<String>, Reason> {
+    pub(crate) fn stage(&self, base: &str) -> Result<Vec<String>, FailureReason> {
         self.ask(&["reset", "--soft", base])?;
         self.ask(&["add", "--all"])?;
         self.changed_files("--cached")
     }
 
-    fn changed_files(&self, option: &str) -> Result<Vec<String>, Reason> {
+    fn changed_files(&self, option: &str) -> Result<Vec<String>, FailureReason> {
         let names = self.ask(&["diff", option, "--name-only", "--no-renames", "-z"])?;
         let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
         Ok(names.map(|name| String::from_utf8_lossy(name).into_owned()).collect())
     }
 
     /// Commits what is staged.
-    pub(crate) fn commit(&self, message: &str, trailers: &[String], sign: bool) -> Result<String, Reason> {
+    pub(crate) fn commit(
+        &self,
+        message: &str,
+        trailers: &[String],
+        sign: bool,
+    ) -> Result<String, FailureReason> {
         let mut words = vec!["interpret-trailers", "--if-exists=add"];
         words.extend(trailers.iter().flat_map(|trailer| ["--trailer", trailer]));
         let message = self.given(&words, format!("{message}\n").as_bytes())?;
@@ -135,7 +145,7 @@ impl Git<'_> {
     }
 
     /// Runs a subcommand that creates a commit.
-    fn authored(&self, words: &[&str], sign: bool, input: &[u8]) -> Result<(), Reason> {
+    fn authored(&self, words: &[&str], sign: bool, input: &[u8]) -> Result<(), FailureReason> {
         let mut words = words.to_vec();
         if sign {
             words.insert(1, "--gpg-sign");
@@ -149,7 +159,7 @@ impl Git<'_> {
     }
 
     /// Gives the repository the commit the clone is at.
-    pub(crate) fn push(&self, branch: &str) -> Result<Pushed, Reason> {
+    pub(crate) fn push(&self, branch: &str) -> Result<Pushed, FailureReason> {
         let target = format!("HEAD:refs/heads/{branch}");
         let done = self.run(self.remote(&["push", "--porcelain", "--", &self.address, &target])?, b"")?;
         let (success, stdout, stderr) =
@@ -158,25 +168,25 @@ impl Git<'_> {
     }
 
     /// Asks the clone; no if git does.
-    pub(crate) fn ask(&self, words: &[&str]) -> Result<Vec<u8>, Reason> {
+    pub(crate) fn ask(&self, words: &[&str]) -> Result<Vec<u8>, FailureReason> {
         self.given(words, b"")
     }
 
     /// The same, for one line.
-    pub(crate) fn text(&self, words: &[&str]) -> Result<String, Reason> {
+    pub(crate) fn text(&self, words: &[&str]) -> Result<String, FailureReason> {
         Ok(String::from_utf8_lossy(&self.ask(words)?).trim().to_owned())
     }
 
-    fn given(&self, words: &[&str], input: &[u8]) -> Result<Vec<u8>, Reason> {
+    fn given(&self, words: &[&str], input: &[u8]) -> Result<Vec<u8>, FailureReason> {
         let done = self.run(self.git(words), input)?;
         match done.end {
             Some(End::Code(0)) => Ok(done.stdout.into_bytes()),
-            _ => Err(Reason::invalid("git", said::trouble(&text(done.stderr)).why)),
+            _ => Err(FailureReason::invalid("git", said::trouble(&text(done.stderr)).message)),
         }
     }
 
     /// Asks the server.
-    fn there(&self, words: &[&str]) -> Result<String, Reason> {
+    fn there(&self, words: &[&str]) -> Result<String, FailureReason> {
         let done = self.run(self.remote(words)?, b"")?;
         if done.end == Some(End::Code(0)) {
             Ok(text(done.stdout))
@@ -194,7 +204,7 @@ impl Git<'_> {
     }
 
     /// git, who knows who we are.
-    fn remote(&self, words: &[&str]) -> Result<Command, Reason> {
+    fn remote(&self, words: &[&str]) -> Result<Command, FailureReason> {
         let Server { token, user, ca_file, .. } = self.server;
         let mut git = match token {
             // An empty one before it: no other helper is asked, or told.
@@ -226,7 +236,7 @@ impl Git<'_> {
     }
 
     /// Runs it until it ends, a signal comes, or the time is over.
-    pub(crate) fn run(&self, command: Command, input: &[u8]) -> Result<Outcome, Reason> {
+    pub(crate) fn run(&self, command: Command, input: &[u8]) -> Result<Outcome, FailureReason> {
         let name = command.get_program().to_string_lossy().into_owned();
         let mut running = Many::default();
         let job = Job {
@@ -238,22 +248,23 @@ impl Git<'_> {
         };
         running
             .start((), job)
-            .map_err(|error| Reason::new("missing", error.kind(), cli::plain(&error.to_string())))?;
+            .map_err(|error| FailureReason::new("missing", error.kind(), cli::plain(&error.to_string())))?;
         match running.wait(&self.look.stop, None).pop() {
             Some(((), done)) if done.end != Some(End::TimedOut) => Ok(done),
-            Some(_) => {
-                Err(Reason::unavailable("timeout", format!("{name} did not end within the time limit")))
-            }
+            Some(_) => Err(FailureReason::unavailable(
+                "timeout",
+                format!("{name} did not end within the time limit"),
+            )),
             None => {
                 running.end(GRACE);
-                Err(Reason::unavailable("interrupted", self.look.stop.why()))
+                Err(FailureReason::unavailable("interrupted", self.look.stop.why()))
             }
         }
     }
 }
 
-fn secret(place: &Secret) -> Result<String, Reason> {
-    cli::secret(place).map_err(|error| Reason::new("secret", error.kind(), error.to_string()))
+fn secret(place: &SecretRef) -> Result<String, FailureReason> {
+    cli::secret(place).map_err(|error| FailureReason::new("secret", error.kind(), error.to_string()))
 }
 
 pub(crate) fn text(kept: process::Kept) -> String {

@@ -1,7 +1,7 @@
 //! Merge requests of GitLab (<https://docs.gitlab.com/api/merge_requests/>).
 
 use cli::{Backoff, Context, Error, Look};
-use fault::{Fault, Kind, Reason, Secret};
+use fault::{FailureReason, Fault, FaultKind, SecretRef};
 use http_client::{Client, Options, Request, Token, Trust, percent_encode};
 use serde::Deserialize;
 use serde_json::json;
@@ -47,7 +47,7 @@ impl<'a> MergeRequests<'a> {
             None => Trust::System,
         };
         let token = match &server.token {
-            Some(Secret::File(path)) => Some(Token::File(path.into())),
+            Some(SecretRef::File(path)) => Some(Token::File(path.into())),
             Some(place) => Some(Token::Text(cli::secret(place)?)),
             None => None,
         };
@@ -57,10 +57,15 @@ impl<'a> MergeRequests<'a> {
     }
 
     /// Lists the newest requests for a branch, in any state.
-    pub(crate) fn list(&self, source: &str, target: Option<&str>) -> Result<Vec<MergeRequest>, Reason> {
+    pub(crate) fn list(
+        &self,
+        source: &str,
+        target: Option<&str>,
+    ) -> Result<Vec<MergeRequest>, FailureReason> {
         let listed = self.query("all", source, target);
-        listed
-            .map_err(|error| Reason::new(error.word(), error.kind(), format!("asking {}: {error}", self.url)))
+        listed.map_err(|error| {
+            FailureReason::new(error.word(), error.kind(), format!("asking {}: {error}", self.url))
+        })
     }
 
     fn query(
@@ -106,7 +111,7 @@ impl<'a> MergeRequests<'a> {
                 Err(http_client::Error::Status { status: 409, text, .. }) => {
                     backoff.wait(&doing, "conflict", &text, None)?;
                 }
-                Err(error) if error.kind() == Kind::Unavailable => {
+                Err(error) if error.kind() == FaultKind::Unavailable => {
                     backoff.wait(&doing, error.word(), &error.to_string(), error.retry_after())?;
                 }
                 Err(error) => return Err(error).doing(doing),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Error, Look, Out};
 use delivery_records::ChartPush;
-use fault::{Kind, Reason};
+use fault::{FailureReason, FaultKind};
 use process::End;
 
 use crate::Args;
@@ -46,11 +46,11 @@ struct Edit {
 enum Missed {
     /// Somebody else was faster.
     Race(String),
-    Trouble(Reason),
+    Trouble(FailureReason),
 }
 
-impl From<Reason> for Missed {
-    fn from(reason: Reason) -> Self {
+impl From<FailureReason> for Missed {
+    fn from(reason: FailureReason) -> Self {
         Self::Trouble(reason)
     }
 }
@@ -107,7 +107,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl Push<'_> {
     /// Tries until it is done, or no other try would help; and how often that was.
-    fn patiently(&mut self) -> (Result<Done, Reason>, u32) {
+    fn patiently(&mut self) -> (Result<Done, FailureReason>, u32) {
         let names = [&self.args.branch, &self.name];
         let checked = names.into_iter().try_for_each(|name| self.git.check_branch_name(name));
         if let Err(reason) = checked.and_then(|()| self.git.init()) {
@@ -123,14 +123,14 @@ impl Push<'_> {
                 Err(Missed::Race(why)) => {
                     lost += 1;
                     let why = format!("other writers were faster {lost} times ({why})");
-                    (Reason::unavailable("race_lost", why), after_race(began.elapsed(), lost))
+                    (FailureReason::unavailable("race_lost", why), after_race(began.elapsed(), lost))
                 }
                 Err(Missed::Trouble(reason)) => (reason, process::pause(PAUSES.0, PAUSES.1, tries)),
             };
             let is_last = tries == self.args.tries
-                || reason.kind == Kind::Invalid
+                || reason.kind == FaultKind::Invalid
                 || Instant::now() + pause >= *deadline;
-            cli::note(format!("try {tries}: {}: {reason}", reason.word));
+            cli::note(format!("try {tries}: {}: {reason}", reason.code));
             if is_last || stop.sleep(pause) {
                 return (Err(reason), tries);
             }
@@ -184,7 +184,7 @@ impl Push<'_> {
         }
     }
 
-    fn fetch(&self) -> Result<Start, Reason> {
+    fn fetch(&self) -> Result<Start, FailureReason> {
         if let Some(requests) = &self.requests {
             return source_branch::choose(&self.git, requests, &self.name, &self.args.branch);
         }
@@ -198,7 +198,7 @@ impl Push<'_> {
     }
 
     /// Edits the target's current files, merged with the pending changes of the source branch.
-    fn edit_from(&mut self, start: &Start) -> Result<Result<Edit, Done>, Reason> {
+    fn edit_from(&mut self, start: &Start) -> Result<Result<Edit, Done>, FailureReason> {
         let Some(pending) = &start.pending else {
             self.git.checkout(&start.target)?;
             return self.edit();
@@ -232,7 +232,7 @@ impl Push<'_> {
     }
 
     /// Runs the command in the clone, and stages its changes.
-    fn edit(&mut self) -> Result<Result<Edit, Done>, Reason> {
+    fn edit(&mut self) -> Result<Result<Edit, Done>, FailureReason> {
         let base = self.git.head()?;
         Ok(match self.run_command()? {
             Ok(stdout) => Ok(Edit { files: self.git.stage(&base)?, base, stdout }),
@@ -241,12 +241,12 @@ impl Push<'_> {
     }
 
     /// Runs the command; what it printed, or the status it failed with.
-    fn run_command(&mut self) -> Result<Result<Vec<u8>, u8>, Reason> {
+    fn run_command(&mut self) -> Result<Result<Vec<u8>, u8>, FailureReason> {
         let [name, words @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
         let mut program = self.git.program(name);
         program.args(words);
         let done = match self.git.run(program, b"") {
-            Err(reason) if reason.word == "missing" => {
+            Err(reason) if reason.code == "missing" => {
                 self.complaints = format!("chart-push: starting {reason}\n").into_bytes();
                 return Ok(Err(127));
             }
@@ -262,7 +262,7 @@ impl Push<'_> {
         Ok(Err(u8::try_from(status).unwrap_or(1)))
     }
 
-    fn loop_verdict(&self, start: &Start, edit: &Fingerprint) -> Result<Verdict, Reason> {
+    fn loop_verdict(&self, start: &Start, edit: &Fingerprint) -> Result<Verdict, FailureReason> {
         let pipeline = Pipeline::detect(|name| std::env::var(name).ok(), [&self.args.branch, &start.branch]);
         let is_tip = |commit: &String| *commit == start.target || start.pending.as_ref() == Some(commit);
         let Some(pipeline) = pipeline.filter(|pipeline| is_tip(&pipeline.commit)) else {
@@ -274,7 +274,7 @@ impl Push<'_> {
     }
 
     /// Prints what has become of it, and answers.
-    fn tell(&self, done: Result<Done, Reason>, tries: u32, out: &mut Out) -> cli::Result {
+    fn tell(&self, done: Result<Done, FailureReason>, tries: u32, out: &mut Out) -> cli::Result {
         let doing = format!("pushing to {} of {}", self.branch(), self.args.repo);
         let mut record = ChartPush {
             repository: self.args.repo.clone(),
@@ -325,13 +325,13 @@ impl Push<'_> {
             }
             Err(reason) => {
                 if !self.args.plan {
-                    record.error = Some(reason.word.to_owned());
+                    record.error = Some(reason.code.to_owned());
                     out.emit(&record)?;
                 }
-                let why = format!("{}: {reason}", reason.word);
+                let why = format!("{}: {reason}", reason.code);
                 let error = match reason.kind {
-                    Kind::Invalid => Error::invalid(doing, why),
-                    Kind::Unavailable => Error::unavailable(doing, why),
+                    FaultKind::Invalid => Error::invalid(doing, why),
+                    FaultKind::Unavailable => Error::unavailable(doing, why),
                 };
                 Err(match reason.hint {
                     Some(hint) => error.hint(hint),
@@ -348,8 +348,9 @@ impl Push<'_> {
         else {
             return Ok(Answer::Yes);
         };
-        let failed =
-            |reason: Reason| Error::unavailable(format!("checking the merge request of {branch}"), reason);
+        let failed = |reason: FailureReason| {
+            Error::unavailable(format!("checking the merge request of {branch}"), reason)
+        };
         if self.git.ask(&["diff", "--quiet", "HEAD", target]).is_ok() {
             return Ok(Answer::Yes);
         }

@@ -1,6 +1,6 @@
 //! What git's words mean for whoever might try again.
 
-use fault::Reason;
+use fault::FailureReason;
 
 /// What became of a push that the server answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ const TROUBLE: [&str; 6] = [
 ];
 
 /// What `git push --porcelain` says: a line for the branch, and what the server adds.
-pub(crate) fn pushed(success: bool, stdout: &str, stderr: &str) -> Result<Pushed, Reason> {
+pub(crate) fn pushed(success: bool, stdout: &str, stderr: &str) -> Result<Pushed, FailureReason> {
     if success {
         return Ok(Pushed::Taken);
     }
@@ -53,13 +53,13 @@ pub(crate) fn pushed(success: bool, stdout: &str, stderr: &str) -> Result<Pushed
     let remote: Vec<_> = remote.filter(|line| !line.is_empty()).collect();
     let why = if remote.is_empty() { why.to_owned() } else { format!("{why}: {}", remote.join(" ")) };
     if TROUBLE.iter().any(|trouble| why.contains(trouble)) {
-        return Err(Reason::unavailable("unreachable", why));
+        return Err(FailureReason::unavailable("unreachable", why));
     }
     Ok(Pushed::Refused(why))
 }
 
 /// Why git got no further, by what it complains of.
-pub(crate) fn trouble(stderr: &str) -> Reason {
+pub(crate) fn trouble(stderr: &str) -> FailureReason {
     const AUTH: [&str; 8] = [
         "Authentication failed",
         "could not read Username",
@@ -82,15 +82,15 @@ pub(crate) fn trouble(stderr: &str) -> Reason {
     let says = |words: &[&str]| words.iter().any(|word| stderr.contains(word));
     let why = gist(stderr);
     if says(&AUTH) {
-        return Reason::invalid("auth", why).hint("give a token or password with --token");
+        return FailureReason::invalid("auth", why).hint("give a token or password with --token");
     }
     if says(&MISSING) {
-        return Reason::invalid("not_found", why);
+        return FailureReason::invalid("not_found", why);
     }
     if says(&["certificate"]) {
-        return Reason::invalid("certificate", why).hint("give its CA certificate with --ca-file");
+        return FailureReason::invalid("certificate", why).hint("give its CA certificate with --ca-file");
     }
-    Reason::unavailable("unreachable", why)
+    FailureReason::unavailable("unreachable", why)
 }
 
 /// The line that says most: the first that is an error, without git's advice.
@@ -104,7 +104,7 @@ fn gist(stderr: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fault::Kind;
+    use fault::FaultKind;
 
     // All of it as git 2.39 says it.
     fn answered(reason: &str, stderr: &str) -> Pushed {
@@ -133,7 +133,7 @@ mod tests {
         ] {
             let stdout = format!("!\tHEAD:refs/heads/main\t[{reason}\nDone\n");
             let trouble = pushed(false, &stdout, said).unwrap_err();
-            assert_eq!((trouble.word, trouble.kind), ("unreachable", Kind::Unavailable), "{reason}");
+            assert_eq!((trouble.code, trouble.kind), ("unreachable", FaultKind::Unavailable), "{reason}");
         }
     }
 
@@ -152,33 +152,33 @@ mod tests {
     #[test]
     fn only_a_server_that_may_come_back_is_worth_another_try() {
         for (word, kind, said) in [
-            ("auth", Kind::Invalid, "fatal: Authentication failed for 'http://git.lan/a.git/'"),
+            ("auth", FaultKind::Invalid, "fatal: Authentication failed for 'http://git.lan/a.git/'"),
             (
                 "auth",
-                Kind::Invalid,
+                FaultKind::Invalid,
                 "fatal: could not read Username for 'http://git.lan': terminal prompts disabled",
             ),
             (
                 "auth",
-                Kind::Invalid,
+                FaultKind::Invalid,
                 "error: RPC failed; HTTP 403 curl 22 The requested URL returned error: 403\nfatal: the remote end hung up unexpectedly",
             ),
-            ("not_found", Kind::Invalid, "fatal: repository 'http://git.lan/a.git/' not found"),
-            ("not_found", Kind::Invalid, "fatal: couldn't find remote ref refs/heads/nope"),
+            ("not_found", FaultKind::Invalid, "fatal: repository 'http://git.lan/a.git/' not found"),
+            ("not_found", FaultKind::Invalid, "fatal: couldn't find remote ref refs/heads/nope"),
             (
                 "unreachable",
-                Kind::Unavailable,
+                FaultKind::Unavailable,
                 "fatal: unable to access 'http://git.lan/': Failed to connect to git.lan port 80 after 0 ms: Couldn't connect to server",
             ),
             (
                 "unreachable",
-                Kind::Unavailable,
+                FaultKind::Unavailable,
                 "error: RPC failed; HTTP 503 curl 22 The requested URL returned error: 503",
             ),
-            ("unreachable", Kind::Unavailable, ""),
+            ("unreachable", FaultKind::Unavailable, ""),
         ] {
             let reason = trouble(said);
-            assert_eq!((reason.word, reason.kind), (word, kind), "{said}");
+            assert_eq!((reason.code, reason.kind), (word, kind), "{said}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use fault::Secret;
+use fault::SecretRef;
 
 /// Who we are, and where GitLab's API is.
 #[derive(Clone, Debug, clap::Args)]
@@ -11,7 +11,7 @@ use fault::Secret;
 pub(crate) struct Server {
     /// Token or password: a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
-    pub(crate) token: Option<Secret>,
+    pub(crate) token: Option<SecretRef>,
     /// User name for the token; most servers ignore it
     #[arg(long, value_name = "NAME", default_value = "oauth2", requires = "token")]
     pub(crate) user: String,

@@ -4,7 +4,7 @@
 //! delete it. Such a branch is left as it is, with whatever people have added, and the next request gets
 //! a new one: `NAME--2`, `NAME--3`.
 
-use fault::Reason;
+use fault::FailureReason;
 
 use crate::git::{Git, History};
 use crate::merge_request::{MergeRequest, MergeRequests};
@@ -23,7 +23,12 @@ pub(crate) struct Start {
 }
 
 /// Fetches the target, and the newest source branch of this name.
-pub(crate) fn choose(git: &Git, requests: &MergeRequests, name: &str, target: &str) -> Result<Start, Reason> {
+pub(crate) fn choose(
+    git: &Git,
+    requests: &MergeRequests,
+    name: &str,
+    target: &str,
+) -> Result<Start, FailureReason> {
     let existing = git.branches(&format!("{name}*"))?;
     let Some(number) = existing.iter().filter_map(|branch| number(name, branch)).max() else {
         return Ok(Start {
@@ -36,7 +41,7 @@ pub(crate) fn choose(git: &Git, requests: &MergeRequests, name: &str, target: &s
     let target_tip = git.fetch(target, History::Full)?;
     let tip = match git.fetch(&branch, History::Full) {
         // It was merged and deleted a moment ago.
-        Err(reason) if reason.word == "not_found" => target_tip.clone(),
+        Err(reason) if reason.code == "not_found" => target_tip.clone(),
         fetched => fetched?,
     };
     if git.contains(&target_tip, &tip) {

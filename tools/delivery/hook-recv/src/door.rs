@@ -1,7 +1,7 @@
 //! Who may deliver.
 
 use cli::{Error, secret};
-use fault::Secret;
+use fault::SecretRef;
 use gitlab_hook::{SignatureHeaders, WebhookKey};
 use hyper::header::{HeaderMap, HeaderValue};
 
@@ -22,8 +22,8 @@ pub(crate) struct Door {
 }
 
 impl Door {
-    pub(crate) fn new(tokens: &[Secret]) -> cli::Result<Self> {
-        let key = |place: &Secret| {
+    pub(crate) fn new(tokens: &[SecretRef]) -> cli::Result<Self> {
+        let key = |place: &SecretRef| {
             WebhookKey::new(&secret(place)?)
                 .map_err(|why| Error::invalid(format!("reading the secret {place}"), why))
         };

@@ -83,7 +83,7 @@ use std::thread;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Duration, Error, Out};
 use delivery_records::HookState;
-use fault::Secret;
+use fault::SecretRef;
 use process::Stop;
 use tokio::runtime::Builder;
 use units::Size;
@@ -108,7 +108,7 @@ struct Args {
     listen: SocketAddr,
     /// Token that GitLab sends: a variable or a file; may be repeated
     #[arg(long = "token", value_name = "env:NAME|file:PATH", required = true)]
-    tokens: Vec<Secret>,
+    tokens: Vec<SecretRef>,
     #[command(flatten)]
     filter: Filter,
     /// Largest delivery to accept

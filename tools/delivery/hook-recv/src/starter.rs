@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::Context;
-use fault::Secret;
+use fault::SecretRef;
 use process::Stop;
 
 use crate::receiver::Counts;
@@ -141,7 +141,7 @@ impl<'a> Starter<'a> {
         process.args(["--parallel", &parallel.to_string(), "--tries", &tries.to_string()]);
         process.args(["--timeout", &timeout.to_string(), "--"]).args(command);
         for token in &self.args.tokens {
-            if let Secret::Env(name) = token {
+            if let SecretRef::Env(name) = token {
                 process.env_remove(name);
             }
         }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
 use delivery_records::BuildResult;
-use fault::Kind;
+use fault::FaultKind;
 use http_options::{Request, Site, percent_encode};
 use process::Stop;
 use serde::Deserialize;
@@ -191,7 +191,7 @@ impl Jenkins<'_> {
         let (since, mut tries) = (Instant::now(), 0);
         loop {
             let error = match ask() {
-                Err(error) if error.kind() == Kind::Unavailable => error,
+                Err(error) if error.kind() == FaultKind::Unavailable => error,
                 answer => return answer,
             };
             tries += 1;

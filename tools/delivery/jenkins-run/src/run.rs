@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Look, Out, Result};
 use delivery_records::{Build, BuildResult};
-use fault::Kind;
+use fault::FaultKind;
 use process::{Piped, Stop};
 
 use crate::Args;
@@ -134,10 +134,10 @@ fn begin(
                 }
                 Ok(Asked::Busy) => cli::note("the server accepts no builds now"),
                 // It may have begun: whoever looks will see.
-                Err(error) if error.kind() == Kind::Unavailable && once.is_some() => {
+                Err(error) if error.kind() == FaultKind::Unavailable && once.is_some() => {
                     cli::warn(error.to_string());
                 }
-                Err(error) if error.kind() == Kind::Unavailable => {
+                Err(error) if error.kind() == FaultKind::Unavailable => {
                     return Err(error.hint(
                         "the build may have started; with --idempotency-param it could be tried again safely",
                     ));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use oci::{Digest, Index, Manifest, Reference};
 use registry::login::Access;
 use registry::{Error, Registries};
@@ -43,7 +43,7 @@ impl Family {
         let Some(other) = &running.image else { return Ok(false) };
         let theirs = match self.ask(other) {
             // Another image may be nobody's business here, or gone.
-            Err(error) if error.kind() == Kind::Invalid => {
+            Err(error) if error.kind() == FaultKind::Invalid => {
                 cli::warn(format!("comparing with {other}: {error}"));
                 return Ok(false);
             }

@@ -63,9 +63,9 @@ use std::time::Instant;
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out};
 use delivery_records::{Rollout, RunningImage};
-use fault::Kind;
-use kubernetes::Client;
+use fault::FaultKind;
 use kube_options::Cluster;
+use kubernetes::Client;
 use oci::{Digest, Reference};
 use process::Stop;
 use registry_options::Registries;
@@ -267,7 +267,7 @@ impl Args {
             match look() {
                 Ok(now) => seen = now,
                 // Who has answered once may be starting anew.
-                Err(error) if error.kind() == Kind::Unavailable => {}
+                Err(error) if error.kind() == FaultKind::Unavailable => {}
                 Err(error) => return Err(error),
             }
         }

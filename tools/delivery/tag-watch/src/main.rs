@@ -60,7 +60,7 @@ use std::str::FromStr;
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use delivery_records::TagChoice;
-use fault::Kind;
+use fault::FaultKind;
 use oci::{Digest, Platform, Reference};
 use regex::Regex;
 use registry::login::Access;
@@ -215,7 +215,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             answer = Answer::No;
             tell(&error);
         } else {
-            if error.kind() == Kind::Unavailable {
+            if error.kind() == FaultKind::Unavailable {
                 silent.insert(registry.clone());
             }
             failed.push(error);
@@ -224,7 +224,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.state.commit(out, VERSION, &known)?;
     if failed.len() == args.images.len() {
         // Where another try may help for one, it makes sense.
-        let first = failed.iter().position(|error| error.kind() == Kind::Unavailable).unwrap_or(0);
+        let first = failed.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
         let error = failed.remove(first);
         failed.iter().for_each(tell);
         return Err(error);

@@ -37,7 +37,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Answer, Context, Out};
-use fault::Kind;
+use fault::FaultKind;
 use files::Attributes;
 use oci::Place;
 
@@ -92,7 +92,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     // One that failed of several is an answer; the records say which.
     if refused.len() == args.destinations.len() {
         // Where another try may help for one, it makes sense.
-        let first = refused.iter().position(|error| error.kind() == Kind::Unavailable).unwrap_or(0);
+        let first = refused.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
         let error = refused.remove(first);
         refused.iter().for_each(|error| cli::warn(error.to_string()));
         return Err(error);

@@ -52,7 +52,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
-use fault::Secret;
+use fault::SecretRef;
 use image_records::Signature;
 use oci::{Digest, Reference};
 use registry::{Aim, Registries, Repository};
@@ -73,7 +73,7 @@ enum Verb {
     Sign {
         /// Password of the key, from a variable or a file [default: `COSIGN_PASSWORD` from the environment]
         #[arg(long, value_name = "env:NAME|file:PATH")]
-        password: Option<Secret>,
+        password: Option<SecretRef>,
         #[command(flatten)]
         what: What,
     },
@@ -88,7 +88,7 @@ enum Verb {
 struct What {
     /// Key: private to sign, public to verify
     #[arg(long, value_name = "FILE|env:NAME", value_parser = place)]
-    key: Secret,
+    key: SecretRef,
     /// Image with its digest, such as registry.lan/team/app@sha256:…
     image: Reference,
     #[command(flatten)]
@@ -96,11 +96,11 @@ struct What {
 }
 
 /// A file needs no `file:`.
-fn place(text: &str) -> Result<Secret, String> {
+fn place(text: &str) -> Result<SecretRef, String> {
     if text.starts_with("env:") || text.starts_with("file:") {
         text.parse()
     } else {
-        Ok(Secret::File(text.to_owned()))
+        Ok(SecretRef::File(text.to_owned()))
     }
 }
 
@@ -113,8 +113,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let digest = what.digest()?;
     let text = cli::secret(&what.key)?;
     let reading = match &what.key {
-        Secret::File(path) => format!("reading the key {path}"),
-        Secret::Env(name) => format!("reading the key ${name}"),
+        SecretRef::File(path) => format!("reading the key {path}"),
+        SecretRef::Env(name) => format!("reading the key ${name}"),
     };
     let (key, standing) = match &args.verb {
         Verb::Sign { password, .. } => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use data_encoding::BASE64;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use oci::{Descriptor, Digest, Manifest, Reference, Verified, media_type, to_json};
 use registry::{Repository, Result};
 use serde_json::json;
@@ -209,7 +209,7 @@ impl<'a> Signatures<'a> {
             let payload = match self.payload(layer) {
                 Ok(payload) => payload,
                 // Who may push could hide a good signature behind a broken one.
-                Err(error) if error.kind() == Kind::Invalid => continue,
+                Err(error) if error.kind() == FaultKind::Invalid => continue,
                 Err(error) => return Err(error),
             };
             let signature = layer.annotations.get(SIGNATURE);

@@ -71,7 +71,7 @@ use std::time::SystemTime;
 
 use clap::Parser;
 use cli::{Answer, Error, Input, Out};
-use fault::Kind;
+use fault::FaultKind;
 use gate_options::{Case, Junit};
 use image_records::{Coverage, Verdict, Vulnerability};
 use serde::Deserialize;
@@ -124,7 +124,7 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
                 findings.clear();
             }
             // What came before may still be enough for a no.
-            Err(error) if error.kind() == Kind::Unavailable => {
+            Err(error) if error.kind() == FaultKind::Unavailable => {
                 cli::warn(error.to_string());
                 is_cut = true;
                 break;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use cli::{Context, Error, Result};
-use fault::Kind;
+use fault::FaultKind;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -64,8 +64,8 @@ impl Lines {
         let file =
             crate::patiently(timeout, &doing, || open(path, &doing), "no such file").map_err(|error| {
                 match error.kind() {
-                    Kind::Unavailable => error.hint("keepalived creates it: vrrp_notify_fifo"),
-                    Kind::Invalid => error,
+                    FaultKind::Unavailable => error.hint("keepalived creates it: vrrp_notify_fifo"),
+                    FaultKind::Invalid => error,
                 }
             })?;
         let mut file = Some(file);

@@ -26,7 +26,7 @@ use std::time::{Duration as Span, Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Answer, Duration, Look, Out};
-use fault::Kind;
+use fault::FaultKind;
 use http_options::{Request, Server, Site, percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -134,8 +134,8 @@ fn expected(args: &Args, expect: Expect, site: &Site, look: &Look) -> cli::Resul
     while !expect.holds(count) && !is_over() && !look.stop.sleep(TICK) {
         match ask() {
             Ok(now) => (count, told) = now,
-            Err(error) if error.kind() == Kind::Unavailable && is_over() && told + FRESH >= look.deadline => {
-            }
+            Err(error)
+                if error.kind() == FaultKind::Unavailable && is_over() && told + FRESH >= look.deadline => {}
             Err(error) => return Err(error),
         }
     }

@@ -56,7 +56,7 @@ use std::str::FromStr;
 
 use clap::Parser;
 use cli::Out;
-use fault::Secret;
+use fault::SecretRef;
 use units::Size;
 
 #[derive(Parser)]
@@ -87,7 +87,7 @@ struct Args {
 struct DoorArgs {
     /// Shared key that senders need, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
-    shared_key: Option<Secret>,
+    shared_key: Option<SecretRef>,
     /// User name and password of a sender; can be repeated
     #[arg(long = "login", value_name = "NAME=env:NAME|file:PATH")]
     users: Vec<User>,
@@ -102,7 +102,7 @@ struct DoorArgs {
 #[derive(Clone, Debug)]
 struct User {
     name: String,
-    password: Secret,
+    password: SecretRef,
 }
 
 impl FromStr for User {

@@ -48,7 +48,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Duration, HostPort, Input, Out};
-use fault::Secret;
+use fault::SecretRef;
 use units::Size;
 
 #[derive(Debug, Parser)]
@@ -88,13 +88,13 @@ struct Args {
 struct Who {
     /// Shared key, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
-    shared_key: Option<Secret>,
+    shared_key: Option<SecretRef>,
     /// User name
     #[arg(long, value_name = "NAME", requires = "password")]
     user: Option<String>,
     /// Password, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "user")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Host name to present to receivers [default: that of this machine]
     #[arg(long, value_name = "NAME")]
     host: Option<String>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Error, HostPort};
-use fault::Kind;
+use fault::FaultKind;
 use process::Stop;
 
 use crate::Args;
@@ -136,7 +136,7 @@ impl<'a> Way<'a> {
         self.host = None;
         self.at = (self.at + 1) % hosts;
         self.failed += 1;
-        self.refused = if error.kind() == Kind::Invalid { self.refused + 1 } else { 0 };
+        self.refused = if error.kind() == FaultKind::Invalid { self.refused + 1 } else { 0 };
         if self.refused >= hosts || self.since.elapsed() >= *self.args.retry_timeout || self.stop.requested()
         {
             return Err(error);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use cli::{Duration, Look, Result, secret};
-use fault::Secret;
+use fault::SecretRef;
 use ipmi::{Access, Cipher, Privilege};
 
 /// The options that say how. Only places of secrets stand here, never one itself.
@@ -16,10 +16,10 @@ pub(crate) struct Options {
     user: String,
     /// Password, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
-    password: Secret,
+    password: SecretRef,
     /// Key of the controller (Kg), if it has one, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
-    kg: Option<Secret>,
+    kg: Option<SecretRef>,
     /// Privilege level to request
     #[arg(long, value_name = "LEVEL", default_value = "user")]
     privilege: Level,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cli::{Duration, Error, Look, secret};
-use fault::Secret;
+use fault::SecretRef;
 use snmp::{Auth, Login, Privacy};
 use snmp_agent::{Access, Who};
 
@@ -13,7 +13,7 @@ use snmp_agent::{Access, Who};
 pub(crate) struct Options {
     /// Community, from a variable or a file [default: public]
     #[arg(long, value_name = "env:NAME|file:PATH", conflicts_with = "user")]
-    community: Option<Secret>,
+    community: Option<SecretRef>,
     /// Use SNMP v1 instead of v2c, for old devices
     #[arg(long, conflicts_with = "user")]
     v1: bool,
@@ -22,13 +22,13 @@ pub(crate) struct Options {
     user: Option<String>,
     /// Authentication password, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "user")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Authentication protocol: md5, sha1, sha224, sha256, sha384 or sha512
     #[arg(long, value_name = "WAY", default_value = "sha1")]
     auth: Auth,
     /// Privacy password, from a variable or a file [default: no encryption]
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "password")]
-    privacy_password: Option<Secret>,
+    privacy_password: Option<SecretRef>,
     /// Privacy protocol: des, aes128, aes192 or aes256; for Cisco aes192c or aes256c
     #[arg(long, value_name = "WAY", default_value = "aes128")]
     privacy: Privacy,
@@ -54,7 +54,7 @@ impl Options {
             let community = community.unwrap_or_else(|| "public".to_owned());
             return Ok(if self.v1 { Who::Old(community) } else { Who::Community(community) });
         };
-        let read = |place: &Option<Secret>| match place.as_ref().map(|place| (place, secret(place))) {
+        let read = |place: &Option<SecretRef>| match place.as_ref().map(|place| (place, secret(place))) {
             Some((place, Ok(text))) if text.is_empty() => {
                 Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
             }

@@ -28,7 +28,7 @@ pub(crate) fn walk(machines: &[Target], below: &Oid, access: &Access, out: &mut 
             Err(error) => Some(error),
         };
         scrape.complete = failure.is_none();
-        scrape.error = failure.as_ref().map(|error| error.word.to_owned());
+        scrape.error = failure.as_ref().map(|error| error.code.to_owned());
         scrape.why = failure.as_ref().map(ToString::to_string);
         scrape.elapsed_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         scrape.time = cli::rfc3339(SystemTime::now()).to_string();

@@ -105,7 +105,7 @@ fn table<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
                 let index = binding.oid.below(&names[at]).unwrap_or_default().to_vec();
                 rows.entry(index).or_default().insert(&names[at], binding.value);
             }
-            Err(error) => failed.push((names[at].clone(), error.word, error.why)),
+            Err(error) => failed.push((names[at].clone(), error.code, error.message)),
         }
         if rows.len() <= ROWS {
             return ControlFlow::Continue(());
@@ -122,7 +122,7 @@ fn single<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
         match found {
             Ok(value) if value.is_there() => drop(cells.insert(name, value)),
             Ok(_) => {}
-            Err(error) => failed.push((name.clone(), error.word, error.why)),
+            Err(error) => failed.push((name.clone(), error.code, error.message)),
         }
     }
     let is_there = !cells.is_empty();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::{Error, Input, Result, secret};
-use fault::Secret;
+use fault::SecretRef;
 use snmp::{Auth, Login, Privacy};
 use yaml::{Field, Problem, Problems};
 
@@ -17,20 +17,20 @@ pub(crate) struct Users {
 
 /// The same as it is written, with the places of secrets.
 struct Written {
-    communities: Option<Vec<Secret>>,
+    communities: Option<Vec<SecretRef>>,
     users: Vec<User>,
 }
 
 struct User {
     name: String,
-    password: Option<(Auth, Secret)>,
-    privacy: Option<(Privacy, Secret)>,
+    password: Option<(Auth, SecretRef)>,
+    privacy: Option<(Privacy, SecretRef)>,
 }
 
 impl Users {
     pub(crate) fn read(file: &Input) -> Result<Self> {
         let written = file.document(parse)?;
-        let read = |place: &Secret| match secret(place)? {
+        let read = |place: &SecretRef| match secret(place)? {
             text if text.is_empty() => {
                 Err(Error::invalid(format!("reading the secret {place}"), "it is empty"))
             }

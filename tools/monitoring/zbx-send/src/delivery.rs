@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Context, Error, Result};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use process::Stop;
 use serde::Serialize;
 use zabbix::{Counts, Sender, Value};
@@ -112,7 +112,7 @@ impl Delivery {
                 return Err(Error::invalid("sending", "no server given"));
             };
             let pause = process::pause(PAUSES.0, PAUSES.1, tried);
-            if error.kind() == Kind::Invalid || tried >= self.tries || self.stop.sleep(pause) {
+            if error.kind() == FaultKind::Invalid || tried >= self.tries || self.stop.sleep(pause) {
                 failures.iter().for_each(|(server, error)| cli::warn(format!("asking {server}: {error}")));
                 if self.stop.requested() {
                     return Err(Error::unavailable(format!("asking {server}"), self.stop.why()));

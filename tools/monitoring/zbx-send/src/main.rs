@@ -62,7 +62,7 @@ use std::time::Instant;
 
 use clap::Parser;
 use cli::{Context, Duration, Error, HostPort, Input, Out, secret};
-use fault::Secret;
+use fault::SecretRef;
 use http_options::Access;
 use process::Stop;
 use zabbix::{Key, Pattern, Sender, Tls};
@@ -97,7 +97,7 @@ struct Args {
     psk_identity: Option<String>,
     /// Pre-shared key in hexadecimal, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "psk_identity")]
-    psk: Option<Secret>,
+    psk: Option<SecretRef>,
     /// Compress the data
     #[arg(long)]
     compress: bool,

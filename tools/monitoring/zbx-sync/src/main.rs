@@ -73,7 +73,7 @@ use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
 use cli::{Error, Input, Out, secret};
-use fault::Secret;
+use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{Access, Url};
 use plan_apply::{Verb, Wanted};
@@ -126,7 +126,7 @@ struct Zabbix {
 struct Pair {
     name: String,
     text: Pattern,
-    secret: Option<Secret>,
+    secret: Option<SecretRef>,
 }
 
 impl FromStr for Pair {

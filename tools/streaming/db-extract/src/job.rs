@@ -2,7 +2,7 @@
 
 use cli::Error;
 use database::{Follow, Url, Wanted};
-use pipeline::{Secret, Span};
+use pipeline::{SecretRef, Span};
 
 use crate::{Args, Mode};
 
@@ -21,7 +21,7 @@ pub(crate) struct Job {
 /// What both arguments and documents say.
 struct Asked {
     url: String,
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     wanted: Wanted,
     mode: Mode,
     overlap: Span,
@@ -169,7 +169,7 @@ fn url_of(text: &str) -> cli::Result<Url> {
         }
         return Ok(url);
     }
-    let secret: Secret = text.parse().map_err(|why: String| Error::invalid("reading --url", why))?;
+    let secret: SecretRef = text.parse().map_err(|why: String| Error::invalid("reading --url", why))?;
     let found = cli::secret(&secret)?;
     found.parse().map_err(|why: String| Error::invalid(format!("reading the URL in {secret}"), why))
 }

@@ -163,7 +163,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Out};
-use pipeline::{Secret, Span};
+use pipeline::{SecretRef, Span};
 
 #[derive(Parser)]
 struct Args {
@@ -173,7 +173,7 @@ struct Args {
     url: Option<String>,
     /// Password: `env:NAME` or `file:PATH`
     #[arg(long, value_name = "WHERE")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Table or view to read
     #[arg(long, value_name = "TABLE", required_unless_present = "pipeline")]
     table: Option<String>,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli::Series;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kafka::{Place, Run};
 
 use crate::job::Rate;
@@ -43,8 +43,8 @@ pub(crate) fn told(doing: impl Into<String>) -> impl FnOnce(kafka::Error) -> End
             _ => None,
         };
         let failed = match error.kind() {
-            Kind::Invalid => cli::Error::invalid(doing, why),
-            Kind::Unavailable => cli::Error::unavailable(doing, why),
+            FaultKind::Invalid => cli::Error::invalid(doing, why),
+            FaultKind::Unavailable => cli::Error::unavailable(doing, why),
         };
         Ended::Failed(match hint {
             Some(hint) => failed.hint(hint),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use fault::Kind;
+use fault::FaultKind;
 use pipeline::clean::Decimal;
 use records::{Action, Change, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
@@ -92,7 +92,7 @@ pub(crate) struct Refusal {
     pub(crate) why: String,
     pub(crate) fix: String,
     /// `Invalid` if the change is impossible, `Unavailable` if it may work later, `None` for a guard.
-    pub(crate) kind: Option<Kind>,
+    pub(crate) kind: Option<FaultKind>,
 }
 
 /// The options that permit risky changes.
@@ -188,7 +188,7 @@ impl Plan {
                 Some((pipeline, why)) => {
                     let fix =
                         format!("change the document of {pipeline}, or take the topic over with --adopt");
-                    self.refuse(&update.topic, "other_pipeline", why, fix, Some(Kind::Invalid));
+                    self.refuse(&update.topic, "other_pipeline", why, fix, Some(FaultKind::Invalid));
                 }
             }
         }
@@ -202,7 +202,7 @@ impl Plan {
                 format!("{} replicas wanted, but only {brokers} brokers are running", shape.replicas),
                 "start the missing brokers, or use fewer replicas",
                 // One that is down comes back.
-                Some(Kind::Unavailable),
+                Some(FaultKind::Unavailable),
             );
         }
         let after = Owned { made: true, config: shape.config.keys().cloned().collect(), id: None };
@@ -234,7 +234,7 @@ impl Plan {
                     now.partitions, wanted.partitions
                 ),
                 format!("set partitions: {}, or copy it to a new topic", now.partitions),
-                Some(Kind::Invalid),
+                Some(FaultKind::Invalid),
             );
         } else if wanted.partitions > now.partitions && !allowed.partition_increase {
             self.refuse(
@@ -259,7 +259,7 @@ impl Plan {
                     now.replicas, wanted.replicas
                 ),
                 format!("use kafka-reassign-partitions.sh, or set replicas: {}", now.replicas),
-                Some(Kind::Invalid),
+                Some(FaultKind::Invalid),
             );
         }
         let mut ours = owned.map(|owned| owned.config.clone()).unwrap_or_default();
@@ -311,7 +311,7 @@ impl Plan {
         word: &'static str,
         why: impl Into<String>,
         fix: impl Into<String>,
-        kind: Option<Kind>,
+        kind: Option<FaultKind>,
     ) {
         self.refusals.push(Refusal { topic: topic.to_owned(), word, why: why.into(), fix: fix.into(), kind });
     }

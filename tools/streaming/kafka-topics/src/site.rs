@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use cli::{Answer, Context, Error, Out, Steps};
-use fault::Kind;
+use fault::FaultKind;
 use kafka::{Admin, Cluster, Connection, NewTopic};
 use pipeline::Pipeline;
 use records::{Finding, Rule, Severity, Status};
@@ -270,12 +270,12 @@ fn refused(doing: &str, refusals: &[Refusal], out: &mut Out) -> cli::Result {
     for refusal in refusals {
         cli::warn_hint(format!("topic {}: {}", refusal.topic, refusal.why), &refusal.fix);
         Steps::new(out).failed(&format!("{doing} {}", refusal.topic), refusal.word)?;
-        if refusal.kind == Some(Kind::Invalid) {
+        if refusal.kind == Some(FaultKind::Invalid) {
             out.emit(IMPOSSIBLE.holds(&refusal.topic, false).is(&refusal.why).fix(&refusal.fix))?;
         }
     }
     let count = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
-    match (count(Kind::Invalid), count(Kind::Unavailable)) {
+    match (count(FaultKind::Invalid), count(FaultKind::Unavailable)) {
         (0, count @ 1..) => Err(Error::unavailable(
             doing,
             format!("{count} topics cannot be changed to what the document says"),

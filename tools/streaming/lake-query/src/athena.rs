@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use aws::Signing;
 use aws_options::Access;
 use cli::{Context, Error};
-use fault::Kind;
+use fault::FaultKind;
 use http_client::{Client, Request};
 use process::Stop;
 use serde::Deserialize;
@@ -199,7 +199,10 @@ impl<'a> Service<'a> {
                 Err(no) => no,
             };
             let wait = asked.unwrap_or(pause);
-            if error.kind() == Kind::Invalid || tried >= self.access.tries || wait > Duration::from_mins(1) {
+            if error.kind() == FaultKind::Invalid
+                || tried >= self.access.tries
+                || wait > Duration::from_mins(1)
+            {
                 return Err(error);
             }
             if self.stop.sleep(wait) {

@@ -18,7 +18,7 @@ use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::prelude::{SessionConfig, SessionContext};
 use datafusion::sql::parser::Statement;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use futures_util::StreamExt;
 use lake::{Lake, Topic};
 use process::Stop;
@@ -143,8 +143,8 @@ fn renamed(schema: &Schema, called: &BTreeMap<String, String>) -> SchemaRef {
 fn of_lake(error: &lake::Error) -> Error {
     let told = Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new());
     match error.kind() {
-        Kind::Unavailable => Error::unavailable("reading the lake", told),
-        Kind::Invalid => {
+        FaultKind::Unavailable => Error::unavailable("reading the lake", told),
+        FaultKind::Invalid => {
             Error::invalid("reading the lake", told).hint("lake-sink --check lists everything that is wrong")
         }
     }

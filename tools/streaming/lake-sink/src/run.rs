@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, Rejects};
-use fault::Kind;
+use fault::FaultKind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
 use message::change::{NotPlain, PlainFields};
 use pipeline::PartitionOf;
@@ -238,7 +238,7 @@ impl Run<'_> {
     /// What came before a row that ends the run is made part of the lake.
     pub(crate) fn whole(&mut self, taken: cli::Result<()>) -> cli::Result<()> {
         match taken {
-            Err(error) if error.kind() == Kind::Invalid && !self.fenced => {
+            Err(error) if error.kind() == FaultKind::Invalid && !self.fenced => {
                 self.commit_all(Cut::Early).and(Err(error))
             }
             taken => taken,

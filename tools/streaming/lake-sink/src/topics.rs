@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use kafka::{Consumer, Event, Isolation, Place};
 use process::Stop;
 
@@ -159,8 +159,8 @@ fn told(doing: &str) -> impl FnOnce(kafka::Error) -> Error {
     move |error| {
         let why = format!("{}: {error}", error.word());
         match error.kind() {
-            Kind::Invalid => Error::invalid(doing, why),
-            Kind::Unavailable => Error::unavailable(doing, why),
+            FaultKind::Invalid => Error::invalid(doing, why),
+            FaultKind::Unavailable => Error::unavailable(doing, why),
         }
     }
 }

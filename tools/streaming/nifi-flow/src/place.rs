@@ -3,7 +3,7 @@
 use database::{Server, Tls, Url};
 use http_client::percent_encode;
 use nifi::Parameter;
-use pipeline::{Kafka, Pipeline, Secret};
+use pipeline::{Kafka, Pipeline, SecretRef};
 
 /// What kind of database it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ pub(crate) fn settings(text: &str) -> Result<Vec<(String, String)>, String> {
 }
 
 /// Whether a URL says where the URL is found.
-pub(crate) fn elsewhere(url: &str) -> Option<Secret> {
+pub(crate) fn elsewhere(url: &str) -> Option<SecretRef> {
     url.parse().ok()
 }
 

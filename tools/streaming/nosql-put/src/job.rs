@@ -1,7 +1,7 @@
 //! What is put where, by arguments or by the document.
 
 use cli::{Context, Error, Input};
-use pipeline::{NosqlKind, Secret, Sink};
+use pipeline::{NosqlKind, SecretRef, Sink};
 
 use crate::{Args, Kind};
 
@@ -39,7 +39,7 @@ impl Job {
         if let Some(text) = job.url.take() {
             job.url = Some(match text.split_once(':') {
                 Some(("env" | "file", _)) => {
-                    let place: Secret =
+                    let place: SecretRef =
                         text.parse().map_err(|why: String| Error::invalid("reading the store's URL", why))?;
                     cli::secret(&place)?.trim().to_owned()
                 }

@@ -93,7 +93,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 use cli::{Context, Error, Input, Out};
-use pipeline::{Secret, Span};
+use pipeline::{SecretRef, Span};
 use process::{Linger, Stop};
 
 use crate::dynamo::Dynamo;
@@ -114,7 +114,7 @@ struct Args {
     url: Option<String>,
     /// Password: `env:NAME` or `file:PATH`
     #[arg(long, value_name = "WHERE")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Table, collection or key prefix to write to
     #[arg(long, value_name = "NAME", required_unless_present = "pipeline")]
     table: Option<String>,

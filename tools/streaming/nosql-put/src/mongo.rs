@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ::mongo::{Client, Document, Number, Place, read};
 use cli::{Backoff, Error};
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use process::Stop;
 use records::Bad;
 use serde_json::Value;
@@ -149,7 +149,7 @@ impl Mongo {
                 Err(error) => error,
             };
             let why = error.to_string();
-            if error.kind() == Kind::Unavailable {
+            if error.kind() == FaultKind::Unavailable {
                 self.backoff.wait(&self.doing, error.word(), &why, None)?;
                 continue;
             }

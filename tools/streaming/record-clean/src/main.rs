@@ -119,7 +119,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Metrics, Out};
 use jiff::Timestamp;
 use jiff::tz::Offset;
-use pipeline::Secret;
+use pipeline::SecretRef;
 use pipeline::clean::{Hash, Rule};
 use ring::hmac;
 
@@ -263,14 +263,14 @@ const KEY_BYTES: usize = 16;
 
 /// The key of a hash.
 fn key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
-    let file = args.key_file.as_ref().map(|path| Secret::File(path.display().to_string()));
+    let file = args.key_file.as_ref().map(|path| SecretRef::File(path.display().to_string()));
     let Some(secret) = hash.key.clone().or(file) else {
         return Err(Error::invalid("reading rules", "hashing needs a key").hint("--key-file FILE"));
     };
     let doing = format!("reading the key {secret}");
     let mut bytes = match &secret {
-        Secret::File(path) => files::read(path.as_ref(), 1 << 20).doing(&doing)?,
-        Secret::Env(name) => std::env::var(name).invalid(&doing)?.into_bytes(),
+        SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).doing(&doing)?,
+        SecretRef::Env(name) => std::env::var(name).invalid(&doing)?.into_bytes(),
     };
     while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
         bytes.pop();

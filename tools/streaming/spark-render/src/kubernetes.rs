@@ -1,6 +1,6 @@
 //! The job on Kubernetes, without an operator: a pod with the driver, which starts its executors itself.
 
-use pipeline::Secret;
+use pipeline::SecretRef;
 
 use crate::render::{Place, job, packages};
 use crate::step::Step;
@@ -49,12 +49,12 @@ fn secrets(step: &Step) -> [String; 3] {
     let name = object_name(step);
     match &step.security {
         None => Default::default(),
-        Some(Secret::Env(variable)) => {
+        Some(SecretRef::Env(variable)) => {
             let variable = quoting::yaml_string(variable);
             let from = format!("{{secretKeyRef: {{name: {name}, key: {variable}}}}}");
             [format!("            - {{name: {variable}, valueFrom: {from}}}\n"), String::new(), String::new()]
         }
-        Some(Secret::File(path)) => {
+        Some(SecretRef::File(path)) => {
             let path = quoting::yaml_string(path);
             let items = "[{key: kafka, path: kafka}]";
             [

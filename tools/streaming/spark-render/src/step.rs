@@ -17,7 +17,7 @@ pub(crate) struct Step {
     /// The names of keys in the output.
     pub(crate) keys: Vec<String>,
     /// Where the client's secret settings are found, if there are any.
-    pub(crate) security: Option<pipeline::Secret>,
+    pub(crate) security: Option<pipeline::SecretRef>,
     /// What the job reads: its one variable.
     pub(crate) value: Value,
 }

@@ -2,7 +2,7 @@
 
 use cli::{Context, Error, Input};
 use database::Url;
-use pipeline::{LoadMode, Secret, Sink};
+use pipeline::{LoadMode, SecretRef, Sink};
 
 use crate::redshift::Place;
 use crate::{Asked, Mode};
@@ -36,7 +36,7 @@ pub(crate) enum From {
 /// What arguments or a step say.
 struct Said {
     url: String,
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     table: String,
     mode: Mode,
     key: Vec<String>,
@@ -136,7 +136,7 @@ fn url_of(text: &str) -> cli::Result<(String, bool)> {
     if !matches!(text.split_once(':'), Some(("env" | "file", _))) {
         return Ok((text.to_owned(), true));
     }
-    let place: Secret =
+    let place: SecretRef =
         text.parse().map_err(|why: String| Error::invalid("reading the database's URL", why))?;
     Ok((cli::secret(&place)?.trim().to_owned(), false))
 }

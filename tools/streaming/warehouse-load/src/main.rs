@@ -100,7 +100,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Context, Input, Out};
-use pipeline::{Secret, Span};
+use pipeline::{SecretRef, Span};
 use process::Stop;
 use streaming_records::Load;
 
@@ -127,7 +127,7 @@ struct Asked {
     url: Option<String>,
     /// Password: `env:NAME` or `file:PATH`
     #[arg(long, value_name = "WHERE")]
-    password: Option<Secret>,
+    password: Option<SecretRef>,
     /// Target table, as NAME or SCHEMA.NAME
     #[arg(long, value_name = "TABLE", required_unless_present = "pipeline")]
     table: Option<String>,

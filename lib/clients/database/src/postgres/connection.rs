@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fault::Kind;
+use fault::FaultKind;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
@@ -137,7 +137,7 @@ impl From<tokio_postgres::Error> for Error {
             };
         }
         let mut text = error.to_string();
-        let mut kind = Kind::Unavailable;
+        let mut kind = FaultKind::Unavailable;
         let mut source = error.source();
         while let Some(cause) = source {
             let words = cause.to_string();
@@ -145,21 +145,21 @@ impl From<tokio_postgres::Error> for Error {
                 text = format!("{text}: {words}");
             }
             if cause.is::<rustls::Error>() || cause.downcast_ref::<std::io::Error>().is_some_and(is_tls) {
-                kind = Kind::Invalid;
+                kind = FaultKind::Invalid;
             }
             source = cause.source();
         }
         match kind {
-            Kind::Invalid => Self::invalid(text).word("tls"),
-            Kind::Unavailable if text.contains("password missing") => {
+            FaultKind::Invalid => Self::invalid(text).word("tls"),
+            FaultKind::Unavailable if text.contains("password missing") => {
                 Self::invalid("the server asks for a password")
                     .word("auth")
                     .hint("--password file:PATH or env:NAME")
             }
-            Kind::Unavailable if text.contains("server does not support TLS") => {
+            FaultKind::Unavailable if text.contains("server does not support TLS") => {
                 Self::invalid(text).word("tls").hint("use ?sslmode=disable to connect without encryption")
             }
-            Kind::Unavailable => Self::unavailable(text).word("network"),
+            FaultKind::Unavailable => Self::unavailable(text).word("network"),
         }
     }
 }

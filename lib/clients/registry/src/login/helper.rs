@@ -5,7 +5,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use process::{End, Limits};
 use serde::Deserialize;
 
@@ -39,11 +39,11 @@ pub enum Error {
 }
 
 impl Fault for Error {
-    fn kind(&self) -> Kind {
+    fn kind(&self) -> FaultKind {
         match self {
-            Self::Slow { .. } => Kind::Unavailable,
+            Self::Slow { .. } => FaultKind::Unavailable,
             Self::Run(error) => error.kind(),
-            Self::Config(_) | Self::Failed { .. } => Kind::Invalid,
+            Self::Config(_) | Self::Failed { .. } => FaultKind::Invalid,
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 use units::{Span, shown};
 
 use crate::field_path::FieldPath;
-use crate::words::Secret;
+use crate::words::SecretRef;
 
 /// One rule. A field is one at the top of a row, `name`, or one in an object there,
 /// `meta.name` or `/meta/name`.
@@ -104,7 +104,7 @@ pub struct Hash {
     pub fields: Vec<FieldPath>,
     /// Where the key is found: `env:NAME` or `file:PATH`; null if who runs it says so.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
-    pub key: Option<Secret>,
+    pub key: Option<SecretRef>,
 }
 
 /// Rows that were there already.

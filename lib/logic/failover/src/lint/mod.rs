@@ -14,7 +14,7 @@ mod script;
 
 use std::fmt;
 
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 pub use file::File;
 use file::together;
 use load_balancing_records::Prediction;
@@ -42,8 +42,8 @@ impl fmt::Display for Unreadable {
 impl std::error::Error for Unreadable {}
 
 impl Fault for Unreadable {
-    fn kind(&self) -> Kind {
-        Kind::Invalid
+    fn kind(&self) -> FaultKind {
+        FaultKind::Invalid
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use aws::{Credentials, Signing};
 use bytes::Bytes;
-use fault::{Fault, Kind};
+use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response, Trust, percent_encode};
 use process::Stop;
 
@@ -448,7 +448,7 @@ fn again(error: &Error) -> bool {
             text.contains("RequestTimeout")
         }
         Error::S3 { source: http_client::Error::Garbled(_), .. } => true,
-        other => other.kind() == Kind::Unavailable,
+        other => other.kind() == FaultKind::Unavailable,
     }
 }
 
