@@ -76,7 +76,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         entry::<page_records::PagePart>("page-part"),
         entry::<records::Change>("change"),
         entry::<records::Difference>("difference"),
-        entry::<records::WantedFile>("file"),
+        entry::<records::FileRecord>("file"),
         entry::<records::Finding>("finding"),
         entry::<records::NextStep>("next-step"),
         entry::<records::Reject>("reject"),

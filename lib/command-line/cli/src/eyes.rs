@@ -83,7 +83,7 @@ impl Eyes {
         }
         let status = word(finding.status);
         let fine = matches!(finding.status, Status::Pass | Status::NotApplicable);
-        let severity = if fine { String::new() } else { format!(", {}", finding.severity.word()) };
+        let severity = if fine { String::new() } else { format!(", {}", finding.severity.as_str()) };
         let mut text = format!("{status}{severity}: {} ({})\n", shown(&finding.check), shown(&place));
         if fine {
             return text;

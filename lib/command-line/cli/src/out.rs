@@ -94,7 +94,7 @@ impl Out {
     pub fn findings<F: Borrow<Finding>>(&mut self, findings: impl IntoIterator<Item = F>) -> Result {
         let mut well = true;
         for finding in findings {
-            well &= !finding.borrow().is_bad();
+            well &= !finding.borrow().is_failing();
             self.emit(finding.borrow())?;
         }
         Ok(Answer::from(well))

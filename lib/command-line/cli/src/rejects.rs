@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     fn row() -> Reject {
-        Reject { error: "no number".to_owned(), ..Reject::of(7, b"{", 1) }
+        Reject { error: "no number".to_owned(), ..Reject::new(7, b"{", 1) }
     }
 
     #[test]
@@ -180,7 +180,7 @@ mod tests {
     #[test]
     fn a_terminal_or_a_device_is_as_good_as_a_file() {
         let mut rejects = Rejects::append(Path::new("/dev/null")).unwrap();
-        rejects.put(&Reject::of(1, b"", 0)).unwrap();
+        rejects.put(&Reject::new(1, b"", 0)).unwrap();
         rejects.sync().unwrap();
     }
 }

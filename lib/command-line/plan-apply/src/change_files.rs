@@ -26,7 +26,7 @@ fn unfinished(tree: &Tree) -> Result<Option<Finding>> {
     let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
         .fix("apply rolls it back and starts again");
     let id = tree.unfinished().doing("reading the journals")?;
-    let finding = id.map(|id| rule.holds(tree.target(), false).is(format!("journal {id}")));
+    let finding = id.map(|id| rule.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     Ok(finding.map(|finding| Finding { tool: tree.tool().to_owned(), ..finding }))
 }
 

@@ -1,7 +1,7 @@
 //! Reports what an apply has left for the user.
 
-use file_transaction::Report;
 use cli::{Out, Result};
+use file_transaction::Report;
 use records::{Finding, Status};
 
 /// Prints the findings that remain after `fixed` changes. If one fails, prints both counts and answers no.
@@ -10,7 +10,7 @@ use records::{Finding, Status};
 /// Fails if standard output does.
 pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> Result {
     let answer = out.findings(remaining)?;
-    match remaining.iter().filter(|finding| finding.is_bad()).count() {
+    match remaining.iter().filter(|finding| finding.is_failing()).count() {
         0 => {}
         1 => cli::warn(format!("{fixed} fixed, 1 needs you")),
         count => cli::warn(format!("{fixed} fixed, {count} need you")),

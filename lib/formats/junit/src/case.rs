@@ -76,7 +76,7 @@ impl From<&Finding> for Case {
             ("see", &finding.reference),
         ];
         let text = parts.iter().filter_map(|(what, said)| Some(format!("{what}: {}\n", said.as_ref()?)));
-        let cause = Cause::new(finding.severity.word(), &finding.why, text.collect::<String>());
+        let cause = Cause::new(finding.severity.as_str(), &finding.why, text.collect::<String>());
         let outcome = match finding.status {
             Status::Pass => Outcome::Passed(String::new()),
             Status::Warn => Outcome::Passed(format!("warning: {}\n{}", cause.message, cause.text)),

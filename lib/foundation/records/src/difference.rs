@@ -1,17 +1,17 @@
-//! Differences between two documents, or two answers.
+//! The `difference` record, for comparisons of two documents or two responses.
 
 use serde::{Deserialize, Serialize};
 
-/// One field in which two documents differ, or two answers to one question.
+/// One field that differs between two documents, or between two responses to the same request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "difference")]
 pub struct Difference {
-    /// The field, such as `network.mtu`; hosts go by name: `hosts[cp1].ip`.
-    /// Of an answer its topic, its row and the field, or the line of the sample.
+    /// The path of the field, such as `network.mtu`; hosts are indexed by name, as in `hosts[cp1].ip`. For a
+    /// response, the topic, row and field, or the line of the sample.
     pub path: String,
-    /// Its value in the first document, the items of a list joined by commas; null if it has none.
+    /// The value in the first document, with list items joined by commas; null if it is absent.
     pub before: Option<String>,
-    /// Its value in the second document, likewise; null if it has none.
+    /// The value in the second document, with list items joined by commas; null if it is absent.
     pub after: Option<String>,
 }

@@ -1,17 +1,17 @@
-//! Files: what a renderer wants on a node.
+//! The `file` record, which renderers print.
 
 use serde::{Deserialize, Serialize};
 
-/// One file as it should be on one node, whole.
+/// The desired content and mode of one file on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "file")]
-pub struct WantedFile {
-    /// The node it is for; null if it is for whoever reads it.
+pub struct FileRecord {
+    /// The node that the file is for; null if it is for any node.
     pub node: Option<String>,
-    /// Where it goes: an absolute path on the node.
+    /// The absolute path on the node.
     pub path: String,
-    /// Its permission bits in octal: `0644`.
+    /// The permission bits in octal, such as `0644`.
     pub mode: String,
     /// SHA-256 of the content, in hex.
     pub sha256: String,

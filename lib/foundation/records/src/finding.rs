@@ -1,4 +1,4 @@
-//! Findings: what a check saw, what it wanted, and how to mend it.
+//! The `finding` record: the result of a check, and how to fix a failure.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,113 +7,113 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "finding")]
 pub struct Finding {
-    /// The command that looked.
+    /// The command that ran the check.
     pub tool: String,
-    /// What was looked at: a host, an object, a document.
+    /// The host, object or document that was checked.
     pub target: String,
     /// The check's stable identifier, lower case with hyphens.
     pub check: String,
     /// The outcome.
     pub status: Status,
-    /// How much a failure matters.
+    /// The severity of a failure.
     pub severity: Severity,
-    /// The file concerned; null if the target is no file.
+    /// The file that was checked; null if the target is not a file.
     pub file: Option<String>,
-    /// The line in `file`, from 1; null if the finding is about the whole.
+    /// The line in `file`, from 1; null if the finding is about the whole file.
     pub line: Option<u32>,
-    /// What is there now; null if nothing is or it is not known.
+    /// The current value; null if it is absent or unknown.
     pub current: Option<String>,
-    /// What ought to be there; null if there is no single right value.
+    /// The expected value; null if there is no single right value.
     pub want: Option<String>,
-    /// Why it matters, in one sentence.
+    /// The reason that the check matters, in one sentence.
     pub why: String,
-    /// What to do about it; null if nothing is to be done.
+    /// The recommended fix; null if no action is needed.
     pub fix: Option<String>,
-    /// Where the rule comes from: a man page, RFC, issue; null if it is plain logic.
+    /// The source of the rule, such as a man page, RFC or issue; null if it needs none.
     #[serde(rename = "ref")]
     pub reference: Option<String>,
 }
 
-/// Fills in what a finding is about, one after the other.
+/// Chainable setters for the optional fields.
 impl Finding {
-    /// The file concerned.
+    /// Sets the file that was checked.
     pub fn file(&mut self, path: impl Into<String>) -> &mut Self {
         self.file = Some(path.into());
         self
     }
 
-    /// The line in it.
+    /// Sets the line in the file.
     pub fn line(&mut self, line: u32) -> &mut Self {
         self.line = Some(line);
         self
     }
 
-    /// What is there.
+    /// Sets the current value.
     pub fn current(&mut self, current: impl Into<String>) -> &mut Self {
         self.current = Some(current.into());
         self
     }
 
-    /// What ought to be there.
+    /// Sets the expected value.
     pub fn want(&mut self, want: impl Into<String>) -> &mut Self {
         self.want = Some(want.into());
         self
     }
 
-    /// What to do about it.
+    /// Sets the recommended fix.
     pub fn fix(&mut self, fix: impl Into<String>) -> &mut Self {
         self.fix = Some(fix.into());
         self
     }
 
-    /// Where the rule comes from.
+    /// Sets the source of the rule.
     pub fn reference(&mut self, reference: impl Into<String>) -> &mut Self {
         self.reference = Some(reference.into());
         self
     }
 }
 
-/// How a check went.
+/// The outcome of a check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// As it should be.
+    /// The target meets the check.
     Pass,
-    /// Works, but asks for trouble.
+    /// The target works, but is at risk.
     Warn,
-    /// Not as it should be.
+    /// The target does not meet the check.
     Fail,
-    /// Could not be told; never counts as a pass.
+    /// The outcome could not be determined; never counts as a pass.
     #[default]
     Unknown,
-    /// The check has no meaning for this target.
+    /// The check does not apply to this target.
     NotApplicable,
 }
 
-/// How much a failed check matters.
+/// The severity of a failed check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Nobody has judged it: never to be taken for harmless.
+    /// Not rated; must not be treated as harmless.
     #[default]
     Unknown,
-    /// Good to know.
+    /// For information only.
     Info,
-    /// Mend it some day.
+    /// Should be fixed eventually.
     Low,
-    /// Mend it soon.
+    /// Should be fixed soon.
     Medium,
-    /// Service suffers when something else breaks.
+    /// The service suffers if something else fails.
     High,
-    /// Service suffers now.
+    /// The service is suffering already.
     Critical,
 }
 
 impl Severity {
-    /// The word for it in records.
-    pub fn word(self) -> &'static str {
+    /// Returns the severity's name in records.
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
             Self::Info => "info",

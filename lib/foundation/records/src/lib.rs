@@ -1,5 +1,5 @@
-//! The records that all areas share. A change here rebuilds every command, so the
-//! records of one area live in a crate of their own under `lib/records`.
+//! Record types that all areas share, such as [`Finding`], [`Change`], [`Step`] and [`Reject`]. A change here
+//! rebuilds every command, so the records of a single area have their own crate under `lib/records`.
 //!
 //! A record is one line of JSON whose first field, `record`, names its type,
 //! so that a stream can mix types:
@@ -8,9 +8,8 @@
 //! {"record":"finding","tool":"lb-render","target":"haproxy.cfg","check":"timeout-short", …}
 //! ```
 //!
-//! Units are part of a field's name (`timeout_ms`, `used_bytes`), times are
-//! RFC 3339 in UTC, enums are lower-case words, and what is not known is null.
-//! Fields are only ever added.
+//! Units are part of a field's name (`timeout_ms`, `used_bytes`), times are RFC 3339 in UTC, enum values are
+//! lower-case words, and unknown values are null. Fields are only ever added.
 
 mod change;
 mod difference;
@@ -23,9 +22,9 @@ mod step;
 
 pub use change::{Action, Change};
 pub use difference::Difference;
-pub use file::WantedFile;
+pub use file::FileRecord;
 pub use finding::{Finding, Severity, Status};
 pub use package_type::PackageType;
-pub use reject::{Bad, Reject};
+pub use reject::{Reject, RowError};
 pub use rule::Rule;
 pub use step::{NextStep, Step};

@@ -13,11 +13,11 @@ pub enum PackageType {
     Cargo,
     /// PHP's packages.
     Composer,
-    /// Packages of Debian and its children.
+    /// Packages of Debian and its derivatives.
     Deb,
     /// Ruby's gems.
     Gem,
-    /// Go's modules, the standard library among them as `stdlib`.
+    /// Go's modules, including the standard library as `stdlib`.
     Golang,
     /// Java's artifacts.
     Maven,
@@ -27,14 +27,14 @@ pub enum PackageType {
     Nuget,
     /// Python's distributions.
     Pypi,
-    /// Packages of Red Hat, SUSE and their children.
+    /// Packages of Red Hat, SUSE and their derivatives.
     Rpm,
     /// Components of Bitnami's images.
     Bitnami,
 }
 
 impl PackageType {
-    /// All of them.
+    /// All package types.
     pub const ALL: [Self; 12] = [
         Self::Apk,
         Self::Cargo,
@@ -50,7 +50,7 @@ impl PackageType {
         Self::Bitnami,
     ];
 
-    /// Its name in package URLs and records.
+    /// Returns the type's name in package URLs and records.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Apk => "apk",
@@ -68,7 +68,7 @@ impl PackageType {
         }
     }
 
-    /// Whether a distribution makes such packages, rather than a language's users.
+    /// Whether these are packages of a Linux distribution, rather than of a programming language.
     pub fn is_distro(self) -> bool {
         matches!(self, Self::Apk | Self::Deb | Self::Rpm)
     }

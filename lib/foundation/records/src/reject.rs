@@ -1,44 +1,44 @@
-//! Rows a step could not take.
+//! The `reject` record, for input rows that a command could not process.
 
 use data_encoding::BASE64;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-/// A row that was put aside, whole, with the reason.
+/// A rejected input row, with the reason.
 ///
-/// The line stands in `row` if it is JSON other than null, in `row_text` if it
-/// is only text, in `row_b64` if it is not even that.
+/// The line is in `row` if it is JSON other than null, in `row_text` if it is other UTF-8 text, and in
+/// `row_b64` otherwise.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "reject")]
 pub struct Reject {
-    /// Its line in the input, from 1.
+    /// The line number in the input, from 1.
     pub line: u64,
-    /// The field that is wrong; null if it is the row as a whole.
+    /// The invalid field; null if the row as a whole is invalid.
     pub field: Option<String>,
-    /// The rule it broke; null if it is no row at all.
+    /// The rule that the row violates; null if the line is not a row at all.
     pub rule: Option<String>,
-    /// What is wrong.
+    /// The error message.
     pub error: String,
-    /// The line, byte for byte as it came; null if it is no JSON, or a JSON null.
+    /// The original line, byte for byte; null if it is not JSON, or is a JSON null.
     #[cfg_attr(feature = "schema", schemars(with = "Option<serde_json::Value>"))]
     pub row: Option<Box<RawValue>>,
-    /// The line if it is text but no JSON; null otherwise.
+    /// The line if it is text but not JSON; null otherwise.
     pub row_text: Option<String>,
     /// The line in base64 if it is not UTF-8; null otherwise.
     pub row_b64: Option<String>,
-    /// How long the line is, bytes. More than stands here if it was too long to keep.
+    /// The full length of the line in bytes; more than this record holds if the line was truncated.
     pub row_bytes: u64,
 }
 
 impl Reject {
-    /// A line of the input, or what was kept of it: `row_bytes` is its whole length. What is wrong
-    /// with it is not said yet.
-    pub fn of(line: u64, bytes: &[u8], row_bytes: u64) -> Self {
+    /// Creates the record of an input line, with an empty error message. `bytes` may be truncated;
+    /// `row_bytes` is the line's full length.
+    pub fn new(line: u64, bytes: &[u8], row_bytes: u64) -> Self {
         let text = std::str::from_utf8(bytes).ok();
-        let whole = bytes.len() as u64 == row_bytes;
-        // A null here would be no row at all.
-        let row = text.filter(|text| whole && text.trim() != "null");
+        let is_complete = bytes.len() as u64 == row_bytes;
+        // A JSON null in `row` would look like an absent row.
+        let row = text.filter(|text| is_complete && text.trim() != "null");
         let row = row.and_then(|text| serde_json::from_str::<&RawValue>(text).ok()).map(ToOwned::to_owned);
         Self {
             line,
@@ -53,35 +53,35 @@ impl Reject {
     }
 }
 
-/// Why a row is not taken.
+/// The reason that a row is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Bad {
-    /// The field that is wrong; none if it is the row as a whole.
+pub struct RowError {
+    /// The invalid field; `None` if the row as a whole is invalid.
     pub field: Option<String>,
-    /// The rule it broke, in one word of the step's; none if it is no row at all.
+    /// The command's one-word name for the violated rule; `None` if the line is not a row at all.
     pub rule: Option<&'static str>,
-    /// What is wrong.
-    pub why: String,
+    /// The error message.
+    pub message: String,
 }
 
-impl Bad {
-    /// The row as a whole is wrong.
-    pub fn whole(why: impl Into<String>) -> Self {
-        Self { field: None, rule: None, why: why.into() }
+impl RowError {
+    /// Creates an error for the row as a whole.
+    pub fn whole_row(message: impl Into<String>) -> Self {
+        Self { field: None, rule: None, message: message.into() }
     }
 
-    /// A field breaks a rule.
-    pub fn field(field: &str, rule: &'static str, why: impl Into<String>) -> Self {
-        Self { field: Some(field.to_owned()), rule: Some(rule), why: why.into() }
+    /// Creates an error for a field that violates a rule.
+    pub fn field(field: &str, rule: &'static str, message: impl Into<String>) -> Self {
+        Self { field: Some(field.to_owned()), rule: Some(rule), message: message.into() }
     }
 
-    /// What is put aside of a line; see [`Reject::of`].
-    pub fn of(self, line: u64, bytes: &[u8], row_bytes: u64) -> Reject {
+    /// Builds the reject record of an input line with this error; see [`Reject::new`].
+    pub fn into_reject(self, line: u64, bytes: &[u8], row_bytes: u64) -> Reject {
         Reject {
             field: self.field,
             rule: self.rule.map(str::to_owned),
-            error: self.why,
-            ..Reject::of(line, bytes, row_bytes)
+            error: self.message,
+            ..Reject::new(line, bytes, row_bytes)
         }
     }
 }
@@ -91,19 +91,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_stands_as_json_as_text_or_in_base64() {
-        let told = |bytes: &[u8], length| serde_json::to_value(Reject::of(7, bytes, length)).unwrap();
-        let json = told(b"{\"a\":1.10}\r", 11);
+    fn stores_a_row_as_json_text_or_base64() {
+        let record = |bytes: &[u8], length| serde_json::to_value(Reject::new(7, bytes, length)).unwrap();
+        let json = record(b"{\"a\":1.10}\r", 11);
         assert_eq!(
             (&json["row"]["a"], &json["row_text"]),
             (&serde_json::json!(1.1), &serde_json::Value::Null)
         );
-        assert_eq!(told(b"\xff", 1)["row_b64"], "/w==");
-        assert_eq!(told(b"x", 1)["row_text"], "x");
-        assert_eq!(told(b"null", 4)["row_text"], "null");
-        let cut = told(b"1", 2_000_000);
+        assert_eq!(record(b"\xff", 1)["row_b64"], "/w==");
+        assert_eq!(record(b"x", 1)["row_text"], "x");
+        assert_eq!(record(b"null", 4)["row_text"], "null");
+        let truncated = record(b"1", 2_000_000);
         assert_eq!(
-            (&cut["row"], &cut["row_text"], &cut["row_bytes"]),
+            (&truncated["row"], &truncated["row_text"], &truncated["row_bytes"]),
             (&serde_json::Value::Null, &"1".into(), &2_000_000.into())
         );
     }

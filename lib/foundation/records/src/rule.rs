@@ -1,15 +1,15 @@
-//! Findings from a rule: what a check is called, and what is said when it does not pass.
+//! Rules, which define a check once and produce its findings.
 
 use crate::{Finding, Severity, Status};
 
-/// A check, written down once; each look at a target makes a [`Finding`] of it.
+/// The definition of a check. Evaluating it on a target produces a [`Finding`].
 ///
 /// ```
 /// use records::{Rule, Severity, Status};
 /// const FULL: Rule = Rule::new("disk-check", "disk-full", Severity::High, "no more rows fit")
 ///     .fix("remove old snapshots");
-/// let finding = FULL.holds("db1", false).is("98 %").should_be("below 90 %");
-/// assert!(finding.is_bad() && finding.fix.is_some());
+/// let finding = FULL.pass_if("db1", false).with_current("98 %").with_expected("below 90 %");
+/// assert!(finding.is_failing() && finding.fix.is_some());
 /// assert_eq!(FULL.unknown("db2", "connection refused").status, Status::Unknown);
 /// ```
 #[derive(Clone, Copy, Debug)]
@@ -23,26 +23,26 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// A check of `tool` without a known way out; `why` says in a sentence why it matters.
+    /// Defines a check of `tool`, without a fix. `why` explains in one sentence why the check matters.
     pub const fn new(tool: &'static str, check: &'static str, severity: Severity, why: &'static str) -> Self {
         Self { tool, check, severity, why, fix: None, reference: None }
     }
 
-    /// What to do if it does not pass.
+    /// Sets the fix to recommend if the check fails or warns.
     #[must_use]
     pub const fn fix(self, fix: &'static str) -> Self {
         Self { fix: Some(fix), ..self }
     }
 
-    /// Where it comes from.
+    /// Sets the source of the rule, such as a man page or RFC.
     #[must_use]
     pub const fn reference(self, reference: &'static str) -> Self {
         Self { reference: Some(reference), ..self }
     }
 
-    /// What a look at the target found.
-    pub fn found(&self, target: &str, status: Status) -> Finding {
-        let bad = matches!(status, Status::Fail | Status::Warn);
+    /// Creates a finding with this status for `target`.
+    pub fn finding(&self, target: &str, status: Status) -> Finding {
+        let needs_fix = matches!(status, Status::Fail | Status::Warn);
         Finding {
             tool: self.tool.to_owned(),
             target: target.to_owned(),
@@ -50,45 +50,48 @@ impl Rule {
             status,
             severity: self.severity,
             why: self.why.to_owned(),
-            fix: self.fix.filter(|_| bad).map(str::to_owned),
+            fix: self.fix.filter(|_| needs_fix).map(str::to_owned),
             reference: self.reference.map(str::to_owned),
             ..Finding::default()
         }
     }
 
-    /// Pass or fail.
-    pub fn holds(&self, target: &str, yes: bool) -> Finding {
-        self.found(target, if yes { Status::Pass } else { Status::Fail })
+    /// Creates a finding for `target` that passes if `has_passed` is true, and fails otherwise.
+    pub fn pass_if(&self, target: &str, has_passed: bool) -> Finding {
+        self.finding(target, if has_passed { Status::Pass } else { Status::Fail })
     }
 
-    /// Nobody could tell, and why.
-    pub fn unknown(&self, target: &str, why: &str) -> Finding {
-        Finding { why: format!("could not be determined: {why}"), ..self.found(target, Status::Unknown) }
+    /// Creates a finding for a target that could not be checked, with the reason.
+    pub fn unknown(&self, target: &str, reason: &str) -> Finding {
+        Finding { why: format!("could not be determined: {reason}"), ..self.finding(target, Status::Unknown) }
     }
 
-    /// It has no meaning for this target, and why.
-    pub fn not_applicable(&self, target: &str, why: &str) -> Finding {
-        Finding { why: why.to_owned(), ..self.found(target, Status::NotApplicable) }
+    /// Creates a finding for a target that the check does not apply to, with the reason.
+    pub fn not_applicable(&self, target: &str, reason: &str) -> Finding {
+        Finding { why: reason.to_owned(), ..self.finding(target, Status::NotApplicable) }
     }
 }
 
-/// What there is, and what there should be.
-#[expect(clippy::needless_pass_by_value, reason = "who says `is(count)` should not have to borrow")]
+/// Builder methods for the current and expected value, and the test for failure.
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "callers of `with_current(count)` should not have to borrow"
+)]
 impl Finding {
-    /// Whether it keeps the answer from being yes: it fails, or nobody could tell.
-    pub fn is_bad(&self) -> bool {
+    /// Whether the finding makes the command's answer no: its status is fail or unknown.
+    pub fn is_failing(&self) -> bool {
         matches!(self.status, Status::Fail | Status::Unknown)
     }
 
-    /// What is there.
+    /// Sets the current value.
     #[must_use]
-    pub fn is(self, current: impl ToString) -> Self {
+    pub fn with_current(self, current: impl ToString) -> Self {
         Self { current: Some(current.to_string()), ..self }
     }
 
-    /// What ought to be there.
+    /// Sets the expected value.
     #[must_use]
-    pub fn should_be(self, want: impl ToString) -> Self {
+    pub fn with_expected(self, want: impl ToString) -> Self {
         Self { want: Some(want.to_string()), ..self }
     }
 }

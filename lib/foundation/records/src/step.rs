@@ -1,4 +1,4 @@
-//! Steps: what a command that works in stages has done so far.
+//! The `step` and `next-step` records of commands that work in stages.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,23 +9,23 @@ use serde::{Deserialize, Serialize};
 pub struct Step {
     /// The step's name, a lower-case word.
     pub step: String,
-    /// Whether it did what it should.
+    /// Whether the step succeeded.
     pub ok: bool,
-    /// How long it took, milliseconds.
+    /// The duration of the step in milliseconds.
     pub elapsed_ms: u64,
-    /// What went wrong; null if nothing did.
+    /// The error; null if there was none.
     pub error: Option<String>,
 }
 
-/// What is left for somebody to do, elsewhere.
+/// A follow-up command that the user has to run elsewhere.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "next-step")]
 pub struct NextStep {
-    /// Where: a host, or any one of a kind, such as `a control plane`.
+    /// The host to run it on, or a kind of host, such as `a control plane`.
     pub on: String,
-    /// The command.
+    /// The command line to run.
     pub command: String,
-    /// What it is for.
+    /// The purpose of the command.
     pub why: String,
 }

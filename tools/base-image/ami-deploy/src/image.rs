@@ -45,14 +45,18 @@ pub(crate) struct Image {
 /// What speaks against an image for these templates.
 pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli::Result<Vec<Finding>> {
     let Some(found) = describe(fleet, image)? else {
-        return Ok(vec![USABLE.holds(image, false).is("not in this region, or not for this account")]);
+        return Ok(vec![
+            USABLE.pass_if(image, false).with_current("not in this region, or not for this account"),
+        ]);
     };
     let mut findings = of_itself(image, &found, &cli::rfc3339(std::time::SystemTime::now()).to_string());
     for name in templates {
         let default = fleet.default_version(name)?;
         for (device, has, needs) in too_small(&default.data, &found) {
             findings.push(
-                DISK.holds(name, false).is(format!("{device}: {has} GiB")).should_be(format!("{needs} GiB")),
+                DISK.pass_if(name, false)
+                    .with_current(format!("{device}: {has} GiB"))
+                    .with_expected(format!("{needs} GiB")),
             );
         }
         match (&found.architecture, &architectures(fleet, &default.data)?[..]) {
@@ -60,8 +64,12 @@ pub(crate) fn judge(fleet: &mut Fleet, image: &str, templates: &[String]) -> cli
             (_, []) => cli::warn(format!("{name}: architecture of its machines unknown")),
             (Some(architecture), supported) if supported.contains(architecture) => {}
             (Some(architecture), supported) => {
-                findings
-                    .push(ARCHITECTURE.holds(name, false).is(architecture).should_be(supported.join(" or ")));
+                findings.push(
+                    ARCHITECTURE
+                        .pass_if(name, false)
+                        .with_current(architecture)
+                        .with_expected(supported.join(" or ")),
+                );
             }
         }
     }
@@ -72,11 +80,12 @@ fn of_itself(image: &str, found: &Image, now: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let state = found.state.as_str();
     if state != "available" {
-        findings.push(USABLE.found(image, Status::Fail).is(state).should_be("available"));
+        findings.push(USABLE.finding(image, Status::Fail).with_current(state).with_expected("available"));
     }
     // Both are RFC 3339 in UTC: they compare as texts.
     if let Some(since) = found.deprecation_time.as_deref().filter(|since| *since <= now) {
-        findings.push(DEPRECATED.found(image, Status::Fail).is(format!("deprecated since {since}")));
+        findings
+            .push(DEPRECATED.finding(image, Status::Fail).with_current(format!("deprecated since {since}")));
     }
     findings
 }

@@ -166,7 +166,9 @@ impl Job {
         let mut findings = Vec::new();
         for name in &self.template {
             if fleet.default_version(name)?.image() != self.image {
-                findings.extend(fleet.template_owner(name)?.map(|owner| OWNER.holds(name, false).is(owner)));
+                findings.extend(
+                    fleet.template_owner(name)?.map(|owner| OWNER.pass_if(name, false).with_current(owner)),
+                );
             }
         }
         for name in &self.group {
@@ -174,7 +176,7 @@ impl Job {
             if let Some(owner) = group.owner.as_ref().filter(|_| group.is_pinned())
                 && fleet.group_version(&group)?.image() != self.image
             {
-                findings.push(OWNER.holds(name, false).is(owner));
+                findings.push(OWNER.pass_if(name, false).with_current(owner));
             }
         }
         Ok(findings)
@@ -221,7 +223,7 @@ impl Job {
                     default.number,
                     lost.join(", ")
                 );
-                findings.push(SETTINGS.holds(name, false).is(is));
+                findings.push(SETTINGS.pass_if(name, false).with_current(is));
             }
         }
         Ok(findings)
@@ -246,7 +248,9 @@ fn status(job: &Job, out: &mut Out) -> cli::Result {
         let (all, new) = (machines.values().sum::<usize>(), machines.get(&job.image).copied().unwrap_or(0));
         let is_done = all == new && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::runs);
         let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
-        let finding = MACHINES.holds(name, is_done).is(format!("{new} of {all} run {}{refresh}", job.image));
+        let finding = MACHINES
+            .pass_if(name, is_done)
+            .with_current(format!("{new} of {all} run {}{refresh}", job.image));
         findings.push(finding);
     }
     let machines = out.findings(findings)?;

@@ -194,7 +194,7 @@ impl<'a> Holder<'a> {
             let status = if way.sure { Status::Fail } else { Status::Warn };
             places.dedup();
             let by = if places.len() > 1 { format!(" (by {})", places.join(" and ")) } else { String::new() };
-            let mut finding = at.found(&rules::ESCALATION, status).is(format!("{}{by}", way.words));
+            let mut finding = at.found(&rules::ESCALATION, status).with_current(format!("{}{by}", way.words));
             if !way.sure {
                 "it may lead to more rights, depending on the roles it reaches".clone_into(&mut finding.why);
             }

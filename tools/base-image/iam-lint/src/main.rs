@@ -240,7 +240,7 @@ fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: 
         if let Some(limit) = rules::limit(kind).filter(|limit| size > *limit) {
             let at = At { file: name, pointer: &policy.pointer, line: policy.line };
             let sizes = (format!("{size} characters"), format!("at most {limit}"));
-            findings.push(at.found(&rules::SIZE, Status::Fail).is(sizes.0).should_be(sizes.1));
+            findings.push(at.found(&rules::SIZE, Status::Fail).with_current(sizes.0).with_expected(sizes.1));
         }
     }
     for holder in holders {
@@ -248,8 +248,9 @@ fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: 
             let is_admin = missing.arn.ends_with(":aws:policy/AdministratorAccess");
             let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::NOT_READ };
             let status = if is_admin { Status::Fail } else { Status::Unknown };
-            let mut finding =
-                At { file: name, pointer: "", line: missing.line }.found(rule, status).is(&missing.arn);
+            let mut finding = At { file: name, pointer: "", line: missing.line }
+                .found(rule, status)
+                .with_current(&missing.arn);
             finding.target.clone_from(&holder.name);
             findings.push(finding);
         }

@@ -141,7 +141,7 @@ pub(crate) struct At<'a> {
 
 impl At<'_> {
     pub(crate) fn found(self, rule: &Rule, status: Status) -> Finding {
-        self.of(rule.found(&self.target(), status))
+        self.of(rule.finding(&self.target(), status))
     }
 
     pub(crate) fn unknown(self, rule: &Rule, why: &str) -> Finding {

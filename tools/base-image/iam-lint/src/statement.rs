@@ -14,10 +14,9 @@ pub(crate) fn judge(
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
     let at = |pointer, line| At { file, pointer, line };
-    let malformed = policy
-        .faults
-        .iter()
-        .map(|fault| at(&fault.pointer, fault.line).found(&rules::MALFORMED, Status::Fail).is(&fault.what));
+    let malformed = policy.faults.iter().map(|fault| {
+        at(&fault.pointer, fault.line).found(&rules::MALFORMED, Status::Fail).with_current(&fault.what)
+    });
     let mut findings: Vec<_> = malformed.collect();
     for statement in &policy.statements {
         let mut judged = Judged { file, statement, catalogue, findings: &mut findings };
@@ -57,7 +56,8 @@ impl<'a> Judged<'a> {
             let (service, name) = term.text.split_once(':').unwrap_or_default();
             let meant = catalogue::meant(service).filter(|_| known != Some(true));
             if known == Some(false) || meant.is_some() {
-                let finding = self.of(term).found(&rules::UNKNOWN_ACTION, Status::Fail).is(&term.text);
+                let finding =
+                    self.of(term).found(&rules::UNKNOWN_ACTION, Status::Fail).with_current(&term.text);
                 let want = meant.map(|service| format!("{service}:{name}"));
                 self.findings.push(Finding { want, ..finding });
             }
@@ -91,8 +91,11 @@ impl<'a> Judged<'a> {
                 _ => continue,
             };
             let finding = self.of(term).found(&rules::MALFORMED, Status::Fail);
-            self.findings
-                .push(finding.is(format!("{} on {}", term.text, list(&resources.terms))).should_be(want));
+            self.findings.push(
+                finding
+                    .with_current(format!("{} on {}", term.text, list(&resources.terms)))
+                    .with_expected(want),
+            );
         }
     }
 
@@ -102,22 +105,23 @@ impl<'a> Judged<'a> {
         let all = resources.is_all() && !resources.but;
         if actions.is_all() && !actions.but && all && conditions.is_empty() {
             let at = self.at(&actions.pointer, actions.line);
-            return self.findings.push(at.found(&rules::FULL_ACCESS, Status::Fail).is("*"));
+            return self.findings.push(at.found(&rules::FULL_ACCESS, Status::Fail).with_current("*"));
         }
         if actions.but {
             let at = self.at(&actions.pointer, actions.line);
-            self.findings.push(at.found(&rules::NOT_ACTION, Status::Fail).is(list(&actions.terms)));
+            self.findings.push(at.found(&rules::NOT_ACTION, Status::Fail).with_current(list(&actions.terms)));
         }
         if resources.but {
             let at = self.at(&resources.pointer, resources.line);
-            self.findings.push(at.found(&rules::NOT_RESOURCE, Status::Fail).is(list(&resources.terms)));
+            self.findings
+                .push(at.found(&rules::NOT_RESOURCE, Status::Fail).with_current(list(&resources.terms)));
         }
         for term in actions.terms.iter().filter(|_| !actions.but) {
             let service = term.text.split_once(':').map_or("*", |(service, _)| service);
             let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
             if service.contains('*') || !name.is_empty() && name.bytes().all(|byte| byte == b'*') {
                 let status = if service.contains('*') { Status::Fail } else { Status::Warn };
-                self.findings.push(self.of(term).found(&rules::ACTION_STAR, status).is(&term.text));
+                self.findings.push(self.of(term).found(&rules::ACTION_STAR, status).with_current(&term.text));
             }
         }
         self.pass_role();
@@ -144,7 +148,7 @@ impl<'a> Judged<'a> {
             broad.iter().all(|term| term.text.split_once(':').is_some_and(|(_, name)| starts(name, &reads)));
         let status = if only_reads { Status::Warn } else { Status::Fail };
         let at = self.at(&resources.pointer, resources.line);
-        self.findings.push(at.found(&rules::RESOURCE_STAR, status).is(list(&broad)));
+        self.findings.push(at.found(&rules::RESOURCE_STAR, status).with_current(list(&broad)));
     }
 
     fn pass_role(&mut self) {
@@ -158,7 +162,7 @@ impl<'a> Judged<'a> {
         let status = if is_named { Status::Warn } else { Status::Fail };
         let term = actions.terms.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
         let at = term.map_or(self.at(&actions.pointer, actions.line), |term| self.of(term));
-        self.findings.push(at.found(&rules::PASS_ROLE, status).is(list(&resources.terms)));
+        self.findings.push(at.found(&rules::PASS_ROLE, status).with_current(list(&resources.terms)));
     }
 
     /// Who may take a role on.
@@ -169,7 +173,7 @@ impl<'a> Judged<'a> {
             let who = &*principal.who.text;
             if is_everybody(principal) {
                 if !is_known_caller(conditions) {
-                    self.findings.push(at.found(&rules::PUBLIC, Status::Fail).is(who));
+                    self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
                 }
                 continue;
             }
@@ -177,16 +181,16 @@ impl<'a> Judged<'a> {
                 // Roles are given to them, which iam:PassRole allows within the account alone.
                 "Service" if starts(who, &["ec2.", "lambda.", "edgelambda."]) => {}
                 "Service" if !is_known_source(conditions) => {
-                    self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Warn).is(who));
+                    self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Warn).with_current(who));
                 }
                 "Federated" if who.contains(":oidc-provider/") && !names_subject(conditions, who) => {
-                    self.findings.push(at.found(&rules::FEDERATED, Status::Fail).is(who));
+                    self.findings.push(at.found(&rules::FEDERATED, Status::Fail).with_current(who));
                 }
                 "AWS" if account.is_some_and(|ours| account_of(who).is_some_and(|theirs| theirs != ours)) => {
                     let is_known = is_known_caller(conditions)
                         || conditions.iter().any(|one| one.key == "sts:externalid" && narrows(one));
                     if !is_known {
-                        self.findings.push(at.found(&rules::EXTERNAL_ID, Status::Warn).is(who));
+                        self.findings.push(at.found(&rules::EXTERNAL_ID, Status::Warn).with_current(who));
                     }
                 }
                 _ => {}
@@ -201,9 +205,9 @@ impl<'a> Judged<'a> {
             let at = self.of(&principal.who);
             let who = &principal.who.text;
             if is_everybody(principal) && !is_known_caller(conditions) && !is_known_source(conditions) {
-                self.findings.push(at.found(&rules::PUBLIC, Status::Fail).is(who));
+                self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
             } else if principal.of == "Service" && !principal.but && !is_known_source(conditions) {
-                self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Fail).is(who));
+                self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Fail).with_current(who));
             }
         }
     }

@@ -100,17 +100,17 @@ pub(crate) fn judge(policy: &Policy, file: &str, trail: &Trail) -> Vec<Finding> 
         match usage(term, trail) {
             Use::Used(used) if used[0].eq_ignore_ascii_case(&term.text) => {}
             Use::Used(used) => {
-                let mut finding = at.found(&rules::UNUSED, Status::Warn).is(&term.text);
+                let mut finding = at.found(&rules::UNUSED, Status::Warn).with_current(&term.text);
                 finding.why =
                     format!("it is only partly used: {} only show {}", trail.span(), used.join(", "));
                 findings.push(finding);
             }
             Use::Unknown => {
                 let why = "CloudTrail records its use only as data events, or not at all";
-                findings.push(at.unknown(&rules::UNUSED, why).is(&term.text));
+                findings.push(at.unknown(&rules::UNUSED, why).with_current(&term.text));
             }
             Use::Not => {
-                let mut finding = at.found(&rules::UNUSED, Status::Fail).is(&term.text);
+                let mut finding = at.found(&rules::UNUSED, Status::Fail).with_current(&term.text);
                 finding.why = format!("none of {} shows its use", trail.span());
                 findings.push(finding);
             }

@@ -26,10 +26,10 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
     let line = labels.map_or(place.line, |labels| labels.line);
     let required = require.iter().map(|key| {
         let value = labels.and_then(|labels| values.text(labels, key));
-        let mut finding = REQUIRED.holds(&place.target, value.is_some());
+        let mut finding = REQUIRED.pass_if(&place.target, value.is_some());
         finding.file(file).line(line);
         if let Some(value) = value {
-            return finding.is(format!("{key}={value}"));
+            return finding.with_current(format!("{key}={value}"));
         }
         let template = if place.is_template { " --template" } else { "" };
         finding.fix(format!("`k8s-label apply{template}` with --set {key}=VALUE"));
@@ -45,7 +45,7 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
             }
             Some(text) => grammar::wrong_key(key).or_else(|| grammar::wrong_value(text))?,
         };
-        let mut finding = VALUE.found(&place.target, Status::Fail);
+        let mut finding = VALUE.finding(&place.target, Status::Fail);
         finding.file(file).line(value.line).current(format!("{key}={}", value.text().unwrap_or("…")));
         Some(Finding { why, ..finding })
     });
@@ -59,7 +59,7 @@ pub(crate) fn unquoted(file: &str, values: &Values, object: &Object) -> Vec<Find
     let selected = values.at(object.node, if object.group().is_none() { &path[..2] } else { &path });
     let wrong = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
         let value = Some(values.follow(value)).filter(|value| is_no_text(value))?;
-        let mut finding = VALUE.found(&format!("{} spec.selector", object.title()), Status::Fail);
+        let mut finding = VALUE.finding(&format!("{} spec.selector", object.title()), Status::Fail);
         finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
         Some(Finding { why: format!("{}: {NO_TEXT}", key.text()?), ..finding })
     });
@@ -76,7 +76,7 @@ pub(crate) fn unselected(file: &str, values: &Values, object: &Object, place: &P
         if there == Some(value) {
             return None;
         }
-        let mut finding = VALUE.found(&place.target, Status::Fail).should_be(format!("{key}={value}"));
+        let mut finding = VALUE.finding(&place.target, Status::Fail).with_expected(format!("{key}={value}"));
         finding.file(file).line(labels.map_or(place.line, |labels| labels.line));
         let why = format!("spec.selector requires {key}={value}, which the pods do not have");
         Some(Finding { why, current: there.map(|there| format!("{key}={there}")), ..finding })
@@ -100,7 +100,7 @@ pub(crate) fn is_no_text(value: &Node) -> bool {
 
 /// A change that plan and apply leave out.
 pub(crate) fn refused(file: &str, line: u32, target: &str, why: &str) -> Finding {
-    let mut finding = REFUSED.found(target, Status::Fail);
+    let mut finding = REFUSED.finding(target, Status::Fail);
     finding.file(file).line(line);
     let object = if target == file { String::new() } else { format!("{target}: ") };
     Finding { why: format!("left as it is: {object}{why}"), ..finding }
@@ -126,7 +126,7 @@ pub(crate) fn foreign(file: &str, line: u32, object: &Object) -> Finding {
 
 /// A file that nobody can read.
 pub(crate) fn broken(file: &str, error: &cli::Error) -> Finding {
-    let mut finding = READ.found(file, Status::Fail);
+    let mut finding = READ.finding(file, Status::Fail);
     finding.file(file);
     Finding { why: error.to_string(), ..finding }
 }

@@ -265,7 +265,7 @@ impl Job {
     /// Whether anything that is required would be missing, or what is there is wrong; tells it.
     fn misses(&self, text: &Text, body: &str, require: &[String]) -> Result<bool> {
         let findings = Sight::of(&text.name, body, require, self.scope.template)?.findings;
-        let bad: Vec<_> = findings.iter().filter(|finding| finding.is_bad()).collect();
+        let bad: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
         bad.iter().for_each(|finding| manifest_options::warn_of(finding));
         Ok(!require.is_empty() && bad.iter().any(|finding| finding.check == judge::MISSING))
     }

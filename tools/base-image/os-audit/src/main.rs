@@ -161,7 +161,7 @@ fn audit(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
         return Err(Error::invalid(format!("judging {}", counts.target), why)
             .hint("is this the root folder of a system?"));
     }
-    Ok(Answer::from(!found.iter().any(|found| found.finding.is_bad())))
+    Ok(Answer::from(!found.iter().any(|found| found.finding.is_failing())))
 }
 
 /// The rules of the profile, a user's in the place of ours.

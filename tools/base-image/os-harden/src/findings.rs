@@ -5,10 +5,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use base_image_records::{Accepted, Audit, AuditFinding, AuditPlace, Remedy};
-use plan_apply::Place;
 use cli::{Context, Input};
 use conf::os_release::OsRelease;
 use hardening::Files;
+use plan_apply::Place;
 use records::Finding;
 use serde::Deserialize;
 
@@ -49,7 +49,7 @@ impl Findings {
                     AuditFinding { finding, remedy: Some(remedy), .. } => {
                         fixes.push(Fix::new(finding, remedy).doing("reading what os-audit found")?);
                     }
-                    AuditFinding { finding, .. } => manual.extend(finding.is_bad().then_some(finding)),
+                    AuditFinding { finding, .. } => manual.extend(finding.is_failing().then_some(finding)),
                 },
                 Record::Audit(audit) => {
                     let system = |audit: &Audit| {

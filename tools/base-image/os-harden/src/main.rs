@@ -96,11 +96,11 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use file_transaction::Tree;
-use plan_apply::{Keep, Place, Undo};
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, Steps};
+use file_transaction::Tree;
 use nix::sys::stat::{Mode, umask};
+use plan_apply::{Keep, Place, Undo};
 use records::{Change, Finding, Rule, Severity};
 
 use crate::access::Access;
@@ -208,7 +208,7 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
     let (findings, tree) = job.read()?;
     let rolled_back = roll_back(&tree, out)?;
     let before = Staged::open(&job.place)?;
-    let interrupted = INTERRUPTED.holds(&findings.audit.target, false);
+    let interrupted = INTERRUPTED.pass_if(&findings.audit.target, false);
     if let Some(refusal) = fix::find_outdated(&before, &findings.fixes)? {
         return if rolled_back.is_empty() { Err(refusal) } else { out.findings([interrupted]) };
     }

@@ -122,7 +122,8 @@ impl Job {
 /// Says what is still not as it should be; no if that is something the options ask for.
 fn tell_rest(file: &str, findings: &[Finding]) -> bool {
     let is_open = |finding: &&Finding| finding.status == Status::Unknown && finding.check == "policy";
-    let (open, bad): (Vec<_>, Vec<_>) = findings.iter().filter(|finding| finding.is_bad()).partition(is_open);
+    let (open, bad): (Vec<_>, Vec<_>) =
+        findings.iter().filter(|finding| finding.is_failing()).partition(is_open);
     bad.iter().for_each(|finding| manifest_options::warn_of(finding));
     // Charts have dozens of these.
     if !open.is_empty() {

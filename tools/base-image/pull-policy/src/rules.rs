@@ -79,21 +79,25 @@ impl Rules {
                     self.forbid_tag.iter().find(|pattern| pattern.matches(tag)).map(|pattern| (tag, pattern))
                 });
                 if let Some((tag, pattern)) = forbidden {
-                    let finding =
-                        TAG.found("", Status::Fail).is(tag).should_be(format!("no tag like {pattern}"));
+                    let finding = TAG
+                        .finding("", Status::Fail)
+                        .with_current(tag)
+                        .with_expected(format!("no tag like {pattern}"));
                     findings.push(why(finding, "this tag is forbidden"));
                 } else if tag.is_none() && !is_pinned && !self.forbid_tag.is_empty() {
-                    findings.push(why(TAG.found("", Status::Unknown), "the tag is the chart's own version"));
+                    findings
+                        .push(why(TAG.finding("", Status::Unknown), "the tag is the chart's own version"));
                 }
                 if self.require_digest && !is_pinned {
-                    findings.push(DIGEST.found("", Status::Fail).should_be("NAME@sha256:…"));
+                    findings.push(DIGEST.finding("", Status::Fail).with_expected("NAME@sha256:…"));
                 }
                 if tag == Some("latest") && !is_pinned && forbidden.is_none() {
                     findings.extend(moving(&image.effect(None)));
                 }
             }
             Said::Wrong(error) => {
-                findings.push(why(NAME.found("", Status::Fail), &format!("the kubelet refuses it: {error}")));
+                findings
+                    .push(why(NAME.finding("", Status::Fail), &format!("the kubelet refuses it: {error}")));
             }
             Said::Unfilled | Said::Nothing => {
                 let later = match said {
@@ -101,7 +105,7 @@ impl Rules {
                     _ => "part of the name is a template value",
                 };
                 if self.require_digest || !self.forbid_tag.is_empty() || findings[0].status == Status::Pass {
-                    findings.push(why(later_on(NAME.found("", Status::Unknown)), later));
+                    findings.push(why(later_on(NAME.finding("", Status::Unknown)), later));
                 }
             }
         }
@@ -109,7 +113,7 @@ impl Rules {
             && let Some(printed) = number::printed(tag)
         {
             let said = format!("without quotes the tag is a number: templates make {printed} of it");
-            let mut finding = why(NAME.found("", Status::Fail), &said);
+            let mut finding = why(NAME.finding("", Status::Fail), &said);
             finding.fix("write the tag in quotes");
             findings.push(finding);
         }
@@ -136,7 +140,7 @@ impl Rules {
             (None, None) => (Status::Unknown, None),
             (Some(_), _) => (Status::Pass, None),
         };
-        let finding = POLICY.found("", status);
+        let finding = POLICY.finding("", status);
         let finding = if status == Status::Unknown { later_on(finding) } else { finding };
         Finding {
             current: Some(policy.unwrap_or_else(|| "unknown".to_owned())),
@@ -156,9 +160,9 @@ impl Rules {
 /// What a tag that moves does under a policy.
 fn moving(effect: &Effect) -> Option<Finding> {
     Some(match effect.policy.as_deref()? {
-        "Always" => why(MOVING.found("", Status::Warn), "each container start may use another version"),
+        "Always" => why(MOVING.finding("", Status::Warn), "each container start may use another version"),
         _ => why(
-            MOVING.found("", Status::Fail),
+            MOVING.finding("", Status::Fail),
             "each node keeps the version it pulled first, so two nodes may run different versions",
         ),
     })
@@ -179,7 +183,7 @@ pub(crate) fn strange(file: &str, strange: &Strange) -> Finding {
     let (what, when) =
         if *is_alone { ("an image", "to check it") } else { ("containers", "if they belong to a pod") };
     let mut finding = why(
-        READ.found(object, Status::Unknown),
+        READ.finding(object, Status::Unknown),
         &format!("{place} has {what}, but {kind} is not a kind of Kubernetes itself"),
     );
     finding.file(file).line(*line).fix(format!("{when}, use --path {kind}={place}"));
@@ -188,21 +192,21 @@ pub(crate) fn strange(file: &str, strange: &Strange) -> Finding {
 
 /// A file whose images are not those that run.
 pub(crate) fn template(file: &str, line: u32, because: &str) -> Finding {
-    let mut finding = later_on(why(READ.found(file, Status::Unknown), because));
+    let mut finding = later_on(why(READ.finding(file, Status::Unknown), because));
     finding.file(file).line(line);
     finding
 }
 
 /// A change that plan and apply leave out.
 pub(crate) fn refused(file: &str, line: u32, target: &str, because: &str) -> Finding {
-    let mut finding = why(REFUSED.found(target, Status::Fail), because);
+    let mut finding = why(REFUSED.finding(target, Status::Fail), because);
     finding.file(file).line(line);
     finding
 }
 
 /// A file that nobody can read.
 pub(crate) fn broken(file: &str, error: &cli::Error) -> Finding {
-    let mut finding = why(READ.found(file, Status::Fail), &error.to_string());
+    let mut finding = why(READ.finding(file, Status::Fail), &error.to_string());
     finding.file(file);
     finding
 }

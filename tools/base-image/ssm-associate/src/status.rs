@@ -100,9 +100,13 @@ fn machine(target: &AssociationExecutionTarget) -> Finding {
     let id = &target.resource_id;
     let detail = target.detailed_status.as_deref().filter(|detail| !detail.is_empty());
     match target.status.as_deref() {
-        Some("Success") => RULE.holds(id, true),
-        Some(status) if !is_open(Some(status)) => RULE.holds(id, false).is(detail.unwrap_or(status)),
-        _ => RULE.unknown(id, "it is still running, or not connected").is(detail.unwrap_or_default()),
+        Some("Success") => RULE.pass_if(id, true),
+        Some(status) if !is_open(Some(status)) => {
+            RULE.pass_if(id, false).with_current(detail.unwrap_or(status))
+        }
+        _ => {
+            RULE.unknown(id, "it is still running, or not connected").with_current(detail.unwrap_or_default())
+        }
     }
 }
 
@@ -134,7 +138,7 @@ mod tests {
     fn a_named_machine_that_did_not_run_it_has_not_passed() {
         let of = |ids: &[&str]| {
             let association = json!({"Targets": [{"Key": "InstanceIds", "Values": ids}]});
-            absent(&association, &[RULE.holds("i-1", true)])
+            absent(&association, &[RULE.pass_if("i-1", true)])
         };
         let found = of(&["i-1", "i-2"]);
         assert!(found.len() == 1 && found[0].target == "i-2" && found[0].status == Status::Unknown);

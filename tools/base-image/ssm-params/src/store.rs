@@ -448,7 +448,7 @@ impl Objects for Store {
                 && let (Some(live), Some(object)) = (self.read(name)?, object)
                 && is_stuck_in_tier(&live, object, self.secrets.get(name).map(|secret| &*secret.value))
             {
-                findings.push(TIER.holds(name, false).is("advanced").should_be("standard"));
+                findings.push(TIER.pass_if(name, false).with_current("advanced").with_expected("standard"));
             }
         }
         let unnamed = self.unnamed(wanted);
@@ -460,7 +460,7 @@ impl Objects for Store {
             let ours = aws_change::optional_tags(ours, &self.prefix.to_string())?.unwrap_or_default();
             let ours: BTreeSet<_> = ours.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
             let orphans = unnamed.iter().filter(|name| ours.contains(name.as_str()));
-            findings.extend(orphans.map(|name| ORPHAN.found(name, Status::Warn)));
+            findings.extend(orphans.map(|name| ORPHAN.finding(name, Status::Warn)));
         }
         Ok(findings)
     }

@@ -172,7 +172,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let not_yet = match &found {
             Ok(found) => found
                 .iter()
-                .find(|finding| finding.is_bad())
+                .find(|finding| finding.is_failing())
                 .map(|bad| format!("{}: {}", bad.target, bad.check)),
             Err(error) => (error.kind() == FaultKind::Unavailable).then(|| error.to_string()),
         };

@@ -202,7 +202,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
 fn report(judge: &Judge, out: &mut Out) -> cli::Result {
     judge.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_of);
-    let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_bad()).cloned().collect();
+    let remaining: Vec<_> = judge.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
     plan_apply::report_remaining(0, &remaining, out)
 }
 

@@ -106,11 +106,11 @@ mod upgrade;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use file_transaction::{Report, Tree};
-use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
+use file_transaction::{Report, Tree};
 use node::{Area, Kernel, Machine, Options, Want};
+use plan_apply::{Keep, Place, Undo};
 use platform::Platform;
 use records::Status;
 
@@ -230,7 +230,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// a container the kernel of its host.
 fn warn_of_unreachable(report: &mut Report, place: &Place) {
     let is_container = machine(place).is_container();
-    for judged in report.findings.iter_mut().filter(|judged| !judged.mended && judged.finding.is_bad()) {
+    for judged in report.findings.iter_mut().filter(|judged| !judged.mended && judged.finding.is_failing()) {
         let finding = &mut judged.finding;
         let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
             && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));

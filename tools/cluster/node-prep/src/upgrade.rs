@@ -50,8 +50,9 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     }
     if let Some(package) = manager.pulls_in(&pending, &held, &Limits::within(*job.timeout))? {
         let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HELD).fix(UPGRADE_NODE);
-        return out
-            .findings([rule.holds(&looked.host, false).is(format!("other upgrades require {package}"))]);
+        return out.findings([rule
+            .pass_if(&looked.host, false)
+            .with_current(format!("other upgrades require {package}"))]);
     }
     manager.install(&pending, &held, *job.timeout)?;
     pending.iter().try_for_each(|package| out.emit(&package.change(&looked.host)))?;

@@ -1,7 +1,7 @@
 //! dnf: repositories, keys, exclusions.
 
-use file_transaction::Report;
 use conf::dnf::{Repo, Repos};
+use file_transaction::Report;
 use node::Machine;
 
 use crate::key;

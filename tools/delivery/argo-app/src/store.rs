@@ -205,7 +205,7 @@ impl Objects for Store {
             let query = format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::LABEL), ""));
             let listed: Vec<Value> = self.client.list(&folder, &query, self.soon()).doing(self.asking())?;
             let left_over = listed.iter().map(name).filter(|name| wanted.iter().all(|one| one.name != *name));
-            findings.extend(left_over.map(|name| rule.holds(&name, false)));
+            findings.extend(left_over.map(|name| rule.pass_if(&name, false)));
         }
         Ok(findings)
     }

@@ -64,7 +64,7 @@ pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding
 
 impl Judge<'_> {
     fn add(&mut self, rule: Rule, status: Status, line: u32) -> &mut Finding {
-        let mut finding = rule.found(self.target, status);
+        let mut finding = rule.finding(self.target, status);
         finding.line(line);
         self.findings.push(finding);
         let last = self.findings.len() - 1;

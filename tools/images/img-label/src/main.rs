@@ -219,7 +219,7 @@ impl Job {
         let missing = |(target, labels): &(String, Labels)| judge::findings(target, labels, &self.require);
         let findings = edited.labels.iter().flat_map(missing);
         let missing: Vec<_> = findings.filter(|finding| finding.check == judge::REQUIRED).collect();
-        missing.iter().filter(|finding| finding.is_bad()).inspect(|finding| cli::warn_of(finding)).count()
+        missing.iter().filter(|finding| finding.is_failing()).inspect(|finding| cli::warn_of(finding)).count()
             == 0
     }
 }

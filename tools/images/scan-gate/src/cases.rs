@@ -20,7 +20,7 @@ fn case(target: &str, judged: &Judged, outcome: fn(Cause) -> Outcome) -> Case {
         None => "no fixed version known".to_owned(),
     };
     let cause = Cause::new(
-        judged.severity.word(),
+        judged.severity.as_str(),
         format!("{}{until}", judged.why),
         format!("{}\n{way_out}\n", judged.purl),
     );

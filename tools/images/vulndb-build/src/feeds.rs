@@ -167,7 +167,7 @@ impl Collector {
         };
         self.counts.rejected += 1;
         rejects
-            .put(&Reject { error: format!("{place}: {why}"), ..Reject::of(line, bytes, bytes.len() as u64) })
+            .put(&Reject { error: format!("{place}: {why}"), ..Reject::new(line, bytes, bytes.len() as u64) })
     }
 
     pub(crate) fn kev(&mut self, path: &Path) -> Result<()> {

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use file_transaction::{Plan, Taken};
 use cli::{Answer, Context, Error, Out};
+use file_transaction::{Plan, Taken};
 use files::Attributes;
 use process::Stop;
 

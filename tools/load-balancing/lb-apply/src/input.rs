@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
-use file_transaction::Wanted;
 use cli::{Context, Error, Input};
-use records::WantedFile;
+use file_transaction::Wanted;
+use records::FileRecord;
 
 /// What to install, and on which node.
 pub(crate) struct Set {
@@ -25,7 +25,7 @@ pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<Set> {
     for record in input.records::<serde_json::Value>()? {
         let record = record?;
         if record["record"] == "file" {
-            records.push(serde_json::from_value::<WantedFile>(record).invalid(&doing)?);
+            records.push(serde_json::from_value::<FileRecord>(record).invalid(&doing)?);
         }
     }
     let wrong: Vec<_> =
@@ -37,22 +37,22 @@ pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<Set> {
 }
 
 /// The records of one node as wanted files; or why it cannot be told which, and what helps.
-fn choose(records: &[WantedFile], node: Option<&str>) -> Result<Set, (String, String)> {
+fn choose(records: &[FileRecord], node: Option<&str>) -> Result<Set, (String, String)> {
     let nodes: BTreeSet<_> = records.iter().filter_map(|file| file.node.as_deref()).collect();
     let names = nodes.iter().copied().collect::<Vec<_>>().join(", ");
     if node.is_none() && nodes.len() > 1 {
         let hint = "choose one with --node NAME".to_owned();
         return Err((format!("files of several nodes: {names}"), hint));
     }
-    let ours = |file: &&WantedFile| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
-    let mode = |file: &WantedFile| u32::from_str_radix(&file.mode, 8).unwrap_or(0o600);
+    let ours = |file: &&FileRecord| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
+    let mode = |file: &FileRecord| u32::from_str_radix(&file.mode, 8).unwrap_or(0o600);
     let files: Vec<_> = records
         .iter()
         .filter(ours)
         .map(|file| Wanted::file(&file.path, file.content.as_str(), mode(file)))
         .collect();
     let header =
-        |file: &WantedFile| Some((file.path.clone(), crate::rendered::node_of(&file.content)?.to_owned()));
+        |file: &FileRecord| Some((file.path.clone(), crate::rendered::node_of(&file.content)?.to_owned()));
     let rendered = records.iter().filter(ours).filter_map(header).collect();
     let node = node.or(nodes.first().copied()).unwrap_or("localhost").to_owned();
     match (files.is_empty(), nodes.is_empty()) {
@@ -63,7 +63,7 @@ fn choose(records: &[WantedFile], node: Option<&str>) -> Result<Set, (String, St
 }
 
 /// What is wrong with a record, if anything is.
-fn fault(file: &WantedFile) -> Option<String> {
+fn fault(file: &FileRecord) -> Option<String> {
     let path = Path::new(&file.path);
     if !path.is_absolute() || path.components().any(|part| part == Component::ParentDir) {
         return Some("not an absolute path without `..`".to_owned());
@@ -80,8 +80,8 @@ fn fault(file: &WantedFile) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn file(node: Option<&str>, path: &str, content: &str) -> WantedFile {
-        WantedFile {
+    fn file(node: Option<&str>, path: &str, content: &str) -> FileRecord {
+        FileRecord {
             node: node.map(str::to_owned),
             path: path.to_owned(),
             mode: "0644".to_owned(),
@@ -101,7 +101,7 @@ mod tests {
         damaged.content.push('y');
         assert!(fault(&damaged).unwrap().contains("SHA-256"));
         for mode in ["rw", "", "0o644", "17777"] {
-            let strange = WantedFile { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
+            let strange = FileRecord { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
             assert!(fault(&strange).unwrap().contains("octal"), "{mode}");
         }
         for path in ["etc/f", "", "/etc/../f"] {

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use file_transaction::{State, Tree};
 use cli::Context;
+use file_transaction::{State, Tree};
 use files::Attributes;
 use records::{Finding, Rule, Severity};
 
@@ -53,7 +53,7 @@ impl PendingReload {
 pub(crate) fn findings(tree: &Tree, place: &Place) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
     if PendingReload::new(tree, place)?.is_set() {
-        findings.push(RELOAD.holds(tree.target(), false));
+        findings.push(RELOAD.pass_if(tree.target(), false));
     }
     let doing = "reading the journals";
     // There may be no journals, and an unprivileged plan cannot list them.
@@ -61,7 +61,7 @@ pub(crate) fn findings(tree: &Tree, place: &Place) -> cli::Result<Vec<Finding>> 
     if let Some(id) = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok()).max()
         && tree.state(id).doing(doing)? == Some(State::Unconfirmed)
     {
-        findings.push(UNCONFIRMED.holds(tree.target(), false).is(format!("journal {id}")));
+        findings.push(UNCONFIRMED.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     }
     Ok(findings)
 }

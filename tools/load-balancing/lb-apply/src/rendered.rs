@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use file_transaction::{Tree, Wanted};
 use cli::Context;
+use file_transaction::{Tree, Wanted};
 use records::{Finding, Rule, Severity};
 
 use crate::input::Set;
@@ -54,7 +54,7 @@ pub(crate) fn of_other_nodes(tree: &Tree, set: &Set) -> cli::Result<Vec<Finding>
     let mut findings = Vec::new();
     for (path, node) in &set.rendered {
         if let Some(other) = installed_node(tree, path)?.filter(|other| other != node) {
-            let mut finding = OTHER_NODE.holds(&set.node, false).is(other).should_be(node);
+            let mut finding = OTHER_NODE.pass_if(&set.node, false).with_current(other).with_expected(node);
             finding.file(path);
             findings.push(finding);
         }
@@ -78,7 +78,7 @@ pub(crate) fn stale(tree: &Tree, set: &mut Set, prune: bool) -> cli::Result<Vec<
             set.files.push(Wanted::absent(path));
             continue;
         }
-        let mut finding = STALE.holds(&set.node, false);
+        let mut finding = STALE.pass_if(&set.node, false);
         finding.fix(
             match path.split("/systemd/system/").nth(1).and_then(|unit| unit.split_once(".service")) {
                 Some((unit, _)) => format!("`systemctl disable --now {unit}`, then apply with --prune"),

@@ -105,7 +105,7 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 use platform::Platform;
-use records::WantedFile;
+use records::FileRecord;
 
 use crate::render::{Kind, Renderer};
 use crate::setup::Setup;
@@ -193,7 +193,7 @@ fn setups(args: &Args, platform: &Platform) -> cli::Result<Vec<Setup>> {
     }
 }
 
-fn write(directory: &std::path::Path, file: &WantedFile) -> cli::Result<()> {
+fn write(directory: &std::path::Path, file: &FileRecord) -> cli::Result<()> {
     let path =
         directory.join(file.node.as_deref().unwrap_or_default()).join(file.path.trim_start_matches('/'));
     let doing = format!("writing {}", path.display());

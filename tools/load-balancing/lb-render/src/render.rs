@@ -2,7 +2,7 @@
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, Error, UndefinedBehavior};
-use records::WantedFile;
+use records::FileRecord;
 
 use crate::setup::Setup;
 
@@ -77,7 +77,7 @@ impl Renderer {
     }
 
     /// One file.
-    pub(crate) fn file(&self, setup: &Setup, kind: Kind) -> Result<WantedFile, Error> {
+    pub(crate) fn file(&self, setup: &Setup, kind: Kind) -> Result<FileRecord, Error> {
         let template = match kind {
             Kind::Haproxy => &HAPROXY,
             Kind::Keepalived => &KEEPALIVED,
@@ -87,7 +87,7 @@ impl Renderer {
     }
 
     /// All files a balancer needs.
-    pub(crate) fn files(&self, setup: &Setup) -> Result<Vec<WantedFile>, Error> {
+    pub(crate) fn files(&self, setup: &Setup) -> Result<Vec<FileRecord>, Error> {
         let around = if setup.static_pod { &PODS } else { &SERVICES };
         let watcher = setup.watch.then_some(&VIPCHECK);
         let templates =
@@ -95,9 +95,9 @@ impl Renderer {
         templates.map(|template| self.render(setup, template)).collect()
     }
 
-    fn render(&self, setup: &Setup, template: &Template) -> Result<WantedFile, Error> {
+    fn render(&self, setup: &Setup, template: &Template) -> Result<FileRecord, Error> {
         let content = self.0.get_template(template.name)?.render(minijinja::value::Serde(setup))?;
-        Ok(WantedFile {
+        Ok(FileRecord {
             node: Some(setup.node.clone()),
             path: format!("{}/{}", setup.paths.etc, template.path),
             mode: "0644".into(),
@@ -123,7 +123,7 @@ mod tests {
         })
     }
 
-    fn rendered(document: &str, words: &[&str]) -> Vec<WantedFile> {
+    fn rendered(document: &str, words: &[&str]) -> Vec<FileRecord> {
         let platform = platform::parse(document).unwrap();
         let renderer = Renderer::new().unwrap();
         let setups =
@@ -131,7 +131,7 @@ mod tests {
         setups.flat_map(|setup| renderer.files(&setup).unwrap()).collect()
     }
 
-    fn content<'a>(files: &'a [WantedFile], path: &str) -> &'a str {
+    fn content<'a>(files: &'a [FileRecord], path: &str) -> &'a str {
         &files.iter().find(|file| file.path.ends_with(path)).unwrap().content
     }
 

@@ -57,7 +57,8 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
     let after = look(haproxy, &switch.name)?.status;
     let target = format!("{backend}/{server}");
     if !has_reached(after, state) {
-        return out.findings([STATE.holds(&target, false).is(after.as_str()).should_be(state)]);
+        return out
+            .findings([STATE.pass_if(&target, false).with_current(after.as_str()).with_expected(state)]);
     }
     if is_change(before.status, state) {
         out.emit(&Change {

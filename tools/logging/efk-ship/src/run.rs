@@ -9,7 +9,7 @@ use elastic::{Bulk, Index, Refused};
 use http_client::Client;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
-use records::{Bad, Reject};
+use records::{Reject, RowError};
 
 use crate::Args;
 use crate::crew::Crew;
@@ -119,14 +119,14 @@ impl Run {
         self.counts.read += 1;
         let ids = &self.ids;
         if line.is_too_long() {
-            return self.reject(Bad::whole("longer than 16 MiB").of(
+            return self.reject(RowError::whole_row("longer than 16 MiB").into_reject(
                 line.number,
                 line.bytes,
                 line.length_bytes,
             ));
         }
         if !self.bulk.add(line.bytes, line.number, || format!("{ids}-{}", line.number)) {
-            return self.reject(Bad::whole("not a JSON object").of(
+            return self.reject(RowError::whole_row("not a JSON object").into_reject(
                 line.number,
                 line.bytes,
                 line.length_bytes,
@@ -158,7 +158,11 @@ impl Run {
         self.counts.sent_bytes += delivered.sent_bytes;
         for Refused { at, why } in delivered.refused {
             let row = bulk.row(at);
-            self.reject(Bad::whole(why).of(bulk.documents()[at].line, &row, row.len() as u64))?;
+            self.reject(RowError::whole_row(why).into_reject(
+                bulk.documents()[at].line,
+                &row,
+                row.len() as u64,
+            ))?;
         }
         bulk.clear();
         self.spare = Some(bulk);

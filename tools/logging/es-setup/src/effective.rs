@@ -168,7 +168,7 @@ impl Inspection<'_> {
             let status = if owner.is_some() { Status::Fail } else { Status::Warn };
             let fix = format!("remove it with `{stream}: null`, or give each document a `name`");
             cli::warn_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
-            self.report(LEFT_OVER.found(&format!("{TEMPLATE}{}", claim.id), status), fix);
+            self.report(LEFT_OVER.finding(&format!("{TEMPLATE}{}", claim.id), status), fix);
         }
         let wins =
             |name: &str| document.stream_for(name).is_some_and(|(_, it)| claim.priority > it.priority.into());
@@ -192,8 +192,9 @@ impl Inspection<'_> {
                     (None, Some(names)) => (Status::Warn, names),
                     (None, None) => continue,
                 };
-                let finding = PRIORITY.found(&format!("{path}{id}"), status);
-                let finding = finding.is(format!("{} wins for {names}", claim.id)).should_be(&id);
+                let finding = PRIORITY.finding(&format!("{path}{id}"), status);
+                let finding =
+                    finding.with_current(format!("{} wins for {names}", claim.id)).with_expected(&id);
                 self.report(finding, format!("set `priority` above {}, or narrow `names`", claim.priority));
             }
         }
@@ -211,7 +212,8 @@ impl Inspection<'_> {
         }
         let status: Value = self.cluster.inspect("/_ilm/status")?.unwrap_or_default();
         if let Some(mode) = status["operation_mode"].as_str().filter(|mode| *mode != "RUNNING") {
-            self.findings.push(ILM_RUNNING.holds("_ilm/status", false).is(mode).should_be("RUNNING"));
+            self.findings
+                .push(ILM_RUNNING.pass_if("_ilm/status", false).with_current(mode).with_expected("RUNNING"));
         }
         Ok(())
     }
@@ -230,8 +232,8 @@ impl Inspection<'_> {
 
     /// Reports a data stream that runs a policy of the document although `names` do not match it.
     fn unnamed(&mut self, data_stream: &str, id: &str, request: String) {
-        let finding = POLICY.holds(data_stream, false).is(format!("policy {id}"));
-        self.report(finding.should_be("no policy of this document"), request + ", or add it to `names`");
+        let finding = POLICY.pass_if(data_stream, false).with_current(format!("policy {id}"));
+        self.report(finding.with_expected("no policy of this document"), request + ", or add it to `names`");
     }
 
     fn plain_indexes(&mut self) -> Result<()> {
@@ -243,8 +245,12 @@ impl Inspection<'_> {
             let names: Vec<_> =
                 plain.filter_map(|index| index["name"].as_str()).filter(|it| matches(pattern, it)).collect();
             if !names.is_empty() {
-                self.findings
-                    .push(PLAIN_INDEX.holds(pattern, false).is(summary(&names)).should_be("data streams"));
+                self.findings.push(
+                    PLAIN_INDEX
+                        .pass_if(pattern, false)
+                        .with_current(summary(&names))
+                        .with_expected("data streams"),
+                );
             }
         }
         Ok(())
@@ -286,12 +292,16 @@ impl Inspection<'_> {
             differing.entry(difference).or_default().push(index);
         }
         for ((current, api), indexes) in differing {
-            let finding = POLICY.holds(target, false).is(format!("{}: {current}", summary(&indexes)));
+            let finding =
+                POLICY.pass_if(target, false).with_current(format!("{}: {current}", summary(&indexes)));
             let fix = format!(
                 "POST /_plugins/_ism/{api}/{target} {{\"policy_id\":\"{id}\"}}; if apply has just changed the \
                  policy, wait for the next run of ISM instead"
             );
-            self.report(finding.should_be(format!("policy {id} ({})", retention(&wanted["policy"]))), fix);
+            self.report(
+                finding.with_expected(format!("policy {id} ({})", retention(&wanted["policy"]))),
+                fix,
+            );
         }
         Ok(())
     }
@@ -315,13 +325,19 @@ impl Inspection<'_> {
 
         let replicas = stream.replicas.to_string();
         if let Some(current) = differing("/number_of_replicas", &replicas, 0) {
-            let finding = SETTINGS.holds(target, false).is(current).should_be(format!("{replicas} replicas"));
+            let finding = SETTINGS
+                .pass_if(target, false)
+                .with_current(current)
+                .with_expected(format!("{replicas} replicas"));
             self.report(finding, update("number_of_replicas", &replicas));
         }
         // The shards of an index are fixed, so only the write index counts.
         let (shards, older) = (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
         if let Some(current) = differing("/number_of_shards", &shards, older) {
-            let finding = SETTINGS.holds(target, false).is(current).should_be(format!("{shards} shards"));
+            let finding = SETTINGS
+                .pass_if(target, false)
+                .with_current(current)
+                .with_expected(format!("{shards} shards"));
             self.report(finding, format!("POST /{target}/_rollover"));
         }
         if self.kind == Kind::Opensearch {
@@ -329,13 +345,13 @@ impl Inspection<'_> {
         }
         let bypassing =
             data_stream.indices.iter().find(|it| it.managed_by.as_deref() == Some("Data stream lifecycle"));
-        let policy = POLICY.holds(target, false).should_be(format!("policy {id}"));
+        let policy = POLICY.pass_if(target, false).with_expected(format!("policy {id}"));
         if let Some(current) = differing("/lifecycle/name", id, 0) {
             let fix = format!("POST /{target}/_ilm/remove, then {}", update("lifecycle.name", id));
-            self.report(policy.is(current), fix);
+            self.report(policy.with_current(current), fix);
         } else if let Some(index) = bypassing {
             let current = format!("{}: the data stream lifecycle", index.index_name);
-            self.report(policy.is(current), update("lifecycle.prefer_ilm", "true"));
+            self.report(policy.with_current(current), update("lifecycle.prefer_ilm", "true"));
         }
         Ok(())
     }
@@ -354,8 +370,8 @@ impl Inspection<'_> {
             field_names(mappings).unwrap_or_default().into_iter().filter(|name| !wanted.contains_key(*name));
         let names: Vec<_> = changed.map(|(name, _)| name.as_str()).chain(omitted).collect();
         if !names.is_empty() {
-            let finding = MAPPING.holds(&data_stream.name, false);
-            let finding = finding.is(format!("{index} has other types for {}", summary(&names)));
+            let finding = MAPPING.pass_if(&data_stream.name, false);
+            let finding = finding.with_current(format!("{index} has other types for {}", summary(&names)));
             self.report(finding, format!("POST /{}/_rollover", data_stream.name));
         }
         Ok(())

@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use fluent::{Chunk, Reader, Time};
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
-use records::{Bad, Reject};
+use records::{Reject, RowError};
 use sha2::{Digest, Sha256};
 
 use crate::way::{Sent, Way};
@@ -107,7 +107,8 @@ impl Run<'_> {
             return Ok(());
         }
         self.read += 1;
-        let bad = |why: &str| Bad::whole(why).of(line.number, line.bytes, line.length_bytes);
+        let bad =
+            |why: &str| RowError::whole_row(why).into_reject(line.number, line.bytes, line.length_bytes);
         if line.is_too_long() {
             return self.reject(bad("longer than 16 MiB"));
         }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
@@ -237,6 +237,6 @@ impl Objects for Store {
     }
 
     fn unresolved(&mut self, _wanted: &[Wanted]) -> Result<Vec<Finding>> {
-        Ok(self.unpruned.iter().map(|name| LEFT_OVER.found(name, Status::Warn)).collect())
+        Ok(self.unpruned.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)).collect())
     }
 }

@@ -124,7 +124,7 @@ impl<'a> Outlets<'a> {
         let error = format!("from {}: {why}", from.from);
         if let Some(rejects) = &mut self.rejects {
             let kept = &from.bytes[..from.bytes.len().min(KEPT)];
-            let aside = Reject::of(self.counts.received, &[], from.bytes.len() as u64);
+            let aside = Reject::new(self.counts.received, &[], from.bytes.len() as u64);
             return rejects.put(&Reject { error, row: None, row_text: Some(HEXLOWER.encode(kept)), ..aside });
         }
         if sources.is_first_complaint(from.from.ip()) {

@@ -9,7 +9,7 @@ use cli::{Answer, Context, Error, Input, Out, Rejects, Result};
 use monitoring_records::ZabbixItem;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
-use records::Bad;
+use records::RowError;
 use zabbix::{Sender, Value};
 
 use crate::Args;
@@ -144,7 +144,7 @@ impl<'a> Post<'a> {
         }
         self.counts.read += 1;
         let read = if line.is_too_long() {
-            Err(Bad::whole("longer than 16 MiB"))
+            Err(RowError::whole_row("longer than 16 MiB"))
         } else {
             self.reading.line(line.bytes)
         };
@@ -162,12 +162,12 @@ impl<'a> Post<'a> {
             Err(bad) => {
                 self.counts.rejected += 1;
                 if let Some(rejects) = &mut self.rejects {
-                    return rejects.put(&bad.of(line.number, line.bytes, line.length_bytes));
+                    return rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes));
                 }
                 // All before it is sent.
                 self.flush()?;
                 let field = bad.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
-                return Err(Error::invalid(format!("{doing} line {}{field}", line.number), bad.why)
+                return Err(Error::invalid(format!("{doing} line {}{field}", line.number), bad.message)
                     .hint("--reject FILE keeps such lines and continues"));
             }
         }

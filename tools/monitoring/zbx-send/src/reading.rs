@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use monitoring_records::{Metric, Scrape};
-use records::Bad;
+use records::RowError;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use zabbix::{Key, Part, Pattern, Value};
@@ -42,8 +42,8 @@ fn even_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<&'de RawValue>
     Deserialize::deserialize(from).map(Some)
 }
 
-fn bad(field: &str, why: impl Into<String>) -> Bad {
-    Bad::field(field, "value", why)
+fn bad(field: &str, why: impl Into<String>) -> RowError {
+    RowError::field(field, "value", why)
 }
 
 /// Makes values of lines.
@@ -64,9 +64,10 @@ impl Reading {
         Self { key: key.clone(), host: host.clone(), count: 0 }
     }
 
-    pub(crate) fn line(&mut self, line: &[u8]) -> Result<Read, Bad> {
-        let row: Row = serde_json::from_slice(line).map_err(|error| Bad::whole(error.to_string()))?;
-        let whole = |error: serde_json::Error| Bad::whole(error.to_string());
+    pub(crate) fn line(&mut self, line: &[u8]) -> Result<Read, RowError> {
+        let row: Row =
+            serde_json::from_slice(line).map_err(|error| RowError::whole_row(error.to_string()))?;
+        let whole = |error: serde_json::Error| RowError::whole_row(error.to_string());
         match row.record.as_deref() {
             Some("metric") => self.metric(&serde_json::from_slice::<Metric>(line).map_err(whole)?),
             Some("scrape") => {
@@ -78,7 +79,7 @@ impl Reading {
         }
     }
 
-    fn metric(&mut self, metric: &Metric) -> Result<Read, Bad> {
+    fn metric(&mut self, metric: &Metric) -> Result<Read, RowError> {
         let part = Part(metric);
         if part.is_away() {
             return Ok(Read::Away);
@@ -94,7 +95,7 @@ impl Reading {
         Ok(Read::Value(Value { host: self.host.fill(|name| part.field(name)), key, value, clock, ns, state }))
     }
 
-    fn value(&mut self, row: Row) -> Result<Value, Bad> {
+    fn value(&mut self, row: Row) -> Result<Value, RowError> {
         let missing = |field: &str| bad(field, "it is missing");
         let host = row.host.filter(|host| !host.is_empty()).ok_or_else(|| missing("host"))?;
         let key = row.key.filter(|key| !key.is_empty()).ok_or_else(|| missing("key"))?;
@@ -118,7 +119,7 @@ impl Reading {
         time: Option<&str>,
         clock: Option<&str>,
         ns: Option<u32>,
-    ) -> Result<(i64, u32), Bad> {
+    ) -> Result<(i64, u32), RowError> {
         self.count = (self.count + 1) % SECOND;
         if let Some(clock) = clock.map(plain).filter(|clock| clock != "null") {
             let clock = clock.parse().ok().filter(|clock| (0..=i64::from(i32::MAX)).contains(clock));

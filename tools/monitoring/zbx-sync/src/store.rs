@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use plan_apply::{Objects, Refused, Target, Wanted};
 use cli::{Error, Result};
+use plan_apply::{Objects, Refused, Target, Wanted};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
@@ -125,7 +125,8 @@ impl Store {
         }
         let left =
             &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
-        Ok((!left.is_empty()).then(|| UNLINKED.holds(name, false).is(summary(left.into_iter().collect()))))
+        Ok((!left.is_empty())
+            .then(|| UNLINKED.pass_if(name, false).with_current(summary(left.into_iter().collect()))))
     }
 }
 
@@ -200,14 +201,15 @@ impl Objects for Store {
         for Wanted { name, .. } in wanted {
             let Some(host) = self.cached(name)?.cloned() else { continue };
             if text(&host.settings, "status") == "1" {
-                findings.push(DISABLED.holds(name, false).is("disabled").should_be("enabled"));
+                findings
+                    .push(DISABLED.pass_if(name, false).with_current("disabled").with_expected("enabled"));
             }
             findings.extend(self.unlinked_checks(name, &host)?);
         }
         // A warning only: the records may be a selection, such as the hosts of one role.
         if !self.is_pruning {
             findings
-                .extend(self.unnamed_hosts(wanted)?.iter().map(|name| LEFT_OVER.found(name, Status::Warn)));
+                .extend(self.unnamed_hosts(wanted)?.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)));
         }
         Ok(findings)
     }

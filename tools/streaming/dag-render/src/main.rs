@@ -54,7 +54,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 use pipeline::{Mode, Pipeline};
-use records::WantedFile;
+use records::FileRecord;
 use serde_json::{Value, json};
 
 use crate::steps::{Place, Step};
@@ -145,7 +145,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None if args.json => {
             let (path, sha256) =
                 (format!("/etc/bareplane/dags/{name}.py"), files::sha256_hex(content.as_bytes()));
-            out.emit(&WantedFile { node: None, path, mode: "0644".to_owned(), sha256, content })?;
+            out.emit(&FileRecord { node: None, path, mode: "0644".to_owned(), sha256, content })?;
         }
         None => out.write(content.as_bytes())?,
     }

@@ -48,7 +48,7 @@ impl Rejects {
             (Self::File(file), _) => Ok(file.put(&Reject {
                 field: bad.field.clone(),
                 error: bad.error.clone(),
-                ..Reject::of(*line, row, *row_bytes)
+                ..Reject::new(*line, row, *row_bytes)
             })?),
             (Self::Topic(name), Some(target)) => {
                 let error = bad.to_string();

@@ -87,7 +87,7 @@ impl Site {
             if moves.is_empty() || Instant::now() > until {
                 return Ok((
                     known,
-                    moves.iter().map(|update| INEFFECTIVE.holds(&update.topic, false)).collect(),
+                    moves.iter().map(|update| INEFFECTIVE.pass_if(&update.topic, false)).collect(),
                 ));
             }
             std::thread::sleep(READ_BACK_PAUSE);
@@ -271,7 +271,7 @@ fn refused(doing: &str, refusals: &[Refusal], out: &mut Out) -> cli::Result {
         cli::warn_hint(format!("topic {}: {}", refusal.topic, refusal.why), &refusal.fix);
         Steps::new(out).failed(&format!("{doing} {}", refusal.topic), refusal.word)?;
         if refusal.kind == Some(FaultKind::Invalid) {
-            out.emit(IMPOSSIBLE.holds(&refusal.topic, false).is(&refusal.why).fix(&refusal.fix))?;
+            out.emit(IMPOSSIBLE.pass_if(&refusal.topic, false).with_current(&refusal.why).fix(&refusal.fix))?;
         }
     }
     let count = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
@@ -286,7 +286,7 @@ fn refused(doing: &str, refusals: &[Refusal], out: &mut Out) -> cli::Result {
 
 fn left_over(plan: &Plan, allowed: Allowed) -> impl Iterator<Item = Finding> {
     let kept = plan.left_over.iter().filter(move |_| !allowed.prunes());
-    kept.map(|topic| LEFT_OVER.found(topic, Status::Warn))
+    kept.map(|topic| LEFT_OVER.finding(topic, Status::Warn))
 }
 
 fn now_ms() -> u128 {

@@ -434,7 +434,7 @@ impl Run<'_> {
             rule: bad.field.is_some().then(|| "column".to_owned()),
             field: bad.field,
             error: bad.why,
-            ..Reject::of(row.number, &whole, bytes.max(whole.len() as u64))
+            ..Reject::new(row.number, &whole, bytes.max(whole.len() as u64))
         })?;
         if self.stream(topic, partition)?.is_some_and(|stream| stream.ends_before(row.offset)) {
             self.commit(topic, partition)?;

@@ -106,7 +106,7 @@ impl<'a> Site<'a> {
             flow::is_manual_property(class, name) && self.defaults.is_overridden(class, name, value)
         };
         nifi::merge(flow, live, &keeps)
-            .map_err(|lost| ADDED.holds(&self.pipeline.name, false).is(lost.join(", ")).into())
+            .map_err(|lost| ADDED.pass_if(&self.pipeline.name, false).with_current(lost.join(", ")).into())
     }
 
     /// Returns the names of the groups outside the pipeline's that use its parameter context.
@@ -121,7 +121,7 @@ impl<'a> Site<'a> {
             parameters::updates(&self.pipeline, &self.wanted, self.context.as_ref(), secrets)?;
         let mut findings = Vec::new();
         if self.group.as_ref().is_some_and(|(_, live)| !flow::is_rendered_for(live, name)) {
-            findings.push(OTHER_GROUP.holds(name, false));
+            findings.push(OTHER_GROUP.pass_if(name, false));
         }
         let flow = self.merged(&self.wanted).unwrap_or_else(|finding| {
             findings.push(*finding);
@@ -140,7 +140,9 @@ impl<'a> Site<'a> {
         let overwritten: Vec<_> = overwritten.map(|(name, _)| name.as_str()).collect();
         if is_foreign && !overwritten.is_empty() {
             findings.push(
-                OTHER_CONTEXT.holds(name, false).is(format!("other values of {}", overwritten.join(", "))),
+                OTHER_CONTEXT
+                    .pass_if(name, false)
+                    .with_current(format!("other values of {}", overwritten.join(", "))),
             );
         }
 
@@ -153,7 +155,7 @@ impl<'a> Site<'a> {
                 continue;
             }
             if parameters::holds_secret(live) {
-                findings.push(LEFT_OVER.found(&format!("parameter {parameter} of {name}"), Status::Warn));
+                findings.push(LEFT_OVER.finding(&format!("parameter {parameter} of {name}"), Status::Warn));
             } else {
                 parameters.insert(
                     parameter.clone(),
@@ -217,7 +219,8 @@ impl<'a> Site<'a> {
         let mut paths: Vec<_> = ours.keys().chain(there.keys()).collect();
         paths.sort();
         paths.dedup();
-        let mut same = out.findings(plan.findings.iter().filter(|finding| finding.is_bad()))? == Answer::Yes;
+        let mut same =
+            out.findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
         for path in paths.into_iter().filter(|path| ours.get(*path) != there.get(*path)) {
             same = false;
             let (before, after) = (ours.get(path).cloned(), there.get(path).cloned());
@@ -254,7 +257,7 @@ impl<'a> Site<'a> {
         place.finish(&kept)?;
         changes.iter().try_for_each(|change| out.emit(change))?;
         let left = self.changes(&self.decide(Secrets::Missing)?);
-        out.findings(left.iter().map(|change| INEFFECTIVE.holds(&change.target, false)))
+        out.findings(left.iter().map(|change| INEFFECTIVE.pass_if(&change.target, false)))
     }
 
     /// Writes a flow and its parameters, and reads them back. Parameters exist before the flow that uses
@@ -349,7 +352,7 @@ impl<'a> Site<'a> {
         if observed.lines_of(restored.as_ref()) != observed.lines
             || !is_shared && !kept.reverts(&observed).is_empty()
         {
-            return out.findings([INEFFECTIVE.holds(&name, false)]);
+            return out.findings([INEFFECTIVE.pass_if(&name, false)]);
         }
         place.forget(&kept)?;
         Ok(Answer::Yes)

@@ -185,7 +185,7 @@ pub(crate) fn status(server: &Server, name: &str, out: &mut Out) -> cli::Result 
             .fix("nifi-flow start");
         findings.push(it);
     }
-    if !findings.iter().any(Finding::is_bad) {
+    if !findings.iter().any(Finding::is_failing) {
         let mut it =
             finding(name, "running", Status::Pass, Severity::Info, "all processors run without errors");
         it.current(format!("{} processors", processors.len()));

@@ -9,7 +9,7 @@ use aws::{DYNAMODB, Options, Refusal, Service};
 use aws_options::Access;
 use cli::{Backoff, Error};
 use process::Stop;
-use records::Bad;
+use records::RowError;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
@@ -62,7 +62,7 @@ enum Went {
     Same,
     Older,
     /// The store will never take it.
-    Refused(Bad),
+    Refused(RowError),
     /// It may go better: the word, why, and when.
     Later(&'static str, String, Option<Duration>),
     Failed(Error),
@@ -131,7 +131,7 @@ impl Dynamo {
     }
 
     /// An item as the table has it.
-    fn attributes(&self, item: &Item) -> Result<Map<String, Value>, Bad> {
+    fn attributes(&self, item: &Item) -> Result<Map<String, Value>, RowError> {
         let mut size = 0;
         let mut all = match &item.row {
             Some(row) => fields(row, &mut size)?,
@@ -142,14 +142,14 @@ impl Dynamo {
             let value = part.value(key)?;
             if part.field != part.name && all.get(&part.name).is_some_and(|there| *there != value) {
                 let why = format!("the table's key has this name, and is {}", part.field);
-                return Err(Bad::field(&part.name, "name", why));
+                return Err(RowError::field(&part.name, "name", why));
             }
             size += part.name.len() + key.text().len();
             all.insert(part.name.clone(), value);
         }
         all.insert(VERSION.to_owned(), json!({"N": item.version.to_string()}));
         if size > ITEM_BYTES {
-            return Err(Bad { rule: Some("size"), ..Bad::whole("larger than 400 KB") });
+            return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 400 KB") });
         }
         Ok(all)
     }
@@ -184,9 +184,9 @@ impl Dynamo {
                 }
             }
             Err(No::Row(why)) if why.contains("size") => {
-                Went::Refused(Bad { rule: Some("size"), ..Bad::whole(why) })
+                Went::Refused(RowError { rule: Some("size"), ..RowError::whole_row(why) })
             }
-            Err(No::Row(why)) => Went::Refused(Bad::whole(why)),
+            Err(No::Row(why)) => Went::Refused(RowError::whole_row(why)),
             Err(No::Later(word, why, asked)) => Went::Later(word, why, asked),
             Err(No::Failed(error)) => Went::Failed(error),
         }
@@ -216,7 +216,7 @@ impl Dynamo {
 }
 
 impl Store for Dynamo {
-    fn check(&self, item: &Item) -> Result<(), Bad> {
+    fn check(&self, item: &Item) -> Result<(), RowError> {
         self.attributes(item).map(|_| ())
     }
 
@@ -273,12 +273,14 @@ impl Dynamo {
 }
 
 impl Part {
-    fn value(&self, key: &Key) -> Result<Value, Bad> {
-        let bad = |why: String| Bad::field(&self.field, "key", why);
+    fn value(&self, key: &Key) -> Result<Value, RowError> {
+        let bad = |why: String| RowError::field(&self.field, "key", why);
         match (key, self.is_number) {
-            (Key::Number(text) | Key::Either(text), true) => {
-                number(text).map_err(|bad| Bad { field: Some(self.field.clone()), rule: Some("key"), ..bad })
-            }
+            (Key::Number(text) | Key::Either(text), true) => number(text).map_err(|bad| RowError {
+                field: Some(self.field.clone()),
+                rule: Some("key"),
+                ..bad
+            }),
             (Key::Text(_), true) => Err(bad(format!("the table's {} is a number", self.name))),
             (key, false) if key.text().len() > self.longest_bytes => {
                 Err(bad(format!("longer than {} bytes", self.longest_bytes)))
@@ -314,28 +316,28 @@ fn key_of(table: &Value, job: &Job) -> Result<(Part, Option<Part>), String> {
 }
 
 /// A row's fields as attributes.
-fn fields(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, Bad> {
+fn fields(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowError> {
     let fields: BTreeMap<String, &RawValue> =
-        serde_json::from_slice(row).map_err(|error| Bad::whole(error.to_string()))?;
+        serde_json::from_slice(row).map_err(|error| RowError::whole_row(error.to_string()))?;
     let mut all = Map::new();
     for (name, value) in fields {
         if [VERSION, DELETED].contains(&&*name) {
-            return Err(Bad::field(&name, "name", "this field name is reserved"));
+            return Err(RowError::field(&name, "name", "this field name is reserved"));
         }
         *size += name.len();
         let value = attribute(value, 1, size)
-            .map_err(|bad| Bad { field: bad.field.or(Some(name.clone())), ..bad })?;
+            .map_err(|bad| RowError { field: bad.field.or(Some(name.clone())), ..bad })?;
         all.insert(name, value);
     }
     Ok(all)
 }
 
 /// A value as an attribute, and how large it is at least.
-fn attribute(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, Bad> {
+fn attribute(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, RowError> {
     let text = raw.get();
-    let broken = |error: serde_json::Error| Bad::whole(error.to_string());
+    let broken = |error: serde_json::Error| RowError::whole_row(error.to_string());
     if depth > DEPTH {
-        return Err(Bad { rule: Some("size"), ..Bad::whole("nested deeper than 32 levels") });
+        return Err(RowError { rule: Some("size"), ..RowError::whole_row("nested deeper than 32 levels") });
     }
     *size += 1;
     Ok(match text.as_bytes().first() {
@@ -367,8 +369,8 @@ fn attribute(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, Ba
 }
 
 /// A number, which has at most 38 digits there and stays below 1e126.
-fn number(text: &str) -> Result<Value, Bad> {
-    let bad = |why: &str| Bad { rule: Some("number"), ..Bad::whole(why) };
+fn number(text: &str) -> Result<Value, RowError> {
+    let bad = |why: &str| RowError { rule: Some("number"), ..RowError::whole_row(why) };
     let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let exponent: i64 = exponent.parse().map_err(|_| bad("its exponent is too large"))?;
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
@@ -392,7 +394,7 @@ mod tests {
     use super::*;
 
     fn put(row: &str) -> Result<Value, (Option<String>, Option<&'static str>, String)> {
-        let told = |bad: Bad| (bad.field, bad.rule, bad.why);
+        let told = |bad: RowError| (bad.field, bad.rule, bad.message);
         fields(row.as_bytes(), &mut 0).map(Value::Object).map_err(told)
     }
 

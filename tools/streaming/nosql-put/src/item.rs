@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use message::change::{NotPlain, PlainFields};
 use ndjson::{Fields, Named, Value};
-use records::Bad;
+use records::RowError;
 use serde_json::value::RawValue;
 use values::{number, time};
 
@@ -101,19 +101,19 @@ impl Reading {
     }
 
     /// The item a row is.
-    pub(crate) fn row(&self, line: u64, row: &[u8]) -> Result<Item, Bad> {
+    pub(crate) fn row(&self, line: u64, row: &[u8]) -> Result<Item, RowError> {
         self.item(line, row, None)
     }
 
     /// The item a message is: its value is the row, and one without deletes by its key.
-    pub(crate) fn message(&self, line: u64, text: &[u8]) -> Result<Item, Bad> {
-        let message = message::read(text).map_err(|wrong| Bad {
+    pub(crate) fn message(&self, line: u64, text: &[u8]) -> Result<Item, RowError> {
+        let message = message::read(text).map_err(|wrong| RowError {
             field: wrong.field().map(str::to_owned),
-            ..Bad::whole(wrong.to_string())
+            ..RowError::whole_row(wrong.to_string())
         })?;
         let offset = message.offset.and_then(|offset| u64::try_from(offset).ok());
         let Some(offset) = offset else {
-            return Err(Bad::field("offset", "version", "a message without an offset has no version"));
+            return Err(RowError::field("offset", "version", "a message without an offset has no version"));
         };
         let item = match &message.value {
             Some(value) => self.item(line, value, Some(offset)),
@@ -123,14 +123,14 @@ impl Reading {
     }
 
     /// What the row was is not known: the message's key has to say it.
-    fn tombstone(&self, line: u64, key: &[u8], offset: u64) -> Result<Item, Bad> {
-        let bad = |why: &str| Bad::field("key", "key", why);
+    fn tombstone(&self, line: u64, key: &[u8], offset: u64) -> Result<Item, RowError> {
+        let bad = |why: &str| RowError::field("key", "key", why);
         if self.version.is_some() {
             return Err(bad("a tombstone has no field to take the version from"));
         }
         let key = std::str::from_utf8(key).map_err(|_| bad("not text"))?;
         if key.starts_with('{') {
-            let item = self.item(line, key.as_bytes(), Some(offset)).map_err(|wrong| bad(&wrong.why))?;
+            let item = self.item(line, key.as_bytes(), Some(offset)).map_err(|wrong| bad(&wrong.message))?;
             return Ok(Item { row: None, ..item });
         }
         let (pk, sk) = if self.sk.is_some() {
@@ -152,30 +152,34 @@ impl Reading {
         Ok(Item { line, pk, sk, version: offset, row: None, message: None })
     }
 
-    fn item(&self, line: u64, row: &[u8], offset: Option<u64>) -> Result<Item, Bad> {
+    fn item(&self, line: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
         let mut found = self.fields.none();
-        self.fields.find(row, &mut found).map_err(|broken| Bad::whole(broken.to_string()))?;
+        self.fields.find(row, &mut found).map_err(|broken| RowError::whole_row(broken.to_string()))?;
         let pk = key(&self.pk.0, found[self.pk.1])?;
         let sk = self.sk.as_ref().map(|(name, at)| key(name, found[*at])).transpose()?;
         let version = match (&self.version, offset) {
-            (Some((name, at)), _) => version(found[*at]).map_err(|why| Bad::field(name, "version", why))?,
+            (Some((name, at)), _) => {
+                version(found[*at]).map_err(|why| RowError::field(name, "version", why))?
+            }
             (None, Some(offset)) => offset,
-            (None, None) => return Err(Bad::whole("no version")),
+            (None, None) => return Err(RowError::whole_row("no version")),
         };
         Ok(Item { line, pk, sk, version, row: Some(row.into()), message: None })
     }
 }
 
-fn key(name: &str, value: Value) -> Result<Key, Bad> {
+fn key(name: &str, value: Value) -> Result<Key, RowError> {
     match value {
         Value::Text(text) => match text.plain() {
-            text if text.is_empty() => Err(Bad::field(name, "key", "empty")),
+            text if text.is_empty() => Err(RowError::field(name, "key", "empty")),
             text => Ok(Key::Text(text.into_owned())),
         },
         Value::Number(text) => Ok(Key::Number(number::canonical(text).into_owned())),
-        other => {
-            Err(Bad::field(name, "key", format!("a key is a text or a number, this is {}", other.kind())))
-        }
+        other => Err(RowError::field(
+            name,
+            "key",
+            format!("a key is a text or a number, this is {}", other.kind()),
+        )),
     }
 }
 
@@ -211,7 +215,7 @@ mod tests {
     fn item(row: &str) -> Result<(Key, Option<Key>, u64), Told> {
         let reading = Reading::new("a.id", Some("at"), Some("v")).unwrap();
         let item = reading.row(1, row.as_bytes());
-        item.map(|item| (item.pk, item.sk, item.version)).map_err(|bad| (bad.field, bad.why))
+        item.map(|item| (item.pk, item.sk, item.version)).map_err(|bad| (bad.field, bad.message))
     }
 
     #[test]
@@ -276,7 +280,7 @@ mod tests {
         let gone = |sk: Option<&str>, key: &str| {
             let reading = Reading::new("id", sk, None).unwrap();
             let text = format!(r#"{{"record":"message","offset":7,"key":{key},"value":null}}"#);
-            reading.message(1, text.as_bytes()).map(|item| (item.pk, item.sk)).map_err(|bad| bad.why)
+            reading.message(1, text.as_bytes()).map(|item| (item.pk, item.sk)).map_err(|bad| bad.message)
         };
         assert_eq!(gone(None, r#""5""#), Ok((Key::Either("5".into()), None)));
         assert_eq!(gone(None, r#""007""#), Ok((Key::Text("007".into()), None)));

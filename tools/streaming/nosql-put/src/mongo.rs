@@ -8,7 +8,7 @@ use ::mongo::{Client, Document, Number, Place, read};
 use cli::{Backoff, Error};
 use fault::{Fault, FaultKind};
 use process::Stop;
-use records::Bad;
+use records::RowError;
 use serde_json::Value;
 
 use crate::item::{Item, Key};
@@ -94,7 +94,7 @@ impl Mongo {
     }
 
     /// An item's key, as `{_id: KEY}`, and its document.
-    fn documents(&self, item: &Item) -> Result<(Document, Document), Bad> {
+    fn documents(&self, item: &Item) -> Result<(Document, Document), RowError> {
         let id = match &item.sk {
             None => part(Document::new(), "_id", &item.pk)?,
             Some(sk) => {
@@ -103,7 +103,7 @@ impl Mongo {
             }
         };
         let version = i64::try_from(item.version)
-            .map_err(|_| Bad { rule: Some("version"), ..Bad::whole("a version above 2^63") })?;
+            .map_err(|_| RowError { rule: Some("version"), ..RowError::whole_row("a version above 2^63") })?;
         let taken = if self.has_id { &[VERSION, DELETED][..] } else { &[VERSION, DELETED, "_id"] };
         let row = match &item.row {
             Some(row) => Document::of_json_without(row, taken).map_err(bad)?,
@@ -115,7 +115,7 @@ impl Mongo {
         };
         let document = document.int(VERSION, version);
         if document.length() > DOCUMENT_BYTES {
-            return Err(Bad { rule: Some("size"), ..Bad::whole("larger than 16 MB") });
+            return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 16 MB") });
         }
         Ok((id, document))
     }
@@ -183,7 +183,9 @@ impl Mongo {
         };
         let mut first = items;
         if first.len() < 2 {
-            tally.refused.extend(first.into_iter().map(|ready| (ready.item, Bad::whole(why.clone()))));
+            tally
+                .refused
+                .extend(first.into_iter().map(|ready| (ready.item, RowError::whole_row(why.clone()))));
             return Ok(Vec::new());
         }
         let second = first.split_off(first.len() / 2);
@@ -215,7 +217,9 @@ impl Mongo {
                     None => count_put(&ready.item, tally),
                     Some((Wrong::There, _)) => there.push(ready),
                     Some((Wrong::Passing, why)) => passing.push((ready, why)),
-                    Some((Wrong::Document, why)) => tally.refused.push((ready.item, Bad::whole(why))),
+                    Some((Wrong::Document, why)) => {
+                        tally.refused.push((ready.item, RowError::whole_row(why)))
+                    }
                 }
             }
         }
@@ -260,7 +264,7 @@ impl Mongo {
             for (at, ready) in items.into_iter().enumerate() {
                 match errors.remove(&at) {
                     Some((Wrong::Passing, why)) => passing.push((ready, why)),
-                    Some((_, why)) => tally.refused.push((ready.item, Bad::whole(why))),
+                    Some((_, why)) => tally.refused.push((ready.item, RowError::whole_row(why))),
                     None if all => count_put(&ready.item, tally),
                     // Which of them is not said: another look tells.
                     None => again.push(ready),
@@ -316,7 +320,7 @@ impl Mongo {
 }
 
 impl Store for Mongo {
-    fn check(&self, item: &Item) -> Result<(), Bad> {
+    fn check(&self, item: &Item) -> Result<(), RowError> {
         self.documents(item).map(|_| ())
     }
 
@@ -377,12 +381,14 @@ fn errors(answer: &Value) -> HashMap<usize, (Wrong, String)> {
 }
 
 /// Adds a part of a key: a number is a number, whatever it was written like.
-fn part(document: Document, name: &str, key: &Key) -> Result<Document, Bad> {
+fn part(document: Document, name: &str, key: &Key) -> Result<Document, RowError> {
     match key {
         Key::Text(text) | Key::Either(text) => Ok(document.text(name, text)),
         Key::Number(text) => match Number::of(text) {
             Some(number) => Ok(document.number(name, number)),
-            None => Err(Bad { rule: Some("key"), ..Bad::whole("a number of more than 34 digits") }),
+            None => {
+                Err(RowError { rule: Some("key"), ..RowError::whole_row("a number of more than 34 digits") })
+            }
         },
     }
 }
@@ -399,8 +405,8 @@ fn same(id: &Value) -> String {
     }
 }
 
-fn bad(wrong: ::mongo::Wrong) -> Bad {
-    Bad { field: wrong.field, rule: wrong.rule, why: wrong.why }
+fn bad(wrong: ::mongo::Wrong) -> RowError {
+    RowError { field: wrong.field, rule: wrong.rule, message: wrong.why }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use cli::{Context, Error, Input, Rejects};
 use message::change::NotPlain;
 use ndjson::{Line, Lines};
 use process::{Linger, Stop};
-use records::Bad;
+use records::RowError;
 
 use crate::item::{Item, Reading};
 use crate::store::{Store, Tally};
@@ -97,7 +97,7 @@ impl Run<'_> {
         }
         self.counts.read += 1;
         let item = if line.is_too_long() {
-            Err(Bad::whole("longer than 16 MiB"))
+            Err(RowError::whole_row("longer than 16 MiB"))
         } else if self.messages {
             self.reading.message(line.number, line.bytes)
         } else {
@@ -153,13 +153,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn reject(&mut self, line: &Line, bad: Bad) -> cli::Result<()> {
+    fn reject(&mut self, line: &Line, bad: RowError) -> cli::Result<()> {
         self.counts.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
-            return rejects.put(&bad.of(line.number, line.bytes, line.length_bytes));
+            return rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes));
         }
         let at = bad.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
-        Err(Error::invalid(format!("{} line {}{at}", self.doing, line.number), bad.why)
+        Err(Error::invalid(format!("{} line {}{at}", self.doing, line.number), bad.message)
             .hint("--reject FILE keeps such rows and continues"))
     }
 }

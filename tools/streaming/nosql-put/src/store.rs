@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use records::Bad;
+use records::RowError;
 
 use crate::item::Item;
 
@@ -17,13 +17,13 @@ pub(crate) struct Tally {
     /// The store has a newer one.
     pub(crate) older: u64,
     /// Those the store will never take.
-    pub(crate) refused: Vec<(Item, Bad)>,
+    pub(crate) refused: Vec<(Item, RowError)>,
 }
 
 /// A store of keys.
 pub(crate) trait Store {
     /// Whether an item could go in at all.
-    fn check(&self, _: &Item) -> Result<(), Bad> {
+    fn check(&self, _: &Item) -> Result<(), RowError> {
         Ok(())
     }
 

@@ -234,7 +234,7 @@ impl<'a> Run<'a> {
 
     /// Returns a plain row as it came, and a change without the hidden columns.
     fn rejected_row(&mut self, line: &Line) -> Reject {
-        let whole = Reject::of(line.number, line.bytes, line.length_bytes);
+        let whole = Reject::new(line.number, line.bytes, line.length_bytes);
         if !self.cleaner.hidden.has_masks {
             return whole;
         }

@@ -85,7 +85,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Input, Out};
 use files::Attributes;
-use records::WantedFile;
+use records::FileRecord;
 
 use crate::render::Place;
 use crate::step::Step;
@@ -248,7 +248,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let Some(folder) = &args.out else {
             let sha256 = files::sha256_hex(content.as_bytes());
             let path = format!("/etc/bareplane/spark/{name}");
-            out.emit(&WantedFile { node: None, path, mode: mode.to_owned(), sha256, content })?;
+            out.emit(&FileRecord { node: None, path, mode: mode.to_owned(), sha256, content })?;
             continue;
         };
         let path = folder.join(name);

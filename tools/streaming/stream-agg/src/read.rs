@@ -429,7 +429,7 @@ fn canonical(text: &ndjson::Text) -> String {
 
 /// A line of `--reject`: the row as it came, with the reason.
 pub(crate) fn reject(line: &Line, bad: &Bad) -> Reject {
-    let row = Reject::of(line.number, line.bytes, line.length_bytes);
+    let row = Reject::new(line.number, line.bytes, line.length_bytes);
     match bad {
         Bad::Field { field, why } => {
             Reject { field: Some(field.clone()), rule: Some("type".to_owned()), error: why.clone(), ..row }

@@ -135,7 +135,7 @@ pub(super) fn await_effect(mut pending: Vec<&Operation>, objects: &mut impl Obje
 pub(super) fn ineffective_findings(tool: &'static str, names: &[String]) -> impl Iterator<Item = Finding> {
     let why = "the server accepted the change, but it is not in effect";
     let rule = Rule::new(tool, "in-effect", Severity::High, why).fix("plan shows the difference");
-    names.iter().map(move |name| rule.holds(name, false))
+    names.iter().map(move |name| rule.pass_if(name, false))
 }
 
 /// Records what the server stored, and drops the operations that changed nothing.

@@ -58,7 +58,7 @@ pub fn check(tool: &'static str, objects: &mut impl Objects, wanted: &[Wanted], 
     let mut seen = HashSet::new();
     let names = wanted.iter().map(|one| &one.name).chain(differing).filter(|name| seen.insert(*name));
     let findings = names.map(|name| {
-        let finding = rule.holds(name, !failing.contains(name));
+        let finding = rule.pass_if(name, !failing.contains(name));
         match refused.get(name) {
             Some(refused) => refused.explain(finding),
             None => finding,
@@ -82,7 +82,7 @@ pub fn plan(tool: &'static str, objects: &mut impl Objects, wanted: &[Wanted], o
 pub(super) fn refusal_findings(tool: &'static str, refused: &[Refused]) -> impl Iterator<Item = Finding> {
     let rule =
         Rule::new(tool, "made", Severity::Medium, "it differs from the document and cannot be changed");
-    refused.iter().map(move |refused| refused.explain(rule.holds(&refused.name, false)))
+    refused.iter().map(move |refused| refused.explain(rule.pass_if(&refused.name, false)))
 }
 
 impl Refused {

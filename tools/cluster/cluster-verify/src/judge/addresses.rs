@@ -54,8 +54,8 @@ fn address(platform: &Platform, host: &Host, node: &Node) -> Finding {
     let is: Vec<IpAddr> = node.internal_ips().collect();
     let own = |address: &IpAddr| host.addresses().any(|own| own == *address);
     let right = !is.is_empty() && needed.iter().all(|address| is.contains(address)) && is.iter().all(own);
-    let finding = ADDRESS.holds(&host.name, right).should_be(joined(needed));
-    if is.is_empty() { finding } else { finding.is(joined(is)) }
+    let finding = ADDRESS.pass_if(&host.name, right).with_expected(joined(needed));
+    if is.is_empty() { finding } else { finding.with_current(joined(is)) }
 }
 
 fn vips(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
@@ -67,9 +67,9 @@ fn vips(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
         .iter()
         .flat_map(|node| node.internal_ips().map(move |address| (node, address)))
         .filter(|(_, address)| vips.contains(address))
-        .map(|(node, address)| VIP.found(&node.metadata.name, Status::Fail).is(address))
+        .map(|(node, address)| VIP.finding(&node.metadata.name, Status::Fail).with_current(address))
         .collect();
-    if takers.is_empty() { vec![VIP.found(CLUSTER, Status::Pass)] } else { takers }
+    if takers.is_empty() { vec![VIP.finding(CLUSTER, Status::Pass)] } else { takers }
 }
 
 fn pod_cidr(platform: &Platform, node: &Node) -> Finding {
@@ -84,11 +84,11 @@ fn pod_cidr(platform: &Platform, node: &Node) -> Finding {
         // Calico has networks of its own; kubenet and flannel have not.
         [] => Finding {
             why: "the node has no pod network assigned".to_owned(),
-            ..POD_CIDR.found(name, Status::Warn)
+            ..POD_CIDR.finding(name, Status::Warn)
         },
-        is => POD_CIDR.holds(name, is.iter().all(inside)).is(joined(is)),
+        is => POD_CIDR.pass_if(name, is.iter().all(inside)).with_current(joined(is)),
     };
-    finding.should_be(format!("inside {}", joined(wanted)))
+    finding.with_expected(format!("inside {}", joined(wanted)))
 }
 
 fn overlap(nodes: &[Node]) -> Vec<Finding> {
@@ -102,9 +102,9 @@ fn overlap(nodes: &[Node]) -> Vec<Finding> {
         for (other, theirs) in &all[place + 1..] {
             if own.overlaps(theirs) {
                 let shown = format!("{own}, and {theirs} of {other}");
-                found.push(OVERLAP.found(name, Status::Fail).is(shown));
+                found.push(OVERLAP.finding(name, Status::Fail).with_current(shown));
             }
         }
     }
-    if found.is_empty() { vec![OVERLAP.found(CLUSTER, Status::Pass)] } else { found }
+    if found.is_empty() { vec![OVERLAP.finding(CLUSTER, Status::Pass)] } else { found }
 }

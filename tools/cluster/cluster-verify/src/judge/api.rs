@@ -16,12 +16,16 @@ pub(super) fn judge(servers: &[Server]) -> Vec<Finding> {
 /// Ready, or the checks that fail; not to be reached at all is a fail too.
 pub(super) fn ready(rule: &Rule, server: &Server) -> Finding {
     let finding = match &server.health {
-        Ok(health) if health.ok => rule.holds(&server.name, true).is("ready"),
+        Ok(health) if health.ok => rule.pass_if(&server.name, true).with_current("ready"),
         Ok(health) if health.failed.is_empty() => {
-            rule.holds(&server.name, false).is(format!("answers {}", health.status))
+            rule.pass_if(&server.name, false).with_current(format!("answers {}", health.status))
         }
-        Ok(health) => rule.holds(&server.name, false).is(format!("failed: {}", joined(&health.failed))),
-        Err(untold) => rule.holds(&server.name, false).is(format!("{}: {}", server.url, untold.why)),
+        Ok(health) => {
+            rule.pass_if(&server.name, false).with_current(format!("failed: {}", joined(&health.failed)))
+        }
+        Err(untold) => {
+            rule.pass_if(&server.name, false).with_current(format!("{}: {}", server.url, untold.why))
+        }
     };
-    finding.should_be("ready")
+    finding.with_expected("ready")
 }

@@ -39,14 +39,19 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
         return vec![NODES.not_applicable(CLUSTER, why), POOL.not_applicable(CLUSTER, why)];
     };
     let nodes = match &seen.calico {
-        Err(untold) if untold.missing => NODES.found("calico-node", Status::Fail).is("no such daemon set"),
+        Err(untold) if untold.missing => {
+            NODES.finding("calico-node", Status::Fail).with_current("no such daemon set")
+        }
         Err(untold) => NODES.unknown("calico-node", &untold.why),
         Ok(set) => {
             let (ready, desired) = (set.status.number_ready, set.status.desired_number_scheduled);
             let all = seen.nodes.as_ref().map_or_else(|_| hosts(platform).count(), Vec::len);
             // `desired` may lag behind a node that left: what counts is one on each that is there.
-            let finding = NODES.holds("calico-node", usize::try_from(ready).is_ok_and(|ready| ready >= all));
-            finding.is(format!("{ready} ready, {desired} wanted")).should_be(format!("{all} ready"))
+            let finding =
+                NODES.pass_if("calico-node", usize::try_from(ready).is_ok_and(|ready| ready >= all));
+            finding
+                .with_current(format!("{ready} ready, {desired} wanted"))
+                .with_expected(format!("{all} ready"))
         }
     };
     let network = &platform.network;
@@ -72,14 +77,18 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
     };
     let wanted = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
     let size = spec.block_size.filter(|size| *size != wanted);
-    let size = size.map(|size| BLOCK_SIZE.found(name, Status::Fail).is(size).should_be(wanted));
+    let size =
+        size.map(|size| BLOCK_SIZE.finding(name, Status::Fail).with_current(size).with_expected(wanted));
     // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
     let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
     let [ipip, vxlan] =
         [&spec.ipip_mode, &spec.vxlan_mode].map(|mode| calico::mode(mode.as_deref().unwrap_or_default()));
     let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap(ipip, vxlan));
     let encap = encap.filter(|encap| has_modes && *encap != cni.encap).map(|encap| {
-        ENCAP.found(name, Status::Fail).is(calico::encap_word(encap)).should_be(calico::encap_word(cni.encap))
+        ENCAP
+            .finding(name, Status::Fail)
+            .with_current(calico::encap_word(encap))
+            .with_expected(calico::encap_word(cni.encap))
     });
     size.into_iter().chain(encap).collect()
 }
@@ -92,14 +101,21 @@ fn container_differences(cni: &Cni, set: &DaemonSet) -> Vec<Finding> {
         if let Some((_, tag)) = image.and_then(|image| image.split_once(':'))
             && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
         {
-            found.push(VERSION.found("calico-node", Status::Fail).is(tag).should_be(&cni.calico));
+            found.push(
+                VERSION.finding("calico-node", Status::Fail).with_current(tag).with_expected(&cni.calico),
+            );
         }
         let variables = container["env"].as_array().into_iter().flatten();
         let method = variables.rev().find(|variable| variable["name"] == "IP_AUTODETECTION_METHOD");
         if let Some(method) = method.and_then(|variable| variable["value"].as_str())
             && method != cni.autodetect
         {
-            found.push(AUTODETECT.found("calico-node", Status::Fail).is(method).should_be(&cni.autodetect));
+            found.push(
+                AUTODETECT
+                    .finding("calico-node", Status::Fail)
+                    .with_current(method)
+                    .with_expected(&cni.autodetect),
+            );
         }
     }
     found
@@ -109,8 +125,12 @@ fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
     let mut annotations = node.metadata.annotations.iter();
     let has_key = annotations
         .any(|(name, key)| name.starts_with("projectcalico.org/WireguardPublicKey") && !key.is_empty());
-    (has_key != cni.wireguard)
-        .then(|| WIREGUARD.found(&node.metadata.name, Status::Fail).is(has_key).should_be(cni.wireguard))
+    (has_key != cni.wireguard).then(|| {
+        WIREGUARD
+            .finding(&node.metadata.name, Status::Fail)
+            .with_current(has_key)
+            .with_expected(cni.wireguard)
+    })
 }
 
 /// The pools of one family: all inside the platform's network, best the network itself.
@@ -128,6 +148,6 @@ fn pool(wanted: Cidr, pools: &[IpPool]) -> Finding {
         // On purpose perhaps: a pool a rack.
         Status::Warn
     };
-    let finding = POOL.found(CLUSTER, status).should_be(wanted);
-    if family.is_empty() { finding.is("no pool") } else { finding.is(joined(family)) }
+    let finding = POOL.finding(CLUSTER, status).with_expected(wanted);
+    if family.is_empty() { finding.with_current("no pool") } else { finding.with_current(joined(family)) }
 }

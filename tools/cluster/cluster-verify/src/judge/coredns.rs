@@ -24,7 +24,7 @@ const ENDPOINTS: Rule =
 pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
     let pods = match &seen.coredns {
         Err(untold) if untold.missing => {
-            PODS.found("kube-system/coredns", Status::Fail).is("no such deployment")
+            PODS.finding("kube-system/coredns", Status::Fail).with_current("no such deployment")
         }
         Err(untold) => PODS.unknown("kube-system/coredns", &untold.why),
         Ok(deployment) => {
@@ -35,12 +35,14 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
                 1 => Status::Warn,
                 _ => Status::Pass,
             };
-            let finding = PODS.found("kube-system/coredns", status).is(format!("{ready} ready"));
-            finding.should_be(format!("{} ready", wanted.max(2)))
+            let finding = PODS.finding("kube-system/coredns", status).with_current(format!("{ready} ready"));
+            finding.with_expected(format!("{} ready", wanted.max(2)))
         }
     };
     let service = match &seen.dns_service {
-        Err(untold) if untold.missing => SERVICE.found(TARGET, Status::Fail).is("no such service"),
+        Err(untold) if untold.missing => {
+            SERVICE.finding(TARGET, Status::Fail).with_current("no such service")
+        }
         Err(untold) => SERVICE.unknown(TARGET, &untold.why),
         Ok(service) => {
             let networks: Vec<_> = [platform.network.service_cidr, platform.network.service_cidr6]
@@ -54,16 +56,16 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
             let addresses = &service.spec.cluster_ips;
             let right = !addresses.is_empty() && addresses.iter().all(inside);
             SERVICE
-                .holds(TARGET, right)
-                .is(joined(addresses))
-                .should_be(format!("inside {}", joined(networks)))
+                .pass_if(TARGET, right)
+                .with_current(joined(addresses))
+                .with_expected(format!("inside {}", joined(networks)))
         }
     };
     let endpoints = match &seen.dns_endpoints {
         Err(untold) => ENDPOINTS.unknown(TARGET, &untold.why),
         Ok(slices) => {
             let ready = slices.iter().map(kubernetes::EndpointSlice::ready).sum::<usize>();
-            ENDPOINTS.holds(TARGET, ready > 0).is(format!("{ready} ready"))
+            ENDPOINTS.pass_if(TARGET, ready > 0).with_current(format!("{ready} ready"))
         }
     };
     vec![pods, service, endpoints]

@@ -29,7 +29,7 @@ pub(super) fn judge(servers: &[Server], told: Option<&(Vec<EtcdMember>, Vec<Find
                 current: bad.current.clone(),
                 want: bad.want.clone(),
                 fix: bad.fix.clone(),
-                ..FOUND.found(&bad.target, bad.status)
+                ..FOUND.finding(&bad.target, bad.status)
             }));
         }
     }
@@ -47,8 +47,10 @@ fn reached(server: &Server) -> Finding {
     };
     let (failed, passed) = (about(&health.failed), about(&health.passed));
     match (failed.is_empty(), passed.is_empty()) {
-        (false, _) => REACHED.holds(&server.name, false).is(format!("failed: {}", joined(failed))),
-        (true, false) => REACHED.holds(&server.name, true).is(joined(passed)),
+        (false, _) => {
+            REACHED.pass_if(&server.name, false).with_current(format!("failed: {}", joined(failed)))
+        }
+        (true, false) => REACHED.pass_if(&server.name, true).with_current(joined(passed)),
         (true, true) => REACHED.unknown(&server.name, "/readyz says nothing about etcd"),
     }
 }
@@ -57,7 +59,7 @@ fn quorum(members: &[EtcdMember], findings: &[Finding]) -> Finding {
     // Its own finding knows about learners and about members that never started.
     if let Some(own) = findings.iter().find(|finding| finding.check == "quorum") {
         let fix = own.fix.clone();
-        return Finding { current: own.current.clone(), fix, ..QUORUM.found(CLUSTER, own.status) };
+        return Finding { current: own.current.clone(), fix, ..QUORUM.finding(CLUSTER, own.status) };
     }
     let voters = members.iter().filter(|member| member.learner != Some(true));
     let (all, well) = voters
@@ -65,5 +67,5 @@ fn quorum(members: &[EtcdMember], findings: &[Finding]) -> Finding {
     if all == 0 {
         return QUORUM.unknown(CLUSTER, "no record is about a member");
     }
-    QUORUM.holds(CLUSTER, well * 2 > all).is(format!("{well} of {all} voters are healthy"))
+    QUORUM.pass_if(CLUSTER, well * 2 > all).with_current(format!("{well} of {all} voters are healthy"))
 }

@@ -39,7 +39,7 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
     let mut found = Vec::new();
     for host in hosts(platform) {
         match nodes.iter().find(|node| platform.is_node(host, &node.metadata.name)) {
-            None => found.push(MISSING.found(&host.name, Status::Fail)),
+            None => found.push(MISSING.finding(&host.name, Status::Fail)),
             Some(node) => {
                 found.extend(health(node));
                 found.extend([role(node, host), taint(node, host)]);
@@ -48,7 +48,7 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
     }
     for node in nodes {
         if !hosts(platform).any(|host| platform.is_node(host, &node.metadata.name)) {
-            found.push(EXTRA.found(&node.metadata.name, Status::Fail));
+            found.push(EXTRA.finding(&node.metadata.name, Status::Fail));
             found.extend(health(node));
         }
     }
@@ -58,21 +58,23 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
 fn health(node: &Node) -> Vec<Finding> {
     let name = &node.metadata.name;
     let ready = match node.ready() {
-        Some(ready) if ready.status == "True" => READY.found(name, Status::Pass).is("ready"),
-        Some(ready) => READY.found(name, Status::Fail).is(format!("{}: {}", ready.reason, ready.message)),
-        None => READY.found(name, Status::Fail).is("its kubelet has never reported"),
+        Some(ready) if ready.status == "True" => READY.finding(name, Status::Pass).with_current("ready"),
+        Some(ready) => {
+            READY.finding(name, Status::Fail).with_current(format!("{}: {}", ready.reason, ready.message))
+        }
+        None => READY.finding(name, Status::Fail).with_current("its kubelet has never reported"),
     };
-    let mut found = vec![ready.should_be("ready")];
+    let mut found = vec![ready.with_expected("ready")];
     let pressed = node.status.conditions.iter().filter(|condition| {
         let kind = condition.kind.as_str();
         (kind.ends_with("Pressure") || kind == "NetworkUnavailable") && condition.status == "True"
     });
     let pressed = joined(pressed.map(|condition| &condition.kind));
     if !pressed.is_empty() {
-        found.push(PRESSURE.found(name, Status::Fail).is(pressed));
+        found.push(PRESSURE.finding(name, Status::Fail).with_current(pressed));
     }
     if node.spec.unschedulable {
-        found.push(CORDONED.found(name, Status::Warn));
+        found.push(CORDONED.finding(name, Status::Warn));
     }
     found
 }
@@ -80,12 +82,12 @@ fn health(node: &Node) -> Vec<Finding> {
 fn role(node: &Node, host: &Host) -> Finding {
     let word = |is: bool| if is { "control-plane" } else { "none" };
     let (is, should) = (node.is_control_plane(), host.is(Role::ControlPlane));
-    ROLE.holds(&host.name, is == should).is(word(is)).should_be(word(should))
+    ROLE.pass_if(&host.name, is == should).with_current(word(is)).with_expected(word(should))
 }
 
 fn taint(node: &Node, host: &Host) -> Finding {
     let has = node.spec.taints.iter().any(|taint| taint.key == CONTROL_PLANE && taint.effect == "NoSchedule");
     let should = host.is(Role::ControlPlane) && !host.is(Role::Worker);
     let word = |is: bool| if is { "NoSchedule" } else { "none" };
-    TAINT.holds(&host.name, has == should).is(word(has)).should_be(word(should))
+    TAINT.pass_if(&host.name, has == should).with_current(word(has)).with_expected(word(should))
 }

@@ -46,8 +46,8 @@ fn of_server(server: &Server, most: Duration) -> Finding {
     };
     // Half a second is what the header leaves out on average.
     let offset = Offset::of(theirs + HEADER / 2, ours);
-    let finding = API.holds(&server.name, offset.size <= most + HEADER / 2);
-    finding.is(offset.shown()).should_be(format!("within {} s", most.as_secs_f64()))
+    let finding = API.pass_if(&server.name, offset.size <= most + HEADER / 2);
+    finding.with_current(offset.shown()).with_expected(format!("within {} s", most.as_secs_f64()))
 }
 
 /// A lease is as old as the time since it was renewed; what is older, or from
@@ -71,7 +71,7 @@ fn of_node(node: &Node, leases: &[Lease], now: SystemTime, most: Duration) -> Fi
     } else {
         format!("renewed its lease {:.1} s ago", offset.size.as_secs_f64())
     };
-    NODE.found(name, status).is(shown).should_be(format!("every {} s", every.as_secs()))
+    NODE.finding(name, status).with_current(shown).with_expected(format!("every {} s", every.as_secs()))
 }
 
 /// How far a clock is from this machine's.

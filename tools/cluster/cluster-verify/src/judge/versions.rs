@@ -35,9 +35,9 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node], servers: &[Server]) -> 
             Ok(version) => {
                 running.extend(minor(&version.git_version));
                 let is = &version.git_version;
-                API.holds(&server.name, *is == want).is(is).should_be(want)
+                API.pass_if(&server.name, *is == want).with_current(is).with_expected(want)
             }
-            Err(untold) => API.unknown(&server.name, &untold.why).should_be(want),
+            Err(untold) => API.unknown(&server.name, &untold.why).with_expected(want),
         });
     }
     for node in nodes {
@@ -45,13 +45,13 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node], servers: &[Server]) -> 
         if let Some(want) = wanted(&node.metadata.name) {
             found.push(match is.as_str() {
                 "" => KUBELET.unknown(&node.metadata.name, "its kubelet has never reported"),
-                is => KUBELET.holds(&node.metadata.name, is == want).is(is).should_be(want),
+                is => KUBELET.pass_if(&node.metadata.name, is == want).with_current(is).with_expected(want),
             });
         }
     }
     let (Some(oldest), Some(newest)) = (running.iter().min(), running.iter().max()) else { return found };
     let all = joined(running.iter().map(|(major, minor)| format!("v{major}.{minor}")));
-    found.push(API_SKEW.holds(CLUSTER, oldest.0 == newest.0 && newest.1 - oldest.1 <= 1).is(all));
+    found.push(API_SKEW.pass_if(CLUSTER, oldest.0 == newest.0 && newest.1 - oldest.1 <= 1).with_current(all));
     for node in nodes {
         let Some(kubelet) = minor(&node.status.node_info.kubelet_version) else { continue };
         let fits = kubelet <= *oldest && kubelet.0 == newest.0 && newest.1 - kubelet.1 <= 3;
@@ -59,7 +59,8 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node], servers: &[Server]) -> 
         let shown = format!("v{}.{}", kubelet.0, kubelet.1);
         // The newest kubelet a cluster may have is as old as its oldest API server.
         let status = if fits { Status::Pass } else { Status::Fail };
-        found.push(KUBELET_SKEW.found(&node.metadata.name, status).is(shown).should_be(range));
+        found
+            .push(KUBELET_SKEW.finding(&node.metadata.name, status).with_current(shown).with_expected(range));
     }
     found
 }

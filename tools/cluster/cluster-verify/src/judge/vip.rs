@@ -48,23 +48,23 @@ fn holder(platform: &Platform, vip: IpAddr, told: Option<&[(Option<String>, Vip)
         .iter()
         .filter(|name| platform.host(name).is_some_and(|host| !host.is(platform::Role::Lb)))
         .collect();
-    let fail = || HOLDER.found(&target, Status::Fail);
+    let fail = || HOLDER.finding(&target, Status::Fail);
     let finding = if about.is_empty() {
         HOLDER.unknown(&target, "no record for it")
     } else if any(VipVerdict::Duplicate) || holders.len() > 1 {
-        fail().is(if holders.is_empty() { "several hold it".to_owned() } else { joined(&holders) })
+        fail().with_current(if holders.is_empty() { "several hold it".to_owned() } else { joined(&holders) })
     } else if any(VipVerdict::Stale) {
-        fail().is(format!("{}, although its keepalived is not master", joined(&holders)))
+        fail().with_current(format!("{}, although its keepalived is not master", joined(&holders)))
     } else if !strangers.is_empty() {
-        fail().is(format!("{}, no balancer", joined(strangers)))
+        fail().with_current(format!("{}, no balancer", joined(strangers)))
     } else if any(VipVerdict::One) {
         let who =
             if holders.is_empty() { "one machine that was not asked".to_owned() } else { joined(&holders) };
-        HOLDER.found(&target, Status::Pass).is(who)
+        HOLDER.finding(&target, Status::Pass).with_current(who)
     } else if silent.is_empty() || any(VipVerdict::None) {
-        fail().is("nobody")
+        fail().with_current("nobody")
     } else {
         HOLDER.unknown(&target, &format!("{} reported nothing", joined(silent)))
     };
-    finding.should_be("one balancer")
+    finding.with_expected("one balancer")
 }

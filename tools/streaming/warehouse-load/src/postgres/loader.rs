@@ -4,7 +4,7 @@ use cli::{Answer, Aside, Context, Error, Rejects};
 use database::load::{Session, Target};
 use ndjson::Line;
 use process::Stop;
-use records::Bad;
+use records::RowError;
 use streaming_records::{Load, LoadPlan};
 
 use super::input::by_content;
@@ -259,7 +259,11 @@ impl Loader<'_> {
             }
             let bytes = word(2).as_bytes();
             if let Some(rejects) = &mut self.rejects {
-                rejects.put(&Bad::field(field, "null", NO_NULLS).of(line, bytes, bytes.len() as u64))?;
+                rejects.put(&RowError::field(field, "null", NO_NULLS).into_reject(
+                    line,
+                    bytes,
+                    bytes.len() as u64,
+                ))?;
             }
         }
         Ok(rows.len() as u64)

@@ -7,7 +7,7 @@ use database::load::{Copy, Session, Target};
 use message::change::{NotPlain, PlainFields};
 use ndjson::Line;
 use process::Stop;
-use records::Bad;
+use records::RowError;
 
 use super::loader::{Loader, Name, told};
 use super::row::Rows;
@@ -83,7 +83,7 @@ impl<'a> Loading<'a> {
     pub(super) fn take(&mut self, line: &Line) -> cli::Result<()> {
         self.rows += 1;
         if line.is_too_long() {
-            return self.reject(line, Bad::whole("longer than 16 MiB"));
+            return self.reject(line, RowError::whole_row("longer than 16 MiB"));
         }
         if self.rows_of.is_none()
             && let Err(bad) = self.begin(line.bytes)?
@@ -119,12 +119,12 @@ impl<'a> Loading<'a> {
 
     /// The first row decides which columns are loaded: those the database fills itself are
     /// loaded if it has them. In a merge it decides nothing: rows may have different fields.
-    fn begin(&mut self, row: &[u8]) -> cli::Result<Result<(), Bad>> {
+    fn begin(&mut self, row: &[u8]) -> cli::Result<Result<(), RowError>> {
         let mut names = BTreeSet::new();
         if let Err(broken) = ndjson::each(row, |name, _| {
             names.insert(name.plain().into_owned());
         }) {
-            return Ok(Err(Bad::whole(broken.to_string())));
+            return Ok(Err(RowError::whole_row(broken.to_string())));
         }
         let columns = self.target.columns.iter();
         let columns = columns.filter(|column| !column.is_generated);
@@ -151,7 +151,7 @@ impl<'a> Loading<'a> {
         Ok(Ok(()))
     }
 
-    fn reject(&mut self, line: &Line, bad: Bad) -> cli::Result<()> {
+    fn reject(&mut self, line: &Line, bad: RowError) -> cli::Result<()> {
         if let Err(error) = self.plain.check(line.bytes) {
             let doing = format!("{}: line {}", self.doing, line.number);
             return Err(Error::invalid(doing, error).hint(NotPlain::HINT));
@@ -159,7 +159,7 @@ impl<'a> Loading<'a> {
         if self.puts_aside {
             self.rejected += 1;
             return match self.rejects {
-                Some(rejects) => rejects.put(&bad.of(line.number, line.bytes, line.length_bytes)),
+                Some(rejects) => rejects.put(&bad.into_reject(line.number, line.bytes, line.length_bytes)),
                 None => Ok(()),
             };
         }
@@ -172,7 +172,7 @@ impl<'a> Loading<'a> {
         } else {
             "--reject FILE keeps such rows and continues"
         };
-        Err(Error::invalid(at, bad.why).hint(hint))
+        Err(Error::invalid(at, bad.message).hint(hint))
     }
 
     fn send(&mut self) -> cli::Result<()> {

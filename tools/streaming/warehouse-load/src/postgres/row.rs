@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use data_encoding::BASE64;
 use database::load::{Column, Holds};
 use ndjson::Value;
-use records::Bad;
+use records::RowError;
 use values::{number, time};
 
 /// Puts rows into the columns of a table.
@@ -52,7 +52,7 @@ impl Rows {
     }
 
     /// Writes a row without its end; what was written of a bad one means nothing.
-    pub(crate) fn write(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), Bad> {
+    pub(crate) fn write(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), RowError> {
         let mut found = ndjson::emptied(std::mem::take(&mut self.found));
         found.clear();
         found.resize(self.columns.len(), Value::Missing);
@@ -96,7 +96,7 @@ impl Rows {
         column.or_else(|| self.computed.get(place - self.columns.len())).map(String::as_str)
     }
 
-    fn fields<'a>(&mut self, line: &'a [u8], found: &mut [Value<'a>]) -> Result<(), Bad> {
+    fn fields<'a>(&mut self, line: &'a [u8], found: &mut [Value<'a>]) -> Result<(), RowError> {
         let (mut at, mut unknown) = (0, None);
         let went = ndjson::each(line, |name, value| {
             let name = match name.unescaped() {
@@ -121,23 +121,23 @@ impl Rows {
             }
             at += 1;
         });
-        went.map_err(|broken| Bad::whole(broken.to_string()))?;
+        went.map_err(|broken| RowError::whole_row(broken.to_string()))?;
         match unknown {
             None => Ok(()),
             Some(field) => {
-                Err(Bad::field(&field, "column", "schema_changed: the table has no such column to load"))
+                Err(RowError::field(&field, "column", "schema_changed: the table has no such column to load"))
             }
         }
     }
 
-    fn columns(&mut self, found: &[Value], out: &mut Vec<u8>) -> Result<(), Bad> {
+    fn columns(&mut self, found: &[Value], out: &mut Vec<u8>) -> Result<(), RowError> {
         self.lacks.clear();
         self.lacks_needed = false;
         for (at, (column, value)) in self.columns.iter().zip(found).enumerate() {
             if at > 0 {
                 out.push(b'\t');
             }
-            let bad = |rule, why: String| Bad::field(&column.name, rule, why);
+            let bad = |rule, why: String| RowError::field(&column.name, rule, why);
             if matches!(value, Value::Missing | Value::Null) {
                 if self.is_key[at] {
                     return Err(bad("key", "the key is null".to_owned()));
@@ -521,7 +521,7 @@ mod tests {
         rows(&[("a", sql_type, holds)])
             .write(format!("{{\"a\":{json}}}").as_bytes(), &mut out)
             .map(|()| String::from_utf8(out).unwrap())
-            .map_err(|bad| bad.why)
+            .map_err(|bad| bad.message)
     }
 
     #[test]
@@ -611,7 +611,7 @@ mod tests {
         let mut rows = rows(&[("id", "text", text), ("x", "text", text), ("must", "text", text)]);
         let mut put = |line: &str| {
             let mut out = Vec::new();
-            rows.write(line.as_bytes(), &mut out).map_err(|bad| bad.why)?;
+            rows.write(line.as_bytes(), &mut out).map_err(|bad| bad.message)?;
             out.push(b' ');
             rows.write_lacks(&mut out);
             Ok::<_, String>((String::from_utf8(out).unwrap(), rows.lacks_needed))
