@@ -1,46 +1,46 @@
-//! Calico: what its manifest says.
+//! Records of the settings in a Calico manifest.
 
 use serde::{Deserialize, Serialize};
 
-/// One setting of a Calico manifest that is about addresses.
+/// One network setting of a Calico manifest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "calico-setting")]
 pub struct CalicoSetting {
-    /// The manifest.
+    /// Path of the manifest.
     pub file: String,
-    /// The line that says it, from 1; null if none does.
+    /// The setting's line, from 1; null if it is absent.
     pub line: Option<u32>,
-    /// The object it is part of, such as `DaemonSet kube-system/calico-node`.
+    /// The object that contains the setting, such as `DaemonSet kube-system/calico-node`.
     pub object: String,
-    /// The variable, or the path in the object.
+    /// The environment variable, or the path in the object.
     pub field: String,
-    /// What it is about: `cidr`, `network` (flannel's), `encap`, `block-size`,
-    /// `autodetect`, `mtu`, `backend`.
+    /// The kind of setting: `cidr`, `network` (flannel's), `encap`, `block-size`, `autodetect`, `mtu`,
+    /// `backend`.
     pub setting: String,
-    /// `ipv4` or `ipv6`; null if it is about both.
+    /// `ipv4` or `ipv6`; null if the setting applies to both.
     pub family: Option<String>,
-    /// Whether it counts.
+    /// Whether the setting is active, commented out or absent.
     pub state: CalicoState,
-    /// What is written there, ways to wrap and to find an address in the words
-    /// of the platform document; null if nothing is, or it lies elsewhere.
+    /// The value in the manifest, with encapsulation and autodetection in the platform document's terms; null
+    /// if there is none, or it is defined elsewhere.
     pub value: Option<String>,
-    /// What Calico goes by: the value if it counts, else its default; null if
-    /// that depends on the cluster.
+    /// The value that Calico uses: `value` if the setting is active, else the default; null if it depends on
+    /// the cluster.
     pub effective: Option<String>,
 }
 
-/// Whether a setting counts.
+/// The state of a setting in a manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum CalicoState {
-    /// It does.
+    /// The setting takes effect.
     Active,
-    /// It is there as a comment.
+    /// The setting is commented out.
     Commented,
-    /// Its name or its value is a comment or missing, the other is not.
+    /// Either the name or the value, but not both, is commented out or missing.
     Half,
-    /// It is not there.
+    /// The setting is not in the manifest.
     Absent,
 }

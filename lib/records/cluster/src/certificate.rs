@@ -1,38 +1,38 @@
-//! Certificates: what one says, and how long it holds.
+//! Records of X.509 certificates and their validity.
 
 use serde::{Deserialize, Serialize};
 
-/// One certificate, in a file or shown by a server.
+/// One certificate, read from a file or presented by a server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "certificate")]
 pub struct Certificate {
-    /// Where it is: a file, or HOST:PORT.
+    /// The certificate's file, or its server as HOST:PORT.
     pub source: String,
-    /// The field of a kubeconfig it is in, such as
-    /// `users[0].user.client-certificate-data`; null in other files and on servers.
+    /// The kubeconfig field that contains the certificate, such as `users[0].user.client-certificate-data`;
+    /// null for other files and for servers.
     pub field: Option<String>,
-    /// Where the file's link leads; null if it is no link.
+    /// The target of the file's symbolic link; null if it is not a link.
     pub leads_to: Option<String>,
-    /// Its place in the chain, from 0: the first is the holder's own.
+    /// The position in the chain, from 0 for the leaf certificate.
     pub position: u32,
-    /// Whom it names, such as `O=system:masters, CN=kubernetes-admin`.
+    /// The subject name, such as `O=system:masters, CN=kubernetes-admin`.
     pub subject: String,
-    /// Who issued it.
+    /// The issuer name.
     pub issuer: String,
-    /// Its number, in hex.
+    /// The serial number, in hex.
     pub serial: String,
-    /// It does not hold before.
+    /// Start of the validity period.
     pub not_before: String,
-    /// It does not hold after.
+    /// End of the validity period.
     pub not_after: String,
-    /// How long it still holds, seconds; negative since it ended.
+    /// Seconds until the certificate expires; negative if it has expired.
     pub remaining_s: i64,
-    /// The DNS names and addresses it holds for.
+    /// The subject alternative names: DNS names and IP addresses.
     pub sans: Vec<String>,
-    /// Whether it may sign others.
+    /// Whether the certificate may sign other certificates.
     pub is_ca: bool,
-    /// The kind of its key, such as `rsa-2048` or `ecdsa-p256`.
+    /// The key type, such as `rsa-2048` or `ecdsa-p256`.
     pub key: String,
     /// SHA-256 of the certificate, in hex.
     pub sha256: String,

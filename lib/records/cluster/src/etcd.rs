@@ -1,89 +1,91 @@
-//! etcd: its members, its backups.
+//! Records of etcd members and backups.
 
 use serde::{Deserialize, Serialize};
 
-/// One member of an etcd cluster, as it and the others tell.
+/// The status of one etcd member, as reported by itself and its peers.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "etcd-member")]
 pub struct EtcdMember {
-    /// Its id in hex, as etcdctl prints it; null if it is not known who should be there.
+    /// The member ID in hex, as etcdctl prints it; null if the expected member is unknown.
     pub id: Option<String>,
-    /// Its name; null if it never started or is not known.
+    /// The member's name; null if it never started or is unknown.
     pub name: Option<String>,
-    /// The platform's host it runs on; null without a platform or if none has its address.
+    /// The platform host that runs the member; null without a platform, or if no host has its address.
     pub host: Option<String>,
-    /// The URL it was asked at; null if it has none.
+    /// The URL that was queried; null if the member has none.
     pub endpoint: Option<String>,
-    /// Where its peers reach it.
+    /// The member's advertised peer URLs.
     pub peer_urls: Vec<String>,
-    /// Where it says clients reach it.
+    /// The member's advertised client URLs.
     pub client_urls: Vec<String>,
-    /// Whether it answers and agrees with a majority; null if nobody could be asked.
+    /// Whether the member responds and agrees with a quorum; null if no member could be queried.
     pub healthy: Option<bool>,
-    /// Whether it ever started; null if it is not known.
+    /// Whether the member has ever started; null if unknown.
     pub started: Option<bool>,
-    /// Whether it is a learner, without a vote; null if it is not known.
+    /// Whether the member is a non-voting learner; null if unknown.
     pub learner: Option<bool>,
-    /// Whether it leads; null if it did not answer.
+    /// Whether the member is the leader; null if it did not respond.
     pub leads: Option<bool>,
-    /// The leader it follows, its id in hex; null if it knows none.
+    /// The ID of the member's leader, in hex; null if it knows no leader.
     pub leader: Option<String>,
-    /// The cluster it belongs to, its id in hex; null if it did not answer.
+    /// The ID of the member's cluster, in hex; null if it did not respond.
     pub cluster: Option<String>,
-    /// Its version; null if it did not answer.
+    /// The member's etcd version; null if it did not respond.
     pub version: Option<String>,
-    /// The term it is in; null if it did not answer.
+    /// The member's current Raft term; null if it did not respond.
     pub raft_term: Option<u64>,
-    /// The last entry of the log it knows to be committed; null if it did not answer.
+    /// Index of the last log entry that the member knows to be committed; null if it did not respond.
     pub raft_index: Option<u64>,
-    /// The last entry it has applied; null if it does not say.
+    /// Index of the last log entry that the member has applied; null if not reported.
     pub raft_applied_index: Option<u64>,
-    /// The revision of the store it has reached; null if it did not answer.
+    /// The member's current store revision; null if it did not respond.
     pub revision: Option<u64>,
-    /// Its database on disk, bytes; null if it did not answer.
+    /// Size of the database on disk, in bytes; null if the member did not respond.
     pub db_bytes: Option<u64>,
-    /// What of it is in use, bytes; null if it does not say.
+    /// Size of the database that is in use, in bytes; null if not reported.
     pub db_in_use_bytes: Option<u64>,
-    /// How large it may become, bytes; null if it does not say.
+    /// Maximum size of the database, in bytes; null if not reported.
     pub quota_bytes: Option<u64>,
-    /// How often the leader changed since it was started; null if it does not say.
+    /// Number of leader changes since the member started; null if not reported.
     pub leader_changes: Option<u64>,
-    /// Alarms it raised: nospace, corrupt.
+    /// The member's active alarms: nospace, corrupt.
     pub alarms: Vec<String>,
-    /// How long agreeing with a majority took, milliseconds; null if it did not.
+    /// Time that agreement with a quorum took, in milliseconds; null if there was none.
     pub agree_ms: Option<f64>,
-    /// What went wrong, a lower-case word such as `refused`; null if nothing did.
+    /// A lower-case error code, such as `refused`; null on success.
     pub error: Option<String>,
-    /// The same in the words of whoever noticed; null if nothing went wrong.
+    /// The underlying error message; null on success.
     pub error_text: Option<String>,
 }
 
-/// A backup of etcd: a snapshot in a file, and whether it is whole.
+/// An etcd snapshot file, and the result of verifying it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "etcd-backup")]
 pub struct EtcdBackup {
-    /// The file.
+    /// Path of the snapshot file.
     pub path: String,
-    /// Whether it is whole: its hash is right, and every page of its database is where it should be.
+    /// Whether the snapshot is intact: its hash matches, and every database page is in its place.
     pub ok: bool,
-    /// Its length, bytes; null if it cannot be read.
+    /// Size of the file, in bytes; null if it cannot be read.
     pub size_bytes: Option<u64>,
     /// SHA-256 of the file in hex; null if it was not read to its end.
     pub sha256: Option<String>,
-    /// The database in it, bytes: what `etcdctl snapshot status` calls its size; null if it is none.
+    /// Size of the database, in bytes, as `etcdctl snapshot status` reports it; null if the file is not a
+    /// database.
     pub db_bytes: Option<u64>,
-    /// The revision it was taken at; null if it is no database.
+    /// The snapshot's revision; null if the file is not a database.
     pub revision: Option<u64>,
-    /// Keys in it, all revisions of them; null if it is no database.
+    /// Number of keys, counting every revision; null if the file is not a database.
     pub keys: Option<u64>,
-    /// The member it was taken from; null if it was only looked at.
+    /// The member that the snapshot was taken from; null if the file was only verified.
     pub endpoint: Option<String>,
-    /// How long it took, milliseconds.
+    /// Duration of the operation, in milliseconds.
     pub elapsed_ms: u64,
-    /// What is wrong, a lower-case word: `no-trailer`, `hash`, `compressed`, `structure`, `unreadable`; null if nothing is.
+    /// A lower-case error code: `no-trailer`, `hash`, `compressed`, `structure`, `unreadable`; null if the
+    /// snapshot is intact.
     pub error: Option<String>,
-    /// The same in a sentence; null if nothing is wrong.
+    /// The error message; null if the snapshot is intact.
     pub error_text: Option<String>,
 }

@@ -1,4 +1,8 @@
-//! The cluster: hosts, certificates, etcd, networks.
+//! Record types of the commands that set up and inspect a cluster.
+//!
+//! The main types are [`Certificate`], [`Credentials`], [`EtcdMember`], [`EtcdBackup`], [`CalicoSetting`],
+//! [`NetworkSize`] and [`SshResult`]. Their serialized form is a public format, and their doc comments are
+//! the descriptions in the JSON Schemas.
 
 mod calico;
 mod certificate;

@@ -1,26 +1,26 @@
-//! Networks: how much room they have.
+//! Records of the capacity of networks.
 
 use serde::{Deserialize, Serialize};
 
-/// How large a network is, and how much of it is taken.
+/// The capacity and usage of a network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "network-size")]
 pub struct NetworkSize {
     /// The field of the platform document, such as `network.pod_cidr`.
     pub network: String,
-    /// The network itself.
+    /// The network in CIDR notation.
     pub cidr: String,
-    /// How many addresses it holds; null if more than fit 63 bits.
+    /// Number of addresses in the network; null if it does not fit in 63 bits.
     pub addresses: Option<u64>,
-    /// How many of them the document names; null if that says nothing (pods, services).
+    /// Number of addresses that the document assigns; null for pod and service networks.
     pub taken: Option<u64>,
-    /// How many blocks Calico cuts it into; null if it is no pool.
+    /// Number of Calico blocks in the network; null if it is not an IP pool.
     pub blocks: Option<u64>,
-    /// How many nodes it has room for; null if it is no pool.
+    /// Maximum number of nodes; null if the network is not an IP pool.
     pub most_nodes: Option<u64>,
-    /// How many addresses a node has when all nodes have as many; null if it is no pool.
+    /// Addresses per node if they are divided evenly; null if the network is not an IP pool.
     pub pods_per_node: Option<u64>,
-    /// The MTU left for pods, bytes; null if it is no pool.
+    /// The MTU left for pods, in bytes; null if the network is not an IP pool.
     pub pod_mtu_bytes: Option<u32>,
 }

@@ -1,70 +1,70 @@
-//! What came of a command on a host.
+//! Records of the results of SSH commands.
 
 use serde::{Deserialize, Serialize};
 
-/// What came of a command, a script or a copy on one host.
+/// The result of a command, script or copy on one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "ssh-result")]
 pub struct SshResult {
-    /// The host.
+    /// The host's name.
     pub host: String,
-    /// Why it is not done; null if it is.
+    /// The reason for failure; null on success.
     pub error: Option<SshError>,
-    /// The command's status as the far shell counts it; null if it did not end by itself.
+    /// The command's exit status in the remote shell; null if the command did not exit on its own.
     pub rc: Option<i32>,
-    /// The signal that ended the command, by the shell's way to count (128 + N); null if none did.
+    /// The signal that ended the command, inferred from the shell's status 128 + N; null if there was none.
     pub signal: Option<i32>,
-    /// Whether its time was up.
+    /// Whether the timeout expired.
     pub timed_out: bool,
-    /// Whether no session came about: the command never ran.
+    /// Whether no session was established, so that the command never ran.
     pub unreachable: bool,
-    /// How long it took, all tries together, milliseconds.
+    /// Total duration of all attempts, in milliseconds.
     pub elapsed_ms: u64,
-    /// How often it was tried; 0 if it was never its turn.
+    /// Number of attempts; 0 if the host was skipped.
     pub tries: u32,
-    /// Whether `copy` wrote anything there; null for commands, or if unknown.
+    /// Whether `copy` wrote anything on the host; null for commands, or if unknown.
     pub changed: Option<bool>,
-    /// What the command printed; null if that is no UTF-8, went elsewhere, or it never ran.
+    /// The command's stdout; null if it is not UTF-8, was written elsewhere, or the command never ran.
     pub stdout: Option<String>,
-    /// The same in base64 where it is no UTF-8; else null.
+    /// The command's stdout in base64 if it is not UTF-8; otherwise null.
     pub stdout_base64: Option<String>,
-    /// What it complained of; what is no UTF-8 in it is replaced. Null if it never ran.
+    /// The command's stderr, with invalid UTF-8 replaced; null if the command never ran.
     pub stderr: Option<String>,
-    /// Whether the middle of its output was left out.
+    /// Whether the middle of the output was omitted.
     pub truncated: bool,
-    /// What ssh itself said; null if nothing.
+    /// The error message of ssh itself; null if there was none.
     pub reason: Option<String>,
     /// The host's cluster; missing in the results of early releases.
     #[serde(default)]
     pub cluster: Option<String>,
 }
 
-/// Why a host is not done.
+/// The reason why a host failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum SshError {
-    /// Nobody listens there.
+    /// The connection was refused.
     Refused,
-    /// Nobody answers, no route leads there, or its name is unknown.
+    /// The host does not respond, has no route, or its name does not resolve.
     Unreachable,
-    /// Its key is unknown, or another one than known.
+    /// The host key is unknown or has changed.
     HostKey,
-    /// It does not let us in.
+    /// Authentication failed.
     Auth,
-    /// It hung up before the session began.
+    /// The host closed the connection before the session started.
     HungUp,
-    /// The connection was lost in the middle: what the command did is unknown.
+    /// The connection was lost during the session, so the command's effect is unknown.
     Dropped,
-    /// Its time was up; ssh was ended, the command may still run.
+    /// The timeout expired and ssh was terminated. The command may still be running.
     Timeout,
-    /// The command failed; `rc` says how.
+    /// The command failed; `rc` has its exit status.
     HostFailed,
-    /// What it printed could not be kept whole, as was asked.
+    /// The command's output could not be saved in full as requested.
     Output,
-    /// ssh could not be started, or failed in a way not known.
+    /// ssh could not be started, or failed in an unrecognized way.
     Ssh,
-    /// Not its turn before too many had failed, or before the whole was ended.
+    /// The host was not tried, because too many hosts had failed or the run was stopped.
     Skipped,
 }
