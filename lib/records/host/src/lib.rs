@@ -1,59 +1,62 @@
-//! Hosts: the machines of a platform, for whatever works on each of them.
+//! The inventory record of a host, for commands that operate on each host of a platform.
+//!
+//! The serialized form of [`HostEntry`] is a public format, and its doc comments are the descriptions in the
+//! JSON Schemas.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde::{Deserialize, Serialize};
 
-/// One machine of the platform document, with every default filled in.
+/// One host of the platform document, with every default filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "host")]
 pub struct HostEntry {
-    /// The cluster it belongs to.
+    /// The name of the host's cluster.
     pub cluster: String,
-    /// Its name.
+    /// The host's name.
     pub name: String,
-    /// What it does: lb, control-plane, etcd, worker.
+    /// The host's roles: lb, control-plane, etcd, worker.
     pub roles: Vec<String>,
-    /// Its IPv4 address; null if it has none.
+    /// The host's IPv4 address; null if it has none.
     pub ip: Option<Ipv4Addr>,
-    /// Its IPv6 address; null if it has none.
+    /// The host's IPv6 address; null if it has none.
     pub ip6: Option<Ipv6Addr>,
-    /// The network interface that carries its addresses; null if unknown.
+    /// The network interface with the host's addresses; null if unknown.
     pub interface: Option<String>,
     /// A balancer's VRRP priority; null on other hosts.
     pub priority: Option<u8>,
-    /// Its management controller; null if it has none.
+    /// The host's management controller (BMC); null if it has none.
     pub bmc: Option<BmcEntry>,
-    /// Free words to select it by.
+    /// Arbitrary labels for selecting the host.
     pub labels: BTreeMap<String, String>,
-    /// Its operating system; null if unknown.
+    /// The host's operating system; null if unknown.
     pub os: Option<String>,
-    /// The Kubernetes version it runs.
+    /// The host's Kubernetes version.
     pub kubernetes: String,
-    /// How to log in.
+    /// SSH login settings.
     pub ssh: SshEntry,
 }
 
-/// A management controller.
+/// A baseboard management controller (BMC).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BmcEntry {
-    /// Its address.
+    /// The controller's IP address.
     pub address: IpAddr,
-    /// The protocol it speaks: redfish or ipmi.
+    /// The controller's protocol: redfish or ipmi.
     pub kind: String,
 }
 
-/// How to log in to a host.
+/// SSH login settings of a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SshEntry {
-    /// The user; null for whoever runs the command.
+    /// The login name; null for the user who runs the command.
     pub user: Option<String>,
-    /// The port.
+    /// The SSH port.
     pub port: u16,
-    /// The file of the private key; null for ssh's own choice.
+    /// Path of the private key; null for ssh's default.
     pub key: Option<String>,
 }
