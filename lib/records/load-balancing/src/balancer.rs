@@ -1,8 +1,8 @@
-//! Balancers: their servers, their processes.
+//! Records of a balancer's backend servers and processes.
 
 use serde::{Deserialize, Serialize};
 
-/// One server of one backend, as the balancer sees it.
+/// One server of one backend, as the balancer reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lb-server")]
@@ -11,29 +11,30 @@ pub struct LbServer {
     pub backend: String,
     /// The server's name within the backend.
     pub server: String,
-    /// Its address and port; null if the balancer does not tell.
+    /// The server's address and port; null if not reported.
     pub address: Option<String>,
-    /// What the balancer makes of it.
+    /// The server's status in the balancer.
     pub status: ServerStatus,
-    /// The last health check's result in the balancer's code (`L7OK`, `L4CON`); null if none was made.
+    /// The balancer's code for the last health check's result (`L7OK`, `L4CON`); null if none has run.
     pub check: Option<String>,
-    /// The HTTP status that check got; null if it got none.
+    /// The HTTP status of the last health check; null if it received none.
     pub code: Option<u16>,
-    /// What that check was told, such as `Connection refused`; null if nothing.
+    /// The message of the last health check, such as `Connection refused`; null if there is none.
     pub check_text: Option<String>,
-    /// Since when the status is what it is, seconds; null if it never changed.
+    /// Seconds since the status last changed; null if it never changed.
     pub last_change_s: Option<u64>,
-    /// Sessions it serves now.
+    /// Number of current sessions.
     pub sessions: u64,
-    /// New sessions in the last second; null if the balancer does not tell.
+    /// New sessions in the last second; null if not reported.
     pub rate: Option<u64>,
-    /// Health checks that failed while it was up, since the process began; null without checks.
+    /// Number of health checks that failed while the server was up, since the process started; null without
+    /// checks.
     pub check_failures: Option<u64>,
-    /// How long it has been down since the process began, seconds; null without checks.
+    /// Total downtime since the process started, in seconds; null without checks.
     pub downtime_s: Option<u64>,
 }
 
-/// What a balancer makes of a server.
+/// The status of a backend server in a balancer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -42,25 +43,25 @@ pub enum ServerStatus {
     Up,
     /// Not serving, even if the latest check passed (`DOWN 1/2`).
     Down,
-    /// Keeps the sessions it has and gets no new ones: somebody drains it.
+    /// Being drained: keeps its sessions and gets no new ones.
     Drain,
-    /// Out of service: somebody took it out.
+    /// Taken out of service for maintenance.
     Maint,
-    /// Alive, but asks for no new sessions (`NOLB`).
+    /// Alive, but has requested no new sessions (`NOLB`).
     Stopping,
     /// Serving, never checked.
     Unchecked,
-    /// A word this version does not know.
+    /// A status that this version does not recognize.
     Unknown,
 }
 
 impl ServerStatus {
-    /// Whether it gets new sessions.
-    pub fn serves(self) -> bool {
+    /// Returns whether the server gets new sessions.
+    pub fn accepts_sessions(self) -> bool {
         matches!(self, Self::Up | Self::Unchecked)
     }
 
-    /// The lower-case word the record carries.
+    /// Returns the lower-case name used in records.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Up => "up",
@@ -79,32 +80,32 @@ impl ServerStatus {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lb-worker")]
 pub struct LbWorker {
-    /// Its process id.
+    /// The process ID.
     pub pid: u32,
-    /// What it is there for.
+    /// The process's role.
     pub role: WorkerRole,
-    /// Reloads it has seen: all of them for the master, those since it was
-    /// started for a worker (so 0 for the current one).
+    /// Number of reloads: the total for the master, and those since its start for a worker (so 0 for the
+    /// current one).
     pub reloads: u64,
-    /// Reloads in a row that failed; null for all but the master.
+    /// Number of consecutive failed reloads; null except for the master.
     pub failed_reloads: Option<u64>,
-    /// How long it has been running, seconds.
+    /// The process's uptime, in seconds.
     pub uptime_s: u64,
-    /// The version it runs.
+    /// The haproxy version that the process runs.
     pub version: Option<String>,
 }
 
-/// What a balancer's process is there for.
+/// The role of a balancer's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum WorkerRole {
     /// Starts and replaces the workers.
     Master,
-    /// Takes new connections.
+    /// Accepts new connections.
     Worker,
     /// Finishes the connections it had before a reload.
     OldWorker,
-    /// A program the master looks after.
+    /// An external program that the master supervises.
     Program,
 }

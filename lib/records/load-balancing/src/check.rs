@@ -1,37 +1,37 @@
-//! Health checks: one verdict, and what it rests on.
+//! Records of a balancer's health checks.
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Whether this node can serve its clients.
+/// The result of checking whether this node can serve its clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vip-check")]
 pub struct VipCheck {
-    /// When it was found out.
+    /// Time of the check.
     pub time: String,
-    /// The verdict.
+    /// Whether the node is healthy.
     pub ok: bool,
-    /// The check that decided and the stage in which it failed, such as `local:connect`; null if all is well.
+    /// The deciding check and the phase in which it failed, such as `local:connect`; null if healthy.
     pub reason: Option<String>,
-    /// What happened there, a lower-case word such as `refused`; null if all is well.
+    /// That check's lower-case error code, such as `refused`; null if healthy.
     pub error: Option<String>,
-    /// The virtual address asked about; null if none was.
+    /// The virtual address that was checked; null if none was.
     pub vip: Option<CheckedVip>,
-    /// The checks, in the order in which they count.
+    /// The individual checks, in order of precedence.
     pub checks: Vec<Check>,
-    /// How long all of it took, milliseconds.
+    /// Total duration, in milliseconds.
     pub elapsed_ms: f64,
 }
 
-/// A virtual address and whether it is here.
+/// A virtual address, and whether this node holds it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckedVip {
-    /// The address.
+    /// The virtual address.
     pub addr: IpAddr,
-    /// Whether an interface of this node carries it.
+    /// Whether an interface of this node has the address.
     pub local: bool,
 }
 
@@ -39,24 +39,25 @@ pub struct CheckedVip {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Check {
-    /// `local`, `url-2`, `vip`, `haproxy`, `process`, `maintenance`, `track-file`, `self` (could not ask at all).
+    /// The check's name: `local`, `url-2`, `vip`, `haproxy`, `process`, `maintenance`, `track-file`, or
+    /// `self` if no check could run.
     pub name: String,
-    /// The URL asked; null if the check asks none.
+    /// The requested URL; null if the check has none.
     pub url: Option<String>,
-    /// Whether it went well.
+    /// Whether the check passed.
     pub ok: bool,
-    /// Where it ended: `connect`, `tls`, `http` or `body` of a URL, `connect`,
-    /// `answer` or `servers` of a balancer; null for the others.
+    /// The phase in which the check ended: `connect`, `tls`, `http` or `body` for a URL; `connect`, `answer`
+    /// or `servers` for a balancer; null for other checks.
     pub phase: Option<String>,
     /// The HTTP status; null if none was read.
     pub http_status: Option<u16>,
-    /// How many servers the balancer gives sessions to; null if it was not asked or did not say.
+    /// Number of servers that the balancer sends sessions to; null if not queried or not reported.
     pub servers_up: Option<u32>,
-    /// How long it took, milliseconds.
+    /// Duration of the check, in milliseconds.
     pub elapsed_ms: f64,
-    /// What happened, a lower-case word such as `refused`; null if it went well.
+    /// A lower-case error code, such as `refused`; null if the check passed.
     pub error: Option<String>,
-    /// The same in the words of whoever noticed; null if there are none.
+    /// The underlying error message; null if there is none.
     pub error_text: Option<String>,
     /// Whole days until the server's certificate expires, negative afterwards; null if none was seen.
     pub cert_days_left: Option<i64>,

@@ -1,27 +1,27 @@
-//! Drills: what was broken on purpose, and what clients saw of it.
+//! Records of failover drills, which inject a fault and measure its effect on clients.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What a drill would do.
+/// The steps that a drill would take.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-plan")]
 pub struct DrillPlan {
-    /// The scenario.
+    /// The scenario's name.
     pub scenario: String,
     /// The virtual address.
     pub vip: String,
-    /// The nodes that hold it now; null if no nodes were named or one could not be asked.
+    /// The nodes that currently hold the address; null if no nodes were named or one could not be queried.
     pub holders: Option<Vec<String>>,
-    /// The node the commands are for; null if they are for none.
+    /// The node that the commands target; null if there is none.
     pub node: Option<String>,
-    /// The command that comes before all measuring, word by word; null if there is none.
+    /// The command that runs before measuring, as a list of arguments; null if there is none.
     pub prepare: Option<Vec<String>>,
-    /// The command that breaks something, word by word; null if nothing is broken.
+    /// The command that injects the fault, as a list of arguments; null if there is no fault.
     pub inject: Option<Vec<String>>,
-    /// The command that puts it right, word by word; null if nothing needs it.
+    /// The command that repairs the fault, as a list of arguments; null if none is needed.
     pub heal: Option<Vec<String>>,
     /// The predicted outage; null if there is no prediction.
     pub predicted_ms: Option<PredictedMs>,
@@ -31,127 +31,133 @@ pub struct DrillPlan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PredictedMs {
-    /// The shortest, milliseconds.
+    /// The shortest outage, in milliseconds.
     pub min: u32,
-    /// The longest, milliseconds; null if it has no end.
+    /// The longest outage, in milliseconds; null if it is unbounded.
     pub max: Option<u32>,
 }
 
-/// One run of a drill. Times count from the start of the command that broke something.
+/// One run of a drill. Times are relative to the start of the command that injects the fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-run")]
 pub struct DrillRun {
-    /// The scenario.
+    /// The scenario's name.
     pub scenario: String,
     /// The number of the run, from 1.
     pub run: u32,
-    /// The node that was broken; null if the commands are for none.
+    /// The node in which the fault was injected; null if the commands target none.
     pub node: Option<String>,
-    /// The largest gap between good answers that ended after the fault, or
-    /// had not ended when the run did, milliseconds.
+    /// The largest gap between successful responses that ended after the fault, or was still open when the
+    /// run ended, in milliseconds.
     pub outage_ms: f64,
-    /// The same before the fault: what the machine and the pace of the clients account for.
+    /// The largest gap before the fault, in milliseconds. It is due to the measuring host and the request
+    /// rate.
     pub baseline_gap_ms: f64,
-    /// When the first client came that got no good answer, milliseconds; null if all did.
+    /// Start time of the first failed request, in milliseconds; null if none failed.
     pub first_fail_ms: Option<f64>,
-    /// When the first good answer came after the last failure, milliseconds;
-    /// null if none failed or none was good again.
+    /// Time of the first successful response after the last failure, in milliseconds; null if none failed or
+    /// none succeeded afterwards.
     pub recover_ms: Option<f64>,
-    /// How many clients came in the whole run.
+    /// Number of requests in the run.
     pub requests: u64,
-    /// How many got no good answer, those before the fault included.
+    /// Number of failed requests, including those before the fault.
     pub failed: u64,
-    /// How many of these gave up or were turned away before the fault: the drill began on broken ground if any.
+    /// Number of requests that timed out or were rejected before the fault. If there are any, the system was
+    /// unhealthy at the start.
     pub failed_before: u64,
-    /// Why they failed: timeout, refused, reset, eof, unreachable, certificate, tls, garbled, status, local or other.
+    /// Number of failures by cause: timeout, refused, reset, eof, unreachable, certificate, tls, garbled,
+    /// status, local or other.
     pub errors: BTreeMap<String, u64>,
-    /// The nodes that held the address before; null if not known.
+    /// The nodes that held the address before the fault; null if unknown.
     pub holders_before: Option<Vec<String>>,
-    /// The nodes that held it at the end, before healing; null if not known.
+    /// The nodes that held the address at the end, before the repair; null if unknown.
     pub holders_after: Option<Vec<String>>,
-    /// How often the address went from one sole holder to another; null if no nodes were named.
+    /// Number of times that the address moved from one sole holder to another; null if no nodes were named.
     pub moves: Option<u32>,
-    /// How long two or more nodes held it, as far as two samples in a row prove, milliseconds;
-    /// null if no nodes were named.
+    /// Time for which two or more nodes held the address in consecutive samples, in milliseconds; null if no
+    /// nodes were named.
     pub duplicate_ms: Option<f64>,
-    /// What became of connections that were kept; null if there were none.
-    pub long_lived: Option<LongLived>,
-    /// The latest a client of this machine came, milliseconds after its moment. Above 20 the figures are in doubt.
+    /// The outcome of long-lived connections; null if there were none.
+    pub long_lived: Option<LongLivedConnections>,
+    /// The largest delay of a request behind its schedule, in milliseconds. Above 20 the results are
+    /// unreliable.
     pub client_late_ms_max: f64,
-    /// How long the command that broke something took, milliseconds.
+    /// Duration of the command that injected the fault, in milliseconds.
     pub inject_ms: f64,
-    /// Whether all was well again after healing.
+    /// Whether the system was healthy again after the repair.
     pub healed: bool,
 }
 
-/// What became of connections that were kept through a drill.
+/// The outcome of the connections that stayed open during a drill.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct LongLived {
-    /// How many still answered at the end.
+#[cfg_attr(feature = "schema", schemars(rename = "LongLived"))]
+pub struct LongLivedConnections {
+    /// Number of connections that still responded at the end.
     pub alive: u32,
-    /// How many were reset or closed.
+    /// Number of connections that were reset or closed.
     pub reset: u32,
-    /// How many waited for an answer at the end.
+    /// Number of connections that were waiting for a response at the end.
     pub hung: u32,
-    /// When the last of those reset or closed knew it, milliseconds; null if there were none.
+    /// Time at which the last reset or closed connection was detected, in milliseconds; null if there were
+    /// none.
     pub notice_ms_max: Option<f64>,
 }
 
-/// All runs of a drill together.
+/// The summary of all runs of a drill.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill")]
 pub struct Drill {
-    /// The scenario.
+    /// The scenario's name.
     pub scenario: String,
-    /// How many runs were finished.
+    /// Number of completed runs.
     pub runs: u32,
-    /// The outage, milliseconds; null if no run was finished.
+    /// The outage, in milliseconds; null if no run completed.
     pub outage_ms: Option<Spread>,
-    /// The failed clients a run; null if no run was finished.
+    /// Failed requests per run; null if no run completed.
     pub failed: Option<Spread>,
-    /// The longest two nodes held the address, milliseconds; null if not known.
+    /// The longest time for which two nodes held the address, in milliseconds; null if unknown.
     pub duplicate_ms_max: Option<f64>,
     /// The predicted outage; null if there is no prediction.
     pub predicted_ms: Option<PredictedMs>,
-    /// Whether the median outage lies within the prediction, give or take the
-    /// tolerance; null if either is missing.
+    /// Whether the median outage is within the prediction, allowing for the tolerance; null if either is
+    /// missing.
     pub prediction_met: Option<bool>,
-    /// Whether every run met every objective; null if none was set or no run was finished.
+    /// Whether every run met every objective; null if none was set or no run completed.
     pub objective_met: Option<bool>,
-    /// What went wrong: objective, not-healed, not-settled, not-injected or interrupted; null if nothing did.
+    /// Error code: objective, not-healed, not-settled, not-injected or interrupted; null on success.
     pub error: Option<String>,
 }
 
-/// The spread of a figure over several runs.
+/// The minimum, median and maximum of a measurement over several runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Spread {
-    /// The smallest.
+    /// The smallest value.
     pub min: f64,
-    /// The one in the middle, or the mean of the two in the middle.
+    /// The middle value, or the mean of the two middle values.
     pub median: f64,
-    /// The largest.
+    /// The largest value.
     pub max: f64,
 }
 
-/// One client of a drill, as `--raw` writes it.
+/// One request of a drill, as `--raw` writes it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-request")]
 pub struct DrillRequest {
     /// The number of the run, from 1.
     pub run: u32,
-    /// When it came, milliseconds after the first.
+    /// The request's start time, in milliseconds after the first request.
     pub begun_ms: f64,
-    /// How much later that was than it should have been, milliseconds.
+    /// The request's delay behind its schedule, in milliseconds.
     pub late_ms: f64,
-    /// From coming to its answer or giving up, milliseconds.
+    /// Time from the start to the response or failure, in milliseconds.
     pub elapsed_ms: f64,
     /// The HTTP status; null if none was read.
     pub status: Option<u16>,
-    /// Why it failed, as in `errors` of a run; null if it did not.
+    /// The cause of failure, as in `errors` of a run; null on success.
     pub error: Option<String>,
 }

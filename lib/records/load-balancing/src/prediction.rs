@@ -1,63 +1,65 @@
-//! Predictions: how long clients will miss the address when something breaks.
+//! Records of predicted outages of a virtual address.
 
 use serde::{Deserialize, Serialize};
 
-/// The outage one fault will cause, computed before it happens.
+/// The predicted outage for one kind of fault.
 ///
-/// It is the time until another balancer holds the address; a client sees
-/// its own connection set-up on top.
+/// The outage lasts until another balancer holds the address. A client's connection setup adds to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "prediction")]
 pub struct Prediction {
-    /// What breaks on the balancer that holds the address: `keepalived-stopped`,
-    /// `keepalived-killed`, `haproxy-killed`, `haproxy-hung`, `host-killed`, `carrier`,
-    /// `partition`, `failback`, `reload`, `api-killed`, `api-silent`, `api-500`; and the two
-    /// ways VRRP moves an address, `graceful` and `silent`.
+    /// The fault on the balancer that holds the address: `keepalived-stopped`, `keepalived-killed`,
+    /// `haproxy-killed`, `haproxy-hung`, `host-killed`, `carrier`, `partition`, `failback`, `reload`,
+    /// `api-killed`, `api-silent`, `api-500`; or one of the two kinds of VRRP failover, `graceful` and
+    /// `silent`.
     pub case: String,
-    /// The shortest outage, milliseconds.
+    /// The shortest outage, in milliseconds.
     pub min_ms: u32,
-    /// The longest outage, milliseconds; null if it has no end.
+    /// The longest outage, in milliseconds; null if it is unbounded.
     pub max_ms: Option<u32>,
-    /// Whether what was read does not tell: then it is anything from 0 on. Missing if it does.
+    /// Whether the input is insufficient for a prediction, so that any outage from 0 up is possible. Omitted
+    /// if false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unknown: bool,
-    /// How both are computed, with the numbers of this set-up.
+    /// The formula for both bounds, with this configuration's values.
     pub formula: String,
-    /// Where the time goes, in one sentence.
+    /// The cause of the delay, in one sentence.
     pub why: String,
-    /// What becomes of the address; missing where only timers are known, not nodes.
+    /// The fault's effect on the address; omitted if only timers are known, not nodes.
     #[serde(flatten)]
-    pub fate: Option<Fate>,
+    pub fate: Option<FailoverOutcome>,
 }
 
-/// Who holds an address when something breaks.
+/// The holders of a virtual address before and after a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Fate {
+#[cfg_attr(feature = "schema", schemars(rename = "Fate"))]
+pub struct FailoverOutcome {
     /// The virtual addresses that move together.
     pub vips: Vec<String>,
-    /// The balancer that breaks, or comes back; null if it is none of them.
+    /// The balancer that fails or recovers; null if the fault is not on a balancer.
     pub node: Option<String>,
-    /// The balancers that hold the address before; null if what was read does not tell.
+    /// The balancers that hold the address before the fault; null if the input does not determine them.
     pub holders_before: Option<Vec<String>>,
-    /// The balancers that hold it after; null if what was read does not tell.
+    /// The balancers that hold the address after the fault; null if the input does not determine them.
     pub holders_after: Option<Vec<String>>,
-    /// What new connections suffer that meet a lost API server, while all others are
-    /// served; null if none does.
-    pub partial: Option<Partial>,
+    /// The effect on new connections that are routed to a failed API server while all others are served; null
+    /// if there are none.
+    pub partial: Option<PartialOutage>,
 }
 
-/// A fault that only some new connections meet.
+/// An outage that affects only some new connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Partial {
-    /// One in so many meets it; null if that depends on the load.
+#[cfg_attr(feature = "schema", schemars(rename = "Partial"))]
+pub struct PartialOutage {
+    /// One in this many connections is affected; null if that depends on the load.
     pub one_in: Option<u32>,
-    /// How long such a connection waits for another server, milliseconds; null if it fails.
+    /// Time that an affected connection waits for another server, in milliseconds; null if it fails.
     pub wait_ms: Option<u32>,
-    /// The shortest time until haproxy has taken the server out, milliseconds.
+    /// The shortest time until haproxy marks the server down, in milliseconds.
     pub until_min_ms: u32,
-    /// The longest, milliseconds; null if it has no end.
+    /// The longest time until haproxy marks the server down, in milliseconds; null if it is unbounded.
     pub until_max_ms: Option<u32>,
 }

@@ -1,63 +1,63 @@
-//! Virtual addresses: who holds one, and what VRRP says about it.
+//! Records of virtual addresses, their holders and their VRRP state.
 
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Where a virtual address lives, as one machine sees it.
+/// The status of a virtual address, as seen from one host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vip")]
 pub struct Vip {
     /// The virtual address.
     pub vip: IpAddr,
-    /// What it all comes to.
+    /// The overall status.
     pub verdict: VipVerdict,
-    /// Whether this machine carries it.
+    /// Whether this host has the address.
     pub local: bool,
-    /// The interface that carries it here, else the one asked on; null if there is none.
+    /// The local interface that has the address, else the interface that was probed; null if there is none.
     pub interface: Option<String>,
-    /// Who answers for it, this machine included; empty if nobody does.
+    /// The hosts that respond for the address, including this one; empty if none does.
     pub holders: Vec<VipHolder>,
-    /// What the living keepalived says its state is; null if none lives here, has this
-    /// address, or answers.
+    /// The state that the running keepalived reports; null if it does not run here, does not manage this
+    /// address, or does not respond.
     pub state: Option<VrrpState>,
-    /// Whether that state agrees with this machine's addresses; null if there is nothing to compare.
+    /// Whether `state` is consistent with this host's addresses; null if there is nothing to compare.
     pub agrees: Option<bool>,
-    /// The keepalived instance that has this address; null if none does or it is not known.
+    /// The keepalived instance that manages this address; null if there is none or it is unknown.
     pub instance: Option<String>,
-    /// Its effective priority; null as `state`.
+    /// The instance's effective priority; null when `state` is.
     pub priority: Option<u8>,
-    /// When it came into this state, RFC 3339; null as `state`.
+    /// Time at which the instance entered its state, RFC 3339; null when `state` is.
     pub since: Option<String>,
-    /// How often it changed its state within the last hour; null if nobody kept count.
+    /// Number of state transitions in the last hour; null if they are not recorded.
     pub transitions_1h: Option<u32>,
     /// The check's track file; null if none is watched.
     pub check_file: Option<CheckFile>,
 }
 
-/// What a virtual address's holders come to.
+/// The overall status of a virtual address, based on its holders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum VipVerdict {
-    /// Exactly one machine holds it.
+    /// Exactly one host holds the address.
     One,
-    /// Nobody holds it.
+    /// No host holds the address.
     None,
-    /// More than one machine holds it.
+    /// More than one host holds the address.
     Duplicate,
-    /// This machine alone holds it, but no living keepalived wants it to.
+    /// Only this host holds the address, but no running keepalived has assigned it.
     Stale,
 }
 
-/// A machine that answers for an address.
+/// A host that responds for a virtual address.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VipHolder {
-    /// Its hardware address.
+    /// The host's MAC address.
     pub mac: String,
-    /// Its name; null if it is none of the known peers.
+    /// The host's name; null if it is not a known peer.
     pub node: Option<String>,
 }
 
@@ -65,14 +65,14 @@ pub struct VipHolder {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CheckFile {
-    /// The number in it, 0 for healthy; null if there is no file or no number in it.
+    /// The number in the file, 0 for healthy; null if the file is missing or has no number.
     pub value: Option<i64>,
-    /// The time since it was last written, milliseconds; null if there is no file.
+    /// Time since the file was last written, in milliseconds; null if it is missing.
     pub age_ms: Option<u64>,
 }
 
-/// The state of a VRRP instance or group, or of a server behind LVS, and what
-/// else keepalived reports in its place.
+/// The state of a VRRP instance, sync group or LVS server, or another notification that keepalived sends
+/// instead of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -83,25 +83,25 @@ pub enum VrrpState {
     Backup,
     /// Holds the addresses.
     Master,
-    /// An interface or check is broken.
+    /// An interface or check has failed.
     Fault,
     /// keepalived is stopping.
     Stop,
     /// Removed from the configuration.
     Deleted,
-    /// Still master; another master of lower priority was heard.
+    /// Still master; an advertisement from a master of lower priority was received.
     MasterRxLowerPri,
     /// Still master; its priority changed.
     MasterPriority,
     /// Still backup; its priority changed.
     BackupPriority,
-    /// A server behind LVS works.
+    /// An LVS server is up.
     Up,
-    /// A server behind LVS does not.
+    /// An LVS server is down.
     Down,
 }
 
-/// What an event is about.
+/// The kind of object that an event concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
@@ -116,50 +116,50 @@ pub enum VrrpScope {
     RealServer,
 }
 
-/// Something keepalived reported.
+/// A notification from keepalived.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vrrp-event")]
 pub struct VrrpEvent {
-    /// When it was read, RFC 3339.
+    /// Time at which the notification was read, RFC 3339.
     pub time: String,
-    /// What it is about.
+    /// The kind of object that the event concerns.
     pub scope: VrrpScope,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// Its state before; null if it was not known.
+    /// The object's previous state; null if unknown.
     pub from: Option<VrrpState>,
-    /// What was reported.
+    /// The reported state.
     pub to: VrrpState,
     /// An instance's priority; null for groups and for servers of LVS.
     pub priority: Option<u8>,
-    /// Whether it changed too often of late.
+    /// Whether the object is flapping: it has changed state too often recently.
     pub flap: bool,
 }
 
-/// What is known of every instance and group: the state file of `ha-notify`.
+/// The last known state of every instance and group: the state file of `ha-notify`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "vrrp-states")]
 pub struct VrrpStates {
-    /// One entry an instance, group or server, in order of first appearance.
+    /// One entry for each instance, group or server, in order of first appearance.
     pub entries: Vec<VrrpEntry>,
 }
 
-/// What is known of one instance, group or server.
+/// The last known state of one instance, group or server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct VrrpEntry {
-    /// What it is.
+    /// The kind of object.
     pub scope: VrrpScope,
-    /// Its name.
+    /// The object's name.
     pub name: String,
-    /// Its state.
+    /// The object's current state.
     pub state: VrrpState,
     /// An instance's priority; null for groups and for servers of LVS.
     pub priority: Option<u8>,
-    /// When it came into this state, RFC 3339.
+    /// Time at which the object entered this state, RFC 3339.
     pub since: String,
-    /// When it changed its state within the last hour, RFC 3339, oldest first.
+    /// Times of the state transitions in the last hour, RFC 3339, oldest first.
     pub transitions: Vec<String>,
 }

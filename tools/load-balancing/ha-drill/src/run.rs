@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use load_balancing_records::{DrillRun, LongLived};
+use load_balancing_records::{DrillRun, LongLivedConnections};
 use probe::{Held, Holding, Load, Pace, Sample};
 
 use crate::guard::Guard;
@@ -87,7 +87,7 @@ struct Figures {
     inject: Duration,
     moves: u32,
     duplicate: Duration,
-    long_lived: Option<LongLived>,
+    long_lived: Option<LongLivedConnections>,
     holders_before: Option<Vec<String>>,
     holders_after: Option<Vec<String>>,
 }
@@ -241,14 +241,14 @@ impl Drill {
     }
 }
 
-fn tell(kept: &[Held], fault: Instant) -> LongLived {
+fn tell(kept: &[Held], fault: Instant) -> LongLivedConnections {
     let count =
         |is: fn(&Held) -> bool| u32::try_from(kept.iter().filter(|one| is(one)).count()).unwrap_or(u32::MAX);
     let noticed = kept.iter().filter_map(|one| match one {
         Held::Over(at) => Some(at.saturating_duration_since(fault)),
         Held::Alive | Held::Hung => None,
     });
-    LongLived {
+    LongLivedConnections {
         alive: count(|one| *one == Held::Alive),
         reset: count(|one| matches!(one, Held::Over(_))),
         hung: count(|one| *one == Held::Hung),

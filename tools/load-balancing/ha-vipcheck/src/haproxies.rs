@@ -33,7 +33,7 @@ impl Haproxy {
                 return failed(check, Some(phase), error.as_str(), Some(error.to_string()));
             }
         };
-        let serving = servers.iter().filter(|server| server.status.serves()).count();
+        let serving = servers.iter().filter(|server| server.status.accepts_sessions()).count();
         let up = u32::try_from(serving).unwrap_or(u32::MAX);
         let check = Check { servers_up: Some(up), phase: Some("servers".to_owned()), ..check };
         if up >= self.min_up {

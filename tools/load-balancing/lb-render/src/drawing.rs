@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use load_balancing_records::{Fate, Partial, Prediction};
+use load_balancing_records::{FailoverOutcome, PartialOutage, Prediction};
 
 /// The longest line of an explanation.
 const WIDTH: usize = 84;
@@ -28,7 +28,8 @@ pub(crate) fn of(predictions: &[Prediction]) -> String {
     let mut text = String::new();
     let mut before: Option<&[String]> = None;
     let rows: Vec<_> = predictions.iter().filter_map(|one| Some((one, one.fate.as_ref()?))).collect();
-    let widest = |of: fn(&Fate) -> String| rows.iter().map(|(_, fate)| of(fate).chars().count()).max();
+    let widest =
+        |of: fn(&FailoverOutcome) -> String| rows.iter().map(|(_, fate)| of(fate).chars().count()).max();
     let left = widest(|fate| holders(fate.holders_before.as_ref())).unwrap_or_default();
     let right = widest(|fate| holders(fate.holders_after.as_ref())).unwrap_or_default();
     for (one, fate) in &rows {
@@ -67,7 +68,7 @@ fn holders(names: Option<&Vec<String>>) -> String {
 }
 
 /// The way from one holder to the next: `--- 2.6 to 3.6 s -->`, and `=` where it stays.
-fn way(one: &Prediction, fate: &Fate) -> String {
+fn way(one: &Prediction, fate: &FailoverOutcome) -> String {
     let stays = fate.holders_before == fate.holders_after;
     let time = match (one.min_ms, one.max_ms, fate.partial) {
         _ if one.unknown => "unknown".into(),
@@ -83,7 +84,7 @@ fn way(one: &Prediction, fate: &Fate) -> String {
 }
 
 /// One server in several is lost: for how long some connections meet it.
-fn partly(partial: Partial) -> String {
+fn partly(partial: PartialOutage) -> String {
     let some = partial.one_in.map_or("some".into(), |count| format!("1 in {count}"));
     match partial.until_max_ms {
         Some(max) => format!("{some}: {}", span(partial.until_min_ms, max)),
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
 
     fn one(case: &str, after: Option<&str>, ms: Option<(u32, Option<u32>)>) -> Prediction {
-        let fate = Fate {
+        let fate = FailoverOutcome {
             vips: vec!["10.0.0.9".into()],
             node: Some("lb1".into()),
             holders_before: Some(vec!["lb1".into()]),

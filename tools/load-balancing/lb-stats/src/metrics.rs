@@ -38,7 +38,7 @@ pub(crate) fn of(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
     let mut metrics = Vec::new();
     for server in servers {
         let values = [
-            Some(u64::from(server.status.serves())),
+            Some(u64::from(server.status.accepts_sessions())),
             Some(server.sessions),
             server.rate,
             server.check_failures,
@@ -53,7 +53,8 @@ pub(crate) fn of(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric> {
     }
     let backends: BTreeSet<_> = servers.iter().map(|server| server.backend.as_str()).collect();
     for backend in backends {
-        let up = servers.iter().filter(|server| server.backend == backend && server.status.serves());
+        let up =
+            servers.iter().filter(|server| server.backend == backend && server.status.accepts_sessions());
         metrics.push(metric("lb_backend_up", backend.to_owned(), &[("backend", backend)], up.count() as u64));
     }
     if let Some(master) = workers.iter().find(|process| process.role == WorkerRole::Master) {

@@ -99,7 +99,7 @@ impl Call {
             |field: fn(&LbServer) -> Option<u64>| servers.iter().filter_map(|server| field(server)).sum();
         let role = |role| known.workers.iter().filter(move |worker| worker.role == role);
         Ok(Value::Number(match self.function {
-            Function::Up => servers.iter().filter(|server| server.status.serves()).count() as u64,
+            Function::Up => servers.iter().filter(|server| server.status.accepts_sessions()).count() as u64,
             Function::Down => count(ServerStatus::Down),
             Function::Drain => count(ServerStatus::Drain),
             Function::Maint => count(ServerStatus::Maint),

@@ -18,7 +18,7 @@ use std::path::Path;
 
 use conf::haproxy;
 use election::Outcome;
-use load_balancing_records::{Fate, Prediction};
+use load_balancing_records::{FailoverOutcome, Prediction};
 use node::Node;
 use probe::Machine;
 use servers::{Loss, Seen};
@@ -113,7 +113,7 @@ impl Story {
             unknown: outcome.holder.is_none(),
             formula: outcome.formula,
             why: outcome.why,
-            fate: Some(Fate {
+            fate: Some(FailoverOutcome {
                 vips: self.vips.clone(),
                 node: Some(self.nodes[holder].name.clone()),
                 holders_before: Some(name(holder)),
@@ -153,7 +153,7 @@ impl Story {
             unknown: false,
             formula: if returns { format!("0 ... advert {advert}") } else { "0".into() },
             why,
-            fate: Some(Fate {
+            fate: Some(FailoverOutcome {
                 vips: self.vips.clone(),
                 node: Some(lost.name.clone()),
                 holders_before: name(now),
@@ -171,7 +171,7 @@ impl Story {
             unknown: false,
             formula: seen.formula,
             why: seen.why,
-            fate: Some(Fate {
+            fate: Some(FailoverOutcome {
                 vips: self.vips.clone(),
                 node: None,
                 holders_before: held.clone(),
@@ -189,7 +189,13 @@ impl Story {
         holders_after: Option<Vec<String>>,
         why: &str,
     ) -> Prediction {
-        let fate = Fate { vips: self.vips.clone(), node: None, holders_before, holders_after, partial: None };
+        let fate = FailoverOutcome {
+            vips: self.vips.clone(),
+            node: None,
+            holders_before,
+            holders_after,
+            partial: None,
+        };
         let (formula, why) = ("unknown".into(), why.into());
         Prediction {
             case: case.into(),

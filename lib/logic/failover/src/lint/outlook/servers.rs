@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use conf::haproxy::{Config, Line};
-use load_balancing_records::Partial;
+use load_balancing_records::PartialOutage;
 
 use crate::lint::haproxy::{Proxy, duration_ms, served};
 use crate::timing::whole;
@@ -22,7 +22,7 @@ pub(super) enum Loss {
 pub(super) struct Seen {
     /// For how long none is served, milliseconds; `None` for ever.
     pub(super) max: Option<f64>,
-    pub(super) partial: Option<Partial>,
+    pub(super) partial: Option<PartialOutage>,
     pub(super) formula: String,
     pub(super) why: String,
 }
@@ -58,7 +58,7 @@ pub(super) fn lost(config: &Config, loss: Loss) -> Option<Seen> {
         return Some(Seen { max, partial: None, formula: out.formula, why });
     }
     let retry = Retry::of(proxy, loss);
-    let partial = (retry.wait != Some(0.0)).then(|| Partial {
+    let partial = (retry.wait != Some(0.0)).then(|| PartialOutage {
         one_in: retry.in_turn.then(|| u32::try_from(active.len()).unwrap_or(u32::MAX)),
         wait_ms: retry.wait.map(whole),
         until_min_ms: out.span.map_or(0, |(min, _)| whole(min)),

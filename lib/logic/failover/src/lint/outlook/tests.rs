@@ -55,7 +55,7 @@ fn the_guides_pair_loses_half_a_minute_with_haproxy_and_three_seconds_with_the_h
     assert_eq!(fate(&all, "api-killed"), "keepalived>keepalived 0..0");
     let silent = all.iter().find(|one| one.case == "api-silent").and_then(|one| one.fate.as_ref()?.partial);
     // Checks connect for min(5 s, 2 s), three times, 2 s apart; clients wait for `timeout connect`.
-    let partial = load_balancing_records::Partial {
+    let partial = load_balancing_records::PartialOutage {
         one_in: Some(3),
         wait_ms: Some(5000),
         until_min_ms: 10_000,
@@ -189,7 +189,7 @@ fn a_pair_that_is_deaf_or_even_is_not_predicted() {
 const BALANCER: &str = "defaults\n mode tcp\n timeout connect 4s\n timeout check 1s\nfrontend f\n bind :6443\n default_backend b\nbackend b\n";
 
 /// What clients see when a server is killed, and when it falls silent.
-fn lost(lines: &str) -> [(Option<f64>, Option<load_balancing_records::Partial>); 2] {
+fn lost(lines: &str) -> [(Option<f64>, Option<load_balancing_records::PartialOutage>); 2] {
     let config = haproxy::Config::parse(&format!("{BALANCER}{lines}\n")).unwrap();
     [Loss::Killed, Loss::Silent].map(|loss| {
         let seen = servers::lost(&config, loss).unwrap();
@@ -217,7 +217,10 @@ fn a_control_plane_that_balances_takes_its_api_server_along() {
 #[test]
 fn a_lost_server_is_met_until_its_checks_have_taken_it_out() {
     let partial = |one_in, wait_ms, until_min_ms, until_max_ms| {
-        (Some(0.0), Some(load_balancing_records::Partial { one_in, wait_ms, until_min_ms, until_max_ms }))
+        (
+            Some(0.0),
+            Some(load_balancing_records::PartialOutage { one_in, wait_ms, until_min_ms, until_max_ms }),
+        )
     };
     let two = " server a 10.0.0.1:6443 check inter 3s fall 2\n server b 10.0.0.2:6443 check";
     // One failed check sooner or later, the other 3 s after it.
