@@ -1,4 +1,7 @@
-//! Logs on their way.
+//! Record types of the commands that collect, parse and ship logs.
+//!
+//! The types are [`LogLines`], [`LogMatch`] and [`WaitingBatch`]. Their serialized form is a public format,
+//! and their doc comments are the descriptions in the JSON Schemas.
 
 mod lines;
 

@@ -1,53 +1,53 @@
-//! Whose lines follow.
+//! Records of log chunks, spooled batches and parser matches.
 
 use serde::{Deserialize, Serialize};
 
-/// Stands before lines of a log, which follow as they are: so many bytes of them, whatever they look like.
+/// The header of a chunk of log lines. Exactly `bytes` bytes of raw lines follow it, whatever they contain.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "log-lines")]
 pub struct LogLines {
-    /// The name the log is written under, whatever its file is called by now.
+    /// The path that the log is written to, even if the file has since been rotated.
     pub path: String,
-    /// The machine it is on.
+    /// The host that the log is on.
     pub host: String,
-    /// What tells this file from any other that had its name.
+    /// An identifier that distinguishes this file from others that had the same path.
     pub id: String,
-    /// Where in the file the lines begin, unpacked if it was compressed.
+    /// Byte offset of the lines in the file, after decompression if it is compressed.
     pub offset: u64,
-    /// How many bytes of lines follow, the last one's end among them.
+    /// Number of bytes that follow, including the last line's terminator.
     pub bytes: u64,
-    /// When they were read.
+    /// Time at which the lines were read.
     pub time: String,
-    /// Nothing came for a while: what the last line began is over.
+    /// Whether the log has been idle for a while, so that a multi-line entry at its end is complete.
     pub quiet: bool,
 }
 
-/// Rows that wait on the disk until a command has taken them.
+/// A batch of rows that is spooled on disk until a command has accepted it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "waiting-batch")]
 pub struct WaitingBatch {
-    /// The file of the state they wait beside.
+    /// The state file next to which the batch is stored.
     pub state: String,
-    /// Their number: they are taken in this order.
+    /// The batch's sequence number. Batches are delivered in this order.
     pub batch: u64,
-    /// How many there are.
+    /// Number of rows in the batch.
     pub rows: u64,
-    /// Their bytes.
+    /// Size of the rows, in bytes.
     pub bytes: u64,
-    /// Whether they are what was written, by their sum.
+    /// Whether the batch matches its checksum.
     pub whole: bool,
 }
 
-/// How a line was understood.
+/// The format that a log line was recognized as.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "log-match")]
 pub struct LogMatch {
-    /// The line, from 1.
+    /// The line number, from 1.
     pub line: u64,
-    /// What it is like: `rule 1` and so on, json, access, syslog; `goes on` if it belongs to the one before
-    /// it; text if it is like nothing else.
+    /// The matching format: `rule 1` and so on, json, access, syslog; `goes on` if the line continues the
+    /// previous one; text if nothing else matches.
     pub like: String,
 }
