@@ -29,11 +29,11 @@ pub(crate) fn status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let state = if words.is_empty() { "enabled".to_owned() } else { words.join(",") };
     let on = f64::from(power & 1);
     Ok(vec![
-        Metric::of("power_on", Some(on), "", labels("chassis", "Chassis")),
+        Metric::new("power_on", Some(on), "", labels("chassis", "Chassis")),
         Metric {
             health: Some(health),
             state: Some(state),
-            ..Metric::of(
+            ..Metric::new(
                 "part_health",
                 Some(health.value()),
                 "",
@@ -63,7 +63,7 @@ pub(crate) fn power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let is_active = state & 0x40 != 0;
     let watts = f64::from(u16::from_le_bytes([low, high]));
     let metric =
-        Metric::of("power_watts", is_active.then_some(watts), "watts", labels("dcmi", "System power"));
+        Metric::new("power_watts", is_active.then_some(watts), "watts", labels("dcmi", "System power"));
     Ok(vec![Metric { state: Some(if is_active { "enabled" } else { "disabled" }.to_owned()), ..metric }])
 }
 

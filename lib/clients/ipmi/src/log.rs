@@ -39,12 +39,12 @@ pub(crate) fn fill(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let number = |low, high| Some(f64::from(u16::from_le_bytes([low, high])));
     let part = labels().into_iter().chain([("part", "event_log".to_owned())]);
     Ok(vec![
-        Metric::of("event_log_entries", number(n0, n1), "", labels()),
-        Metric::of("event_log_free_bytes", number(f0, f1), "bytes", labels()),
+        Metric::new("event_log_entries", number(n0, n1), "", labels()),
+        Metric::new("event_log_free_bytes", number(f0, f1), "bytes", labels()),
         Metric {
             health: Some(health),
             state: Some(state.to_owned()),
-            ..Metric::of("part_health", Some(health.value()), "", part)
+            ..Metric::new("part_health", Some(health.value()), "", part)
         },
     ])
 }

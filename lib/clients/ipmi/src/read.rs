@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fault::FailureReason;
-use monitoring_records::{HardwareEvent, Metric, Missed};
+use monitoring_records::{HardwareEvent, Metric, MissedItem};
 
 use crate::cipher::Cipher;
 use crate::sdr::Sensor;
@@ -47,7 +47,7 @@ pub struct Told {
     /// New entries of its log.
     pub events: Vec<HardwareEvent>,
     /// What it has, but did not tell.
-    pub missed: Vec<Missed>,
+    pub missed: Vec<MissedItem>,
     /// Why it told no more; `None` if it told all.
     pub end: Option<Error>,
     /// The list of sensors, for the next time.
@@ -59,7 +59,7 @@ pub struct Told {
 impl Told {
     pub(crate) fn miss(&mut self, id: &str, error: &Error) {
         let FailureReason { code, message, .. } = &error.reason;
-        self.missed.push(Missed { id: id.to_owned(), error: (*code).to_owned(), why: message.clone() });
+        self.missed.push(MissedItem { id: id.to_owned(), error: (*code).to_owned(), why: message.clone() });
     }
 
     /// Notes why a part is missing, unless nothing else would be answered either.

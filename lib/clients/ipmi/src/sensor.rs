@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fault::FaultKind;
 use ipmi_event::{kind, state};
-use monitoring_records::{Health, Limits, Metric};
+use monitoring_records::{Health, Metric, Thresholds};
 
 use crate::bmc::{Bmc, SENSOR};
 use crate::error::code;
@@ -97,13 +97,13 @@ fn reading(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
 fn silent(sensor: &Sensor, state: &str) -> Metric {
     let metric = match sensor.factor {
         Some(_) => numbered(sensor, measure(sensor), None),
-        None => labelled(sensor, Metric::of("part_health", None, "", [])),
+        None => labelled(sensor, Metric::new("part_health", None, "", [])),
     };
     Metric { state: Some(state.to_owned()), ..metric }
 }
 
 fn numbered(sensor: &Sensor, measure: Measure, value: Option<f64>) -> Metric {
-    labelled(sensor, Metric::of(measure.name, value, measure.unit, []))
+    labelled(sensor, Metric::new(measure.name, value, measure.unit, []))
 }
 
 fn labelled(sensor: &Sensor, mut metric: Metric) -> Metric {
@@ -132,7 +132,7 @@ fn part(sensor: &Sensor, asserted: u16) -> Metric {
     } else {
         judged(sensor, asserted)
     };
-    let metric = Metric::of("part_health", health.map(Health::value), "", []);
+    let metric = Metric::new("part_health", health.map(Health::value), "", []);
     labelled(sensor, Metric { health, state: Some(state), ..metric })
 }
 
@@ -163,7 +163,7 @@ fn judged(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
 }
 
 /// The limits that a sensor has, by the mask before them.
-fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Limits> {
+fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Thresholds> {
     let (&mask, bytes) = answer.split_first()?;
     let (factor, measure) = (sensor.factor.filter(|factor| !factor.varies())?, measure(sensor));
     let limit = |at: usize| {
@@ -172,7 +172,7 @@ fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Limits> {
     };
     // Some write 0 where they have no upper limit.
     let upper = |at| limit(at).filter(|&limit| limit != 0.0);
-    let limits = Limits {
+    let limits = Thresholds {
         lower_caution: limit(0),
         lower_critical: limit(1),
         lower_fatal: limit(2),
@@ -180,7 +180,7 @@ fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Limits> {
         upper_critical: upper(4),
         upper_fatal: upper(5),
     };
-    (limits != Limits::default()).then_some(limits)
+    (limits != Thresholds::default()).then_some(limits)
 }
 
 #[cfg(test)]
@@ -230,6 +230,6 @@ mod tests {
         let mut sensor = sensor(0x04, THRESHOLD, 0);
         (sensor.factor, sensor.unit) = (Some(Factor::new(0, 0, [120, 0, 0, 0, 0, 0])), [0, 18, 0]);
         let limits = limits(&sensor, &[0b01_0010, 9, 3, 9, 9, 0, 9]).unwrap();
-        assert_eq!(limits, Limits { lower_critical: Some(360.0), ..Limits::default() });
+        assert_eq!(limits, Thresholds { lower_critical: Some(360.0), ..Thresholds::default() });
     }
 }

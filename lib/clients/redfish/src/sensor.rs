@@ -1,6 +1,6 @@
 //! A number, whatever form it comes in.
 
-use monitoring_records::{Limits, Metric};
+use monitoring_records::{Metric, Thresholds};
 use serde_json::Value;
 
 use crate::field::{Status, number, text, word};
@@ -94,14 +94,14 @@ pub(crate) fn metric(of: &Value, name: &str, reading: &Value, id: &str) -> Metri
 
 /// The limits, lowest first. Machines write 0 where they have none: an upper limit of 0 is none,
 /// and so is a lower one, but for a temperature that has others.
-fn limits(name: &str, all: [Option<f64>; 6]) -> Option<Limits> {
+fn limits(name: &str, all: [Option<f64>; 6]) -> Option<Thresholds> {
     let is_set = |limit: &Option<f64>| limit.is_some_and(|limit| limit != 0.0);
     let frost = name == TEMPERATURE && all[3..].iter().any(is_set);
     let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
         std::array::from_fn(|at| all[at].filter(|&limit| limit != 0.0 || frost && at < 3));
     let limits =
-        Limits { lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal };
-    (limits != Limits::default()).then_some(limits)
+        Thresholds { lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal };
+    (limits != Thresholds::default()).then_some(limits)
 }
 
 /// Builds a [`metric`] with an explicit unit. An empty `unit` means that the value has none.

@@ -20,7 +20,7 @@ pub(crate) fn read(walk: &mut Walk, root: &Value) {
             let of = text(value, "MetricProperty").map_or_else(|| format!("{id}#/{at}"), str::to_owned);
             let labels = [("id", of), ("report", last(id).to_owned())];
             let time = text(value, "Timestamp").unwrap_or_default().to_owned();
-            walk.told.metrics.push(Metric { time, ..Metric::of(&name, Some(reading), "", labels) });
+            walk.told.metrics.push(Metric { time, ..Metric::new(&name, Some(reading), "", labels) });
         }
     }
 }

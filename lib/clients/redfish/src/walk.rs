@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use monitoring_records::{HardwareEvent, Metric, Missed};
+use monitoring_records::{HardwareEvent, Metric, MissedItem};
 use serde_json::Value;
 
 use crate::error::{Error, Result, is_the_end};
@@ -70,7 +70,7 @@ pub struct Told {
     /// New entries of its logs.
     pub events: Vec<HardwareEvent>,
     /// What it has, but did not tell.
-    pub missed: Vec<Missed>,
+    pub missed: Vec<MissedItem>,
     /// Why it told no more; `None` if it told all.
     pub end: Option<Error>,
     /// All entries its logs have now, for the next time.
@@ -165,7 +165,7 @@ impl<'a> Walk<'a> {
             if number > 0 && next.is_none() && (members.len() as u64) < says {
                 let why = format!("it listed {} of {says} members", members.len());
                 let id = path(there).unwrap_or(name).to_owned();
-                self.told.missed.push(Missed { id, error: "incomplete".into(), why });
+                self.told.missed.push(MissedItem { id, error: "incomplete".into(), why });
             }
             page = next.and_then(|next| self.get(next));
         }
@@ -243,7 +243,7 @@ impl<'a> Walk<'a> {
             Err(error) if error.is_not_found() || self.told.end.is_some() => {}
             Err(error) if is_the_end(&error) => self.told.end = Some(error),
             Err(error) => {
-                self.told.missed.push(Missed {
+                self.told.missed.push(MissedItem {
                     id: path.to_owned(),
                     error: error.code.to_owned(),
                     why: error.message,

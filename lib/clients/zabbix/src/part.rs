@@ -33,7 +33,7 @@ impl Part<'_> {
     /// The metric that says how a machine was read: 1 if all of it was.
     pub fn of_scrape(scrape: &Scrape) -> Metric {
         let labels = [("id", scrape.source.clone()), ("name", scrape.source.clone())];
-        let metric = Metric::of("scrape_complete", Some(f64::from(u8::from(scrape.complete))), "", labels);
+        let metric = Metric::new("scrape_complete", Some(f64::from(u8::from(scrape.complete))), "", labels);
         Metric { target: scrape.target.clone(), time: scrape.time.clone(), ..metric }
     }
 }
@@ -45,7 +45,7 @@ mod tests {
     #[test]
     fn what_has_no_id_is_known_by_all_its_labels() {
         let labels = [("server", "cp1".to_owned()), ("backend", "api".to_owned())];
-        let metric = Metric::of("up", Some(1.0), "", labels);
+        let metric = Metric::new("up", Some(1.0), "", labels);
         assert_eq!(Part(&metric).id(), "backend=api server=cp1");
         assert_eq!(Part(&metric).field("server"), "cp1");
     }

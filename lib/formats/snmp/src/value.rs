@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use data_encoding::HEXLOWER;
-use monitoring_records::{SnmpKind, Variable};
+use monitoring_records::{SnmpKind, VariableBinding};
 
 use crate::ber::{self, Reader};
 use crate::pdu::Binding;
@@ -137,7 +137,7 @@ fn wrapped(bytes: &[u8]) -> Value {
 }
 
 /// What records say of it.
-impl From<&Binding> for Variable {
+impl From<&Binding> for VariableBinding {
     fn from(binding: &Binding) -> Self {
         let (kind, value) = match &binding.value {
             Value::Integer(number) => (SnmpKind::Integer, (*number).into()),
@@ -178,7 +178,7 @@ mod tests {
     fn bytes_are_text_only_if_people_can_read_them() {
         let told = |bytes: &[u8]| {
             let variable =
-                Variable::from(&Binding { oid: Oid::default(), value: Value::Octets(bytes.to_vec()) });
+                VariableBinding::from(&Binding { oid: Oid::default(), value: Value::Octets(bytes.to_vec()) });
             (variable.kind, variable.value)
         };
         assert_eq!(told("Gerät\0".as_bytes()), (SnmpKind::Text, "Gerät".into()));

@@ -1,41 +1,41 @@
-//! Metrics: one number about one thing at one time, and how the asking went.
+//! Records of metrics, scrape results and hardware events.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// One measured value, for whoever stores values: Zabbix, Prometheus, a threshold.
+/// One measured value, for consumers such as Zabbix, Prometheus or a threshold check.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "metric")]
 pub struct Metric {
-    /// What was measured, lower case with underscores, its unit last; the same for every target.
+    /// The metric's name: lower case with underscores, with the unit last. It is the same for every target.
     pub name: String,
-    /// What it was measured on: a host, or an object of it such as `apiservers/cp1`.
+    /// The measured host, or an object of it such as `apiservers/cp1`.
     pub target: String,
-    /// The value; null if it is not known.
+    /// The value; null if unknown.
     pub value: Option<f64>,
-    /// Its unit (`s`, `bytes`, `1/s`, `celsius`); null for a count, a state or a ratio.
+    /// The unit (`s`, `bytes`, `1/s`, `celsius`); null for a count, a state or a ratio.
     pub unit: Option<String>,
-    /// What tells series of one name apart, by label.
+    /// Labels that distinguish series of the same name.
     pub labels: BTreeMap<String, String>,
-    /// When it was measured.
+    /// Time of the measurement.
     pub time: String,
-    /// How the part that measures is, in its maker's word: `enabled`, `absent`, `disabled`.
-    /// Only parts of machines have it.
+    /// The sensor's state in the vendor's terms: `enabled`, `absent`, `disabled`. Only for hardware
+    /// components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
-    /// What the machine itself thinks of it. Only parts of machines have it.
+    /// The health that the hardware reports. Only for hardware components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
-    /// The limits the machine itself has for it. Only parts of machines have them.
+    /// The thresholds that the hardware reports. Only for hardware components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub limits: Option<Limits>,
+    pub limits: Option<Thresholds>,
 }
 
 impl Metric {
-    /// A number; an empty unit is none. Whoever collects it fills in target and time.
-    pub fn of<'a>(
+    /// Creates a metric. An empty `unit` means no unit. The collector fills in `target` and `time`.
+    pub fn new<'a>(
         name: &str,
         value: Option<f64>,
         unit: &str,
@@ -51,103 +51,105 @@ impl Metric {
     }
 }
 
-/// How well a part of a machine is.
+/// The health of a hardware component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Health {
-    /// Nothing to do.
+    /// No action is needed.
     Ok,
-    /// Somebody should look at it.
+    /// The component needs attention.
     Warning,
-    /// Somebody should look at it now.
+    /// The component needs immediate attention.
     Critical,
 }
 
 impl Health {
-    /// The value of a metric named `part_health`: 0, 1 or 2.
+    /// Returns the value of the metric `part_health`: 0, 1 or 2.
     pub fn value(self) -> f64 {
         f64::from(self as u8)
     }
 }
 
-/// Where a value begins to be bad; a limit that does not exist is null.
+/// The thresholds of a sensor. A threshold that does not exist is null.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Limits {
-    /// Below it the machine may break or end itself.
+#[cfg_attr(feature = "schema", schemars(rename = "Limits"))]
+pub struct Thresholds {
+    /// Below this value the hardware may fail or shut down.
     pub lower_fatal: Option<f64>,
-    /// Below it things are critical.
+    /// Below this value the reading is critical.
     pub lower_critical: Option<f64>,
-    /// Below it somebody should look.
+    /// Below this value the reading needs attention.
     pub lower_caution: Option<f64>,
-    /// Above it somebody should look.
+    /// Above this value the reading needs attention.
     pub upper_caution: Option<f64>,
-    /// Above it things are critical.
+    /// Above this value the reading is critical.
     pub upper_critical: Option<f64>,
-    /// Above it the machine may break or end itself.
+    /// Above this value the hardware may fail or shut down.
     pub upper_fatal: Option<f64>,
 }
 
-/// How reading one target went: the last record of each target, also when nothing could be read.
+/// The result of scraping one target. It is each target's last record, even if nothing could be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "scrape")]
 pub struct Scrape {
-    /// The target.
+    /// The scraped target.
     pub target: String,
-    /// How it was asked: `redfish`, `ipmi`, `snmp`.
+    /// The protocol used: `redfish`, `ipmi`, `snmp`.
     pub source: String,
-    /// Whether everything was read that was asked for.
+    /// Whether all requested data was read.
     pub complete: bool,
-    /// Why the reading ended early: `auth`, `tls`, `refused`, `timeout`, `busy`, `protocol` and
-    /// others; null if it did not.
+    /// Error code if the scrape ended early: `auth`, `tls`, `refused`, `timeout`, `busy`, `protocol` and
+    /// others; otherwise null.
     pub error: Option<String>,
-    /// The same in words; null as above.
+    /// The error message; null when `error` is.
     pub why: Option<String>,
-    /// What could not be read while the rest was.
-    pub missed: Vec<Missed>,
-    /// Metrics before this record.
+    /// Items that could not be read although the rest could.
+    pub missed: Vec<MissedItem>,
+    /// Number of metrics that precede this record.
     pub metrics: u64,
-    /// Questions asked.
+    /// Number of requests sent.
     pub requests: u64,
-    /// How long it took.
+    /// Duration of the scrape, in milliseconds.
     pub elapsed_ms: u64,
-    /// When it was over.
+    /// Time at which the scrape ended.
     pub time: String,
 }
 
-/// Something a target has, but did not tell.
+/// An item of a target that could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Missed {
-    /// What it is: a path, a sensor, an object identifier.
+#[cfg_attr(feature = "schema", schemars(rename = "Missed"))]
+pub struct MissedItem {
+    /// The item's path, sensor name or object identifier.
     pub id: String,
-    /// Why, as in `error` of the whole.
+    /// An error code, as in `error` of the scrape.
     pub error: String,
-    /// The same in words.
+    /// The error message.
     pub why: String,
 }
 
-/// An entry of the log that a machine keeps itself.
+/// An entry of a machine's hardware event log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "hardware-event")]
 pub struct HardwareEvent {
-    /// The machine.
+    /// The machine that logged the event.
     pub target: String,
-    /// The log it is in; null if the machine has only one.
+    /// The name of the log; null if the machine has only one.
     pub log: Option<String>,
-    /// What tells entries of one log apart.
+    /// The entry's ID within its log.
     pub id: String,
-    /// When it happened, by the machine's clock; null if it does not say.
+    /// Time of the event, by the machine's clock; null if not reported.
     pub time: Option<String>,
-    /// How bad it is; null if the machine does not say.
+    /// The event's severity; null if not reported.
     pub severity: Option<Health>,
-    /// What happened.
+    /// The event's message.
     pub message: String,
-    /// The part it is about; null if unknown.
+    /// The affected component; null if unknown.
     pub part: Option<String>,
-    /// The maker's code for it; null if it has none.
+    /// The vendor's event code; null if there is none.
     pub code: Option<String>,
 }

@@ -1,89 +1,90 @@
-//! What machines tell over SNMP, as they tell it.
+//! Records of raw SNMP values and traps.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::HardwareEvent;
 
-/// A value of a machine, read as it is.
+/// A raw value read from an SNMP agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "snmp-value")]
 pub struct SnmpValue {
-    /// The machine.
+    /// The machine that was queried.
     pub target: String,
-    /// The value with its name.
+    /// The variable binding.
     #[serde(flatten)]
-    pub variable: Variable,
+    pub variable: VariableBinding,
 }
 
-/// A name of SNMP with its value.
+/// An SNMP variable binding: an object identifier with its value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Variable {
-    /// Its object identifier, in numbers.
+#[cfg_attr(feature = "schema", schemars(rename = "Variable"))]
+pub struct VariableBinding {
+    /// The numeric object identifier.
     pub oid: String,
-    /// What kind the value is of.
+    /// The value's type.
     #[serde(rename = "type")]
     pub kind: SnmpKind,
     /// The value: a number or text; null if there is none.
     pub value: Value,
 }
 
-/// What kind a value is of.
+/// The type of an SNMP value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SnmpKind {
-    /// A number with a sign, or a word of a list.
+    /// A signed integer, or an enumeration value.
     Integer,
-    /// Text.
+    /// An octet string that is text.
     Text,
-    /// Bytes that are no text, in hexadecimal digits.
+    /// An octet string that is not text, in hex.
     Hex,
     /// An object identifier.
     Oid,
     /// An IPv4 address.
     Address,
-    /// What only grows, of 32 bits.
+    /// A 32-bit counter, which only increases.
     Counter,
-    /// What goes up and down.
+    /// A gauge, which can increase and decrease.
     Gauge,
     /// Hundredths of a second.
     Ticks,
-    /// What only grows, of 64 bits.
+    /// A 64-bit counter, which only increases.
     Counter64,
-    /// A number with a fraction.
+    /// A floating-point number.
     Float,
-    /// Bytes in hexadecimal digits whose meaning only their maker knows.
+    /// Vendor-specific bytes, in hex.
     Opaque,
     /// There is no value.
     Absent,
 }
 
-/// What a machine told without being asked.
+/// An SNMP trap or inform: an unsolicited notification from an agent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "trap")]
 pub struct Trap {
-    /// When it came.
+    /// Time at which the notification was received.
     pub time: String,
-    /// The address it came from.
+    /// The sender's address.
     pub from: String,
-    /// The address it names as its origin, if a relay sent it; null if it names none.
+    /// The address of the original agent, if a relay forwarded the notification; null if none is named.
     pub agent: Option<String>,
     /// The version of SNMP: `1`, `2c` or `3`.
     pub version: String,
-    /// Who sent it; null before v3, where nobody proves it.
+    /// The sender's authenticated user name; null for versions before 3, which have no users.
     pub user: Option<String>,
-    /// Whether its sender waited for an acknowledgement.
+    /// Whether the notification is an inform, whose sender waits for an acknowledgement.
     pub inform: bool,
-    /// What happened, as an object identifier (of v1 the one it has in v2); null if it does not say.
+    /// The notification's object identifier, translated to v2 for a v1 trap; null if it has none.
     pub oid: Option<String>,
-    /// How long the sender had been up; null if it does not say.
+    /// The sender's uptime, in milliseconds; null if not reported.
     pub uptime_ms: Option<u64>,
-    /// What it tells of it.
-    pub variables: Vec<Variable>,
-    /// The same in words, if a management controller sent it as a platform event; null otherwise.
+    /// The notification's variable bindings.
+    pub variables: Vec<VariableBinding>,
+    /// The decoded event, if a management controller sent a platform event trap; otherwise null.
     pub event: Option<HardwareEvent>,
 }

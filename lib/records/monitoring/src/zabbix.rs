@@ -1,34 +1,34 @@
-//! What goes to Zabbix, and what does not get there.
+//! Records of Zabbix values, and of items that do not accept them.
 
 use serde::{Deserialize, Serialize};
 
-/// A value of an item, for whoever sends it.
+/// A value to send to a Zabbix item.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "zabbix-value")]
 pub struct ZabbixValue {
-    /// The host, as Zabbix names it.
+    /// The host's name in Zabbix.
     pub host: String,
     /// The item's key.
     pub key: String,
-    /// The value.
+    /// The value, as text.
     pub value: String,
 }
 
-/// An item whose values did not get where they should.
+/// A Zabbix item whose values were not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "zabbix-item")]
 pub struct ZabbixItem {
-    /// The host, as Zabbix names it.
+    /// The host's name in Zabbix.
     pub host: String,
     /// The item's key.
     pub key: String,
-    /// What is wrong: `unknown`, if Zabbix has no such item that takes values from here;
-    /// `not_supported`, if it takes them and can make nothing of them.
+    /// Error code: `unknown` if Zabbix has no such item that accepts values from this sender; `not_supported`
+    /// if it accepts the values but cannot process them.
     pub error: String,
-    /// The same in words.
+    /// The error message.
     pub why: String,
-    /// How many values are lost; null if that is not known.
+    /// Number of lost values; null if unknown.
     pub values: Option<u64>,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_records::{Limits, Metric};
+use monitoring_records::{Metric, Thresholds};
 use snmp::{Oid, Value};
 
 use crate::profile::{Column, Group, Meaning, Measure};
@@ -69,7 +69,7 @@ pub(crate) fn metrics(group: &Group, index: &str, cells: &Cells, odd: &mut Vec<O
 }
 
 fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> Metric {
-    let mut metric = Metric::of(&measure.name, None, &measure.unit, []);
+    let mut metric = Metric::new(&measure.name, None, &measure.unit, []);
     if is_absent(measure, cell, cells) {
         metric.state = Some("absent".to_owned());
         return metric;
@@ -104,7 +104,7 @@ fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> 
             .filter(|limit| *limit != 0.0 && !measure.none.contains(limit))
             .map(|it| scaled(it, measure.scale))
     };
-    let limits = Limits {
+    let limits = Thresholds {
         lower_fatal: limit(0),
         lower_critical: limit(1),
         lower_caution: limit(2),
@@ -112,7 +112,7 @@ fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> 
         upper_critical: limit(4),
         upper_fatal: limit(5),
     };
-    metric.limits = (limits != Limits::default()).then_some(limits);
+    metric.limits = (limits != Thresholds::default()).then_some(limits);
     metric
 }
 

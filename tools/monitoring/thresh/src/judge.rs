@@ -166,10 +166,10 @@ fn own(metric: &Metric) -> (Edge, Edge) {
 mod tests {
     use super::*;
     use crate::limits::parse;
-    use monitoring_records::Limits;
+    use monitoring_records::Thresholds;
 
     fn metric(value: Option<f64>, minute: u32) -> Metric {
-        let mut metric = Metric::of("temperature_celsius", value, "celsius", [("name", "Inlet".to_owned())]);
+        let mut metric = Metric::new("temperature_celsius", value, "celsius", [("name", "Inlet".to_owned())]);
         metric.time = format!("2026-12-01T12:{minute:02}:00Z");
         metric
     }
@@ -211,7 +211,7 @@ mod tests {
         let limits = parse("version: 1\nlimits: [{from: machine}]\n").unwrap();
         let status =
             |metric: &Metric| Memory::default().judge(metric, &limits.all[0]).map(|finding| finding.status);
-        let own = Limits { lower_critical: Some(5.0), upper_fatal: Some(50.0), ..Limits::default() };
+        let own = Thresholds { lower_critical: Some(5.0), upper_fatal: Some(50.0), ..Thresholds::default() };
         let with = |value| Metric { limits: Some(own), ..metric(Some(value), 0) };
         assert_eq!(
             [4.0, 20.0, 51.0].map(|value| status(&with(value))),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
-use monitoring_records::{HardwareEvent, Trap, Variable};
+use monitoring_records::{HardwareEvent, Trap, VariableBinding};
 use snmp::{Binding, Body, Kind, Oid, Value};
 
 use crate::receiver::Told;
@@ -59,7 +59,7 @@ pub(crate) fn record(told: &Told, from: SocketAddr, now: SystemTime) -> Trap {
         event: event(&name, bindings).map(|event| HardwareEvent { target: from.ip().to_string(), ..event }),
         oid: Some(name.to_string()).filter(|name| !name.is_empty()),
         uptime_ms: ticks.map(|ticks| u64::from(ticks) * 10),
-        variables: bindings.iter().filter(is_head).map(Variable::from).collect(),
+        variables: bindings.iter().filter(is_head).map(VariableBinding::from).collect(),
     }
 }
 

@@ -85,7 +85,7 @@ fn entry(trap: &Trap) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use monitoring_records::{SnmpKind, Variable};
+    use monitoring_records::{SnmpKind, VariableBinding};
 
     fn trap(value: &str) -> Trap {
         Trap {
@@ -97,7 +97,7 @@ mod tests {
             inform: false,
             oid: Some("1.3.6.1.6.3.1.1.5.4".into()),
             uptime_ms: Some(70),
-            variables: vec![Variable { oid: "1.3".into(), kind: SnmpKind::Text, value: value.into() }],
+            variables: vec![VariableBinding { oid: "1.3".into(), kind: SnmpKind::Text, value: value.into() }],
             event: None,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_records::{Limits, Metric, Scrape};
+use monitoring_records::{Metric, Scrape, Thresholds};
 use zabbix::Part;
 
 use crate::title;
@@ -128,7 +128,7 @@ fn macro_of(label: &str) -> String {
     format!("{{#{}}}", name.collect::<String>())
 }
 
-fn limits(limits: &Limits) -> impl Iterator<Item = (String, String)> {
+fn limits(limits: &Thresholds) -> impl Iterator<Item = (String, String)> {
     let all = [
         ("lower_fatal", limits.lower_fatal),
         ("lower_critical", limits.lower_critical),
@@ -175,7 +175,7 @@ mod tests {
 
     fn metric(id: &str, value: Option<f64>, state: &str) -> Metric {
         let labels = [("id", id.to_owned()), ("rack-row", "7".to_owned())];
-        let metric = Metric::of("temperature_celsius", value, "celsius", labels);
+        let metric = Metric::new("temperature_celsius", value, "celsius", labels);
         Metric { target: "cp1".to_owned(), state: Some(state.to_owned()), ..metric }
     }
 
@@ -220,11 +220,11 @@ mod tests {
 
     #[test]
     fn what_counts_and_what_is_true_or_not_say_so() {
-        let of = |name: &str, unit| row(&Metric::of(name, Some(1.0), unit, []));
+        let of = |name: &str, unit| row(&Metric::new(name, Some(1.0), unit, []));
         let received = of("interface_received_bytes", "bytes");
         assert_eq!((&*received["{#COUNTER}"], &*received["{#UNIT}"]), ("interface_received_bytes", "Bps"));
         assert_eq!(of("link_up", "")["{#YES_NO}"], "link_up");
-        let log = Metric::of("event_log_entries", Some(1.0), "", [("name", "Event log".to_owned())]);
+        let log = Metric::new("event_log_entries", Some(1.0), "", [("name", "Event log".to_owned())]);
         assert_eq!(row(&log)["{#MEASURE}"], "entries");
         let size = of("storage_size_bytes", "bytes");
         assert!(
@@ -234,7 +234,7 @@ mod tests {
 
     #[test]
     fn a_limit_that_does_not_exist_has_no_macro() {
-        let limits = Limits { upper_critical: Some(47.0), ..Limits::default() };
+        let limits = Thresholds { upper_critical: Some(47.0), ..Thresholds::default() };
         let row = row(&Metric { limits: Some(limits), ..metric("a", Some(1.0), "enabled") });
         assert_eq!(row["{#UPPER_CRITICAL}"], "47");
         assert!(!row.contains_key("{#LOWER_CRITICAL}"));
