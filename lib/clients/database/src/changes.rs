@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streaming_records::LogPlace;
+use streaming_records::LogPosition;
 
 use crate::{Batch, Error, Result, Url, Wanted, Warning, json, mysql, postgres};
 
@@ -16,7 +16,7 @@ pub struct Follow {
     /// Our number among the server's replicas (`MySQL`).
     pub server_id: u32,
     /// Where to go on; none if nothing was begun.
-    pub from: Option<LogPlace>,
+    pub from: Option<LogPosition>,
     /// The columns that were there until then, each with its type.
     pub columns: Vec<String>,
     /// Whether other columns are fine.
@@ -173,7 +173,7 @@ pub const ACCEPT: &str =
 pub(crate) trait Log: std::fmt::Debug {
     fn columns(&self) -> &[String];
     fn next(&mut self, batch: &mut Batch) -> Result<Got>;
-    fn confirm(&mut self, place: &LogPlace) -> Result<()>;
+    fn confirm(&mut self, place: &LogPosition) -> Result<()>;
 }
 
 /// The rows of a table, then every change to it, in the order of commits.
@@ -216,7 +216,7 @@ impl Changes {
     ///
     /// # Errors
     /// Fails if the database does.
-    pub fn confirm(&mut self, place: &LogPlace) -> Result<()> {
+    pub fn confirm(&mut self, place: &LogPosition) -> Result<()> {
         self.0.confirm(place)
     }
 }
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_log_with_gaps_is_refused_at_the_start_and_told_of_later() {
         let follow = |at: Option<&str>, accept_gaps| Follow {
-            from: Some(LogPlace { at: at.map(str::to_owned), ..LogPlace::default() }),
+            from: Some(LogPosition { at: at.map(str::to_owned), ..LogPosition::default() }),
             accept_gaps,
             ..Follow::default()
         };

@@ -81,7 +81,7 @@ pub struct Batch {
     /// nothing could go on there.
     pub position: Option<Vec<Scalar>>,
     /// The same for changes: a place in the log.
-    pub log: Option<streaming_records::LogPlace>,
+    pub log: Option<streaming_records::LogPosition>,
     /// What the rows do not say by themselves.
     pub warnings: Vec<Warning>,
 }

@@ -1,53 +1,54 @@
-//! A run of an Airflow DAG.
+//! Records of Airflow DAG runs.
 
 use serde::{Deserialize, Serialize};
 
-/// A run, or one of its tasks, is in another state than before.
+/// A state change of a DAG run or one of its tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "dag-state")]
 pub struct DagState {
-    /// When that was seen.
+    /// Time at which the change was observed.
     pub at: String,
-    /// The DAG.
+    /// The DAG's ID.
     pub dag: String,
-    /// The run's id.
+    /// The run's ID.
     pub run: String,
-    /// The task; null for the run itself.
+    /// The task's ID; null for the run itself.
     pub task: Option<String>,
-    /// What Airflow calls the state, such as running, `up_for_retry`, success, failed; null if it has none yet.
+    /// Airflow's name for the state, such as `running`, `up_for_retry`, `success`, `failed`; null if there is
+    /// none yet.
     pub state: Option<String>,
-    /// Which try of the task it is, from 1; null for the run, and before the first.
+    /// The task's attempt number, from 1; null for the run, and before the first attempt.
     pub try_number: Option<u32>,
-    /// When the run, or this try, began, as Airflow has it; null if it has not.
+    /// Start time of the run or attempt, as Airflow reports it; null if it has not started.
     pub started_at: Option<String>,
-    /// When it ended; null if it has not.
+    /// End time of the run or attempt; null if it has not ended.
     pub ended_at: Option<String>,
 }
 
-/// How watching a run ended.
+/// The result of watching a DAG run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "dag-run")]
 pub struct DagRun {
-    /// The DAG.
+    /// The DAG's ID.
     pub dag: String,
-    /// The run's id.
+    /// The run's ID.
     pub run: String,
     /// The run's last known state; null if none is known.
     pub state: Option<String>,
-    /// Why the answer is not yes: `dag_failed`, `deadline`, `interrupted`, `network`; null if it is.
+    /// Error code: `dag_failed`, `deadline`, `interrupted`, `network`; null on success.
     pub error: Option<String>,
-    /// Whether the run was there when watching began.
+    /// Whether the run already existed when watching started.
     pub attached: bool,
-    /// How often its failed tasks were cleared, those of earlier watchers counted.
+    /// Number of times that the run's failed tasks were cleared, including by earlier watchers.
     pub cleared: u32,
-    /// How often was asked how it is.
+    /// Number of polls of the run's state.
     pub polls: u64,
-    /// How many of these questions had no answer.
+    /// Number of polls that failed.
     pub polls_failed: u64,
-    /// How many of these there were in a row, at most.
+    /// The largest number of consecutive failed polls.
     pub polls_failed_in_a_row: u64,
-    /// How long it was watched, in milliseconds.
+    /// Duration of watching, in milliseconds.
     pub elapsed_ms: u64,
 }

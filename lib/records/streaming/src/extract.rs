@@ -1,116 +1,119 @@
-//! How far a table was extracted.
+//! Records of table extraction and change data capture.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// How far a table was extracted: what the state file of `db-extract` holds.
+/// The progress of a table's extraction, as stored in the state file of `db-extract`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "checkpoint")]
 pub struct Checkpoint {
-    /// What is extracted, in words; never with a password.
+    /// A description of the extracted source. It never contains a password.
     pub of: String,
     /// The columns, each with its type.
     pub columns: Vec<String>,
-    /// How many rows were given since this state was begun.
+    /// Number of rows emitted since this state was created.
     pub rows: u64,
-    /// How many bytes they are, line feeds included: a reader that keeps them
-    /// in a file cuts it to this length before it goes on.
+    /// Number of bytes emitted, including line feeds. A consumer that appends the rows to a file truncates it
+    /// to this length before resuming.
     pub bytes: u64,
     /// Whether a snapshot is complete.
     pub done: bool,
-    /// The values of the last row's cursor and key; null at the beginning.
+    /// The cursor and key values of the last row; null at the start.
     pub position: Option<Vec<Value>>,
-    /// Rows in the overlap that were given: the cursor's time in microseconds
-    /// since 1970, and the hash of the line.
+    /// Emitted rows within the overlap window, each as the cursor's time in microseconds since 1970 and the
+    /// hash of the line.
     #[serde(default)]
     pub seen: Vec<(i64, String)>,
-    /// For change capture, the place in the log; null otherwise.
+    /// The log position for change data capture; otherwise null.
     #[serde(default)]
-    pub log: Option<LogPlace>,
+    pub log: Option<LogPosition>,
 }
 
-/// A place in a database's log of changes.
+/// A position in a database's change log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct LogPlace {
-    /// All changes up to here were given: an LSN, or `FILE:POSITION`; null while
-    /// the rows that were there before are being read.
+#[cfg_attr(feature = "schema", schemars(rename = "LogPlace"))]
+pub struct LogPosition {
+    /// The LSN or `FILE:POSITION` up to which all changes were emitted; null while the initial snapshot is
+    /// being read.
     pub at: Option<String>,
-    /// The transactions these rows have in them already; null once the log is past them.
+    /// The transactions that the initial snapshot already includes; null once the log is past them.
     pub saw: Option<String>,
-    /// Where in the log the rows were read.
+    /// The log position at which the initial snapshot was read.
     pub saw_until: Option<String>,
-    /// What tells the log's file from another of its name: the server's number, and when it was begun.
+    /// The server ID and creation time of the log file, which distinguish it from another file of the same
+    /// name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The table and its partitions: their numbers in the catalog, and their names.
+    /// The names of the table and its partitions, with their IDs in the catalog.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, String>,
-    /// Columns whose long values the log leaves out where an update did not touch them: somebody was told.
+    /// Columns whose large values the log omits if an update does not change them, and about which a warning
+    /// was already given.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unsent: Vec<String>,
 }
 
-/// What happened to a row.
+/// A change to a row, from change data capture.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "row_change")]
 pub struct RowChange {
-    /// What was done.
+    /// The operation.
     pub op: RowOp,
-    /// The row before, as much of it as the log has: often its key alone, and
-    /// only where that changed; null if the log has nothing.
+    /// The row before the change, as far as the log has it: often only the key, and only if the key changed;
+    /// null if the log has nothing.
     pub before: Option<Value>,
-    /// The row after; null where there is none.
+    /// The row after the change; null if there is none.
     pub after: Option<Value>,
-    /// Columns missing in `after`: the change did not touch them, and the log
-    /// does not repeat what is kept outside of the row.
+    /// Columns that are missing from `after`, because they did not change and the log does not repeat values
+    /// that are stored out of line.
     #[serde(default)]
     pub unchanged: Vec<String>,
-    /// Where it comes from.
+    /// The origin of the change.
     pub src: ChangeSource,
 }
 
-/// What was done to a row.
+/// The operation of a row change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub enum RowOp {
-    /// It was there when reading began.
+    /// The row was read in the initial snapshot.
     #[serde(rename = "r")]
     Read,
-    /// It was inserted.
+    /// The row was inserted.
     #[serde(rename = "c")]
     Create,
-    /// It was updated.
+    /// The row was updated.
     #[serde(rename = "u")]
     Update,
-    /// It was deleted.
+    /// The row was deleted.
     #[serde(rename = "d")]
     Delete,
-    /// All rows were removed at once.
+    /// The table was truncated.
     #[serde(rename = "t")]
     Truncate,
 }
 
-/// Where a change comes from. `lsn` and `seq` together tell changes apart: what
-/// comes twice is the same in both.
+/// The origin of a change. `lsn` and `seq` together identify a change: a duplicate has the same values in
+/// both.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ChangeSource {
-    /// The database.
+    /// The database's name.
     pub db: String,
-    /// The table; if one of its partitions alone was truncated, that.
+    /// The table's name, or the partition's if only one partition was truncated.
     pub table: String,
-    /// The place in the log: the commit's LSN, or the change's `FILE:POSITION`;
-    /// of rows that were there, where they were read.
+    /// The log position: the commit's LSN, or the change's `FILE:POSITION`. For snapshot rows, the position
+    /// of the snapshot.
     pub lsn: String,
-    /// The transaction's number, or its GTID; null for rows that were there, or if unknown.
+    /// The transaction's ID or GTID; null for snapshot rows, or if unknown.
     pub tx: Option<Value>,
-    /// The change's number in its transaction, from 1; null for rows that were there.
+    /// The change's number in its transaction, from 1; null for snapshot rows.
     pub seq: Option<u64>,
-    /// When it was committed; null for rows that were there.
+    /// The commit time; null for snapshot rows.
     pub ts: Option<String>,
 }

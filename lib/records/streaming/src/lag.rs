@@ -1,53 +1,51 @@
-//! How far a group of readers is behind.
+//! Records of Kafka consumer group lag.
 
 use serde::{Deserialize, Serialize};
 
-/// A group in one partition.
+/// The lag of a consumer group in one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lag")]
 pub struct Lag {
-    /// When it was looked at.
+    /// Time of the measurement.
     pub at: String,
-    /// The group.
+    /// The consumer group's ID.
     pub group: String,
-    /// The topic.
+    /// The topic's name.
     pub topic: String,
     /// The partition, from 0.
     pub partition: i32,
-    /// The offset the group reads next; null if it has none here.
+    /// The group's committed offset, which it reads next; null if it has none in this partition.
     pub committed: Option<i64>,
-    /// The offset of the first message that is still there.
+    /// The log start offset: that of the oldest retained message.
     pub begin: i64,
-    /// The end for readers of what is committed: the last stable offset.
+    /// The last stable offset, which is the end for read-committed consumers.
     pub end: i64,
-    /// How many offsets lie between them, those of markers and of messages of aborted
-    /// transactions too; 0 if no message is left to read; null if the group has no
-    /// offset here, or one beyond the end.
+    /// Number of offsets between `committed` and `end`, including transaction markers and aborted messages; 0
+    /// if no message is left to read; null if the group has no offset here, or one beyond the end.
     pub lag: Option<i64>,
-    /// How long ago the oldest message the group has not read was written, in milliseconds; null
-    /// if there is none, or it has no time.
+    /// Age of the oldest message that the group has not read, in milliseconds; null if there is none, or it
+    /// has no timestamp.
     pub age_ms: Option<u64>,
-    /// How long ago the newest message of the partition was written, in milliseconds; null if
-    /// nobody asked, or there is none.
+    /// Age of the partition's newest message, in milliseconds; null if not requested, or there is none.
     pub newest_age_ms: Option<u64>,
-    /// What that comes to.
+    /// The group's state in the partition.
     pub state: LagState,
 }
 
-/// Where a group stands in a partition.
+/// The state of a consumer group in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LagState {
     /// No message is left to read.
     CaughtUp,
-    /// Messages are.
+    /// Messages are left to read.
     Behind,
-    /// The group has no offset here.
+    /// The group has no committed offset in this partition.
     Uncommitted,
     /// Messages were deleted before the group read them.
     Expired,
-    /// The group's offset is beyond the end: the topic was made anew.
+    /// The group's offset is beyond the end, because the topic was recreated.
     Ahead,
 }

@@ -1,51 +1,51 @@
-//! Files of a lake.
+//! Records of a data lake's files and tables.
 
 use serde::{Deserialize, Serialize};
 
-/// A file that became part of a lake.
+/// A file that was committed to a data lake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lake-file")]
 pub struct LakeFile {
-    /// Its name below the lake.
+    /// The file's path, relative to the lake.
     pub file: String,
-    /// How many rows it has.
+    /// Number of rows in the file.
     pub rows: u64,
-    /// How large it is.
+    /// Size of the file, in bytes.
     pub bytes: u64,
-    /// The topic its rows are of.
+    /// The topic that the rows came from.
     pub topic: String,
     /// The partition of the topic, or the name of the input.
     pub partition: String,
-    /// The offset of the first row of its commit.
+    /// The offset of the first row of the file's commit.
     pub first_offset: u64,
-    /// The offset of the last one.
+    /// The offset of the last row of the file's commit.
     pub last_offset: u64,
-    /// The number of its commit.
+    /// The number of the file's commit.
     pub commit: u64,
 }
 
-/// A table of a lake: a topic, as it is asked for.
+/// A table of a data lake, which makes one topic available to queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lake-table")]
 pub struct LakeTable {
-    /// Its name in SQL: the topic's, with dots and hyphens as underscores.
+    /// The table's name in SQL: the topic's name, with underscores for dots and hyphens.
     pub table: String,
-    /// The topic.
+    /// The topic's name.
     pub topic: String,
-    /// How many rows it has.
+    /// Number of rows in the table.
     pub rows: u64,
-    /// How many files they are in.
+    /// Number of files in the table.
     pub files: u64,
-    /// How large these are.
+    /// Total size of the files, in bytes.
     pub bytes: u64,
-    /// The latest time in the first column of times, as far as the last commit of each partition
-    /// has it; null if there is none.
+    /// The latest value of the first timestamp column, according to the last commit of each partition; null
+    /// if there is none.
     pub newest: Option<String>,
-    /// The columns of its files.
+    /// The columns of the table's files.
     pub columns: Vec<LakeColumn>,
-    /// The folders that are columns as well, outermost first; they hold texts.
+    /// The partition columns, which are directories, outermost first. Their values are strings.
     pub partitions: Vec<String>,
 }
 
@@ -53,9 +53,9 @@ pub struct LakeTable {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LakeColumn {
-    /// Its name.
+    /// The column's name.
     pub name: String,
-    /// bool, int, double, decimal(P,S), string, timestamp, date or json.
+    /// The column's type: bool, int, double, decimal(P,S), string, timestamp, date or json.
     #[serde(rename = "type")]
-    pub of: String,
+    pub data_type: String,
 }

@@ -1,4 +1,8 @@
-//! Rows on their way: messages, changes, windows, lakes, loads.
+//! Record types of the commands that move rows between databases, Kafka, data lakes and warehouses.
+//!
+//! The main types are [`Message`] and [`Lag`] for Kafka, [`RowChange`] and [`Checkpoint`] for extraction,
+//! [`LakeFile`] and [`Load`] for sinks, and [`DagRun`] for Airflow. Their serialized form is a public format,
+//! and their doc comments are the descriptions in the JSON Schemas.
 
 mod dag;
 mod extract;
@@ -8,7 +12,7 @@ mod message;
 mod warehouse;
 
 pub use dag::{DagRun, DagState};
-pub use extract::{ChangeSource, Checkpoint, LogPlace, RowChange, RowOp};
+pub use extract::{ChangeSource, Checkpoint, LogPosition, RowChange, RowOp};
 pub use lag::{Lag, LagState};
 pub use lake::{LakeColumn, LakeFile, LakeTable};
 pub use message::Message;

@@ -1,56 +1,57 @@
-//! Rows on their way into a warehouse.
+//! Records of loads into a data warehouse.
 
 use serde::{Deserialize, Serialize};
 
-/// A load that was made, or was made before.
+/// A completed load, from this run or an earlier one.
 ///
 /// `rows` = `inserted` + `updated` + `unchanged` + `superseded` + `rejected`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "load")]
 pub struct Load {
-    /// The table, with its schema.
+    /// The target table, with its schema.
     pub target: String,
-    /// What tells the load from others into this table.
+    /// The load's ID, unique among the loads into this table.
     pub load_id: String,
-    /// Where its rows come from.
+    /// The source of the rows.
     pub source: String,
-    /// SHA-256 of what was read, in hex.
+    /// SHA-256 of the input, in hex.
     pub sha256: String,
-    /// Whether it was made before: nothing was done now, and the counts are those of then.
+    /// Whether the load was already done. If so, this run changed nothing, and the counts are those of the
+    /// earlier run.
     pub already: bool,
-    /// How many rows were read.
+    /// Number of rows read.
     pub rows: u64,
-    /// Those that were new.
+    /// Number of new rows.
     pub inserted: u64,
-    /// Those that took the place of another row of their key.
+    /// Number of rows that replaced an existing row with the same key.
     pub updated: u64,
-    /// Those that were there already, with the same values.
+    /// Number of rows that already existed with the same values.
     pub unchanged: u64,
-    /// Those that a later row of the load with the same key took the place of.
+    /// Number of rows that a later row of this load with the same key replaced.
     pub superseded: u64,
-    /// Those that were put aside.
+    /// Number of rejected rows.
     pub rejected: u64,
-    /// Fields the rows have and the database computes itself: they were left out.
+    /// Input fields that were omitted because the database computes them.
     #[serde(default)]
     pub computed: Vec<String>,
 }
 
-/// A load that would be made.
+/// A load that would be performed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "load-plan")]
 pub struct LoadPlan {
-    /// The table, with its schema.
+    /// The target table, with its schema.
     pub target: String,
-    /// What tells the load from others into this table.
+    /// The load's ID, unique among the loads into this table.
     pub load_id: String,
-    /// Where its rows come from.
+    /// The source of the rows.
     pub source: String,
-    /// How many rows it has.
+    /// Number of rows in the input.
     pub rows: u64,
-    /// How many of them would be put aside.
+    /// Number of rows that would be rejected.
     pub rejected: u64,
-    /// What the database would be asked to do, in one transaction.
+    /// The SQL statements that would run, in one transaction.
     pub sql: Vec<String>,
 }

@@ -8,7 +8,7 @@ use batch_spool::Handover;
 use cli::{Answer, Context, Error, Kept, Out};
 use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
 use process::Stop;
-use streaming_records::{Checkpoint, LogPlace};
+use streaming_records::{Checkpoint, LogPosition};
 
 use crate::ack::Acks;
 use crate::job::Job;
@@ -222,7 +222,7 @@ impl Run<'_> {
         let mut changes = told(&doing, Changes::open(&job.url, job.password.as_deref(), wanted, follow))?;
         if from.is_none() {
             // A slot that is made from here on is ours.
-            self.checkpoint.log = Some(LogPlace::default());
+            self.checkpoint.log = Some(LogPosition::default());
             match (&mut self.into, &self.state) {
                 (Some(into), _) => into.keep(&self.checkpoint).doing(HANDING)?,
                 (None, Some(state)) => state.keep(&self.checkpoint)?,

@@ -90,7 +90,7 @@ pub(crate) fn tables(place: &Place, stop: &Arc<Stop>, out: &mut Out) -> cli::Res
             bytes: topic.files.iter().map(|file| file.bytes).sum(),
             newest,
             columns: columns
-                .map(|column| LakeColumn { name: column.name.clone(), of: column.of.to_string() })
+                .map(|column| LakeColumn { name: column.name.clone(), data_type: column.of.to_string() })
                 .collect(),
             partitions: topic.partitions().iter().map(|folder| folder.name.clone()).collect(),
             topic: topic.name,
@@ -102,7 +102,7 @@ pub(crate) fn tables(place: &Place, stop: &Arc<Stop>, out: &mut Out) -> cli::Res
 
 fn for_eyes(table: &LakeTable) -> Value {
     let columns: Vec<_> =
-        table.columns.iter().map(|column| format!("{} {}", column.name, column.of)).collect();
+        table.columns.iter().map(|column| format!("{} {}", column.name, column.data_type)).collect();
     json!({
         "table": table.table, "rows": table.rows, "files": table.files, "mib": table.bytes.div_ceil(1 << 20),
         "newest": table.newest, "partitions": table.partitions.join(", "), "columns": columns.join(", "),

@@ -11,7 +11,7 @@ use mysql_async::binlog::row::BinlogRow;
 use mysql_async::consts::ColumnType;
 use mysql_async::prelude::Queryable;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
-use streaming_records::LogPlace;
+use streaming_records::LogPosition;
 
 use super::connection::{Connection, purged, quoted};
 use super::gaps::{self, Nature};
@@ -238,7 +238,7 @@ impl Changes {
         self.told_at = Instant::now();
         self.told = (self.at.clone(), self.file.clone());
         let file = self.file.clone();
-        batch.log = Some(LogPlace { at: Some(self.at.text()), file, ..LogPlace::default() });
+        batch.log = Some(LogPosition { at: Some(self.at.text()), file, ..LogPosition::default() });
     }
 
     fn request(&mut self) -> Result<BinlogStream> {
@@ -617,7 +617,7 @@ impl Log for Changes {
     }
 
     /// The server keeps its log by its own rules.
-    fn confirm(&mut self, _place: &LogPlace) -> Result<()> {
+    fn confirm(&mut self, _place: &LogPosition) -> Result<()> {
         Ok(())
     }
 }

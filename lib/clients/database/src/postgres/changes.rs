@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use futures_util::StreamExt;
-use streaming_records::LogPlace;
+use streaming_records::LogPosition;
 use tokio_postgres::RowStream;
 
 use super::connection::{Connection, literal};
@@ -55,7 +55,7 @@ pub(crate) struct Changes {
     types: Types,
     relations: HashMap<u32, Shape>,
     phase: Phase,
-    place: LogPlace,
+    place: LogPosition,
     /// What the snapshot saw, and until where that matters.
     saw: Option<(Saw, u64)>,
     /// How far changes were given.
@@ -282,7 +282,7 @@ impl Changes {
         self.saw = Saw::parse(&saw).zip(pgoutput::lsn(&until));
         let at = Some(pgoutput::lsn_text(self.confirmed));
         self.place =
-            LogPlace { at, saw: Some(saw), saw_until: Some(until), ..std::mem::take(&mut self.place) };
+            LogPosition { at, saw: Some(saw), saw_until: Some(until), ..std::mem::take(&mut self.place) };
         let mut wanted = Wanted { cursor: Vec::new(), after: None, overlap: None, ..self.wanted.clone() };
         if wanted.columns.is_empty() && !self.hidden.is_empty() {
             let names = self.catalog.iter().map(|column| column.name.clone());
@@ -366,7 +366,7 @@ impl Changes {
     }
 
     /// Where to go on once everything up to `lsn` is safe.
-    fn at(&mut self, lsn: u64) -> LogPlace {
+    fn at(&mut self, lsn: u64) -> LogPosition {
         if self.saw.as_ref().is_some_and(|(_, until)| lsn > *until) {
             self.saw = None;
             (self.place.saw, self.place.saw_until) = (None, None);
@@ -623,7 +623,7 @@ impl Log for Changes {
     }
 
     /// While an answer is being read the slot is in use: it is told before it is asked again.
-    fn confirm(&mut self, place: &LogPlace) -> Result<()> {
+    fn confirm(&mut self, place: &LogPosition) -> Result<()> {
         let at = place.at.as_deref().and_then(pgoutput::lsn);
         self.safe = self.safe.max(at.unwrap_or_default());
         if !matches!(self.phase, Phase::Ask) {
