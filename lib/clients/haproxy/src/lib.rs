@@ -1,15 +1,14 @@
-//! The runtime API of haproxy: its stats socket and its master socket.
+//! A client for the runtime API of haproxy, through its stats socket or master socket.
 //!
-//! A [`Socket`] asks one command on one connection, within a deadline and a
-//! bounded answer. Servers are read from the typed form of `show stat`,
-//! where every value has its field's name: the CSV's columns move with the
-//! version. `show proc` and `reload` speak to the master socket (`-S`).
+//! A [`Socket`] sends one command per connection, with a deadline and a limit on the response size. It reads
+//! servers ([`LbServer`]) from the typed format of `show stat`, which names every field, because the CSV
+//! columns change between versions. `show proc` and `reload` need the master socket (`-S`).
 //!
 //! ```no_run
 //! use std::time::{Duration, Instant};
 //! let socket = haproxy::Socket::new("/run/haproxy/admin.sock");
-//! let soon = Instant::now() + Duration::from_secs(1);
-//! let serving = socket.servers(None, soon)?.iter().filter(|server| server.status.serves()).count();
+//! let deadline = Instant::now() + Duration::from_secs(1);
+//! let serving = socket.servers(None, deadline)?.iter().filter(|server| server.status.serves()).count();
 //! # Ok::<(), haproxy::Error>(())
 //! ```
 
@@ -27,34 +26,34 @@ use std::io;
 
 use fault::{Fault, FaultKind};
 
-/// Why there is no answer from a balancer.
+/// An error from a runtime API command.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No socket there, or nobody listens on it.
+    /// The socket does not exist, cannot be opened, or has no listener.
     #[error("{0}")]
     Connect(io::Error),
-    /// Whoever listens did not answer in time.
+    /// The deadline passed before the response was complete.
     #[error("no answer in time")]
     Timeout,
-    /// The conversation broke off.
+    /// The connection broke.
     #[error("{0}")]
     Io(io::Error),
-    /// What came back is not what the command answers.
+    /// The response does not have the format that the command returns.
     #[error("unexpected answer: {0}")]
-    Garbled(String),
-    /// The answer goes on and on.
-    #[error("the answer is longer than {} MiB", socket::ANSWER_BYTES >> 20)]
+    InvalidResponse(String),
+    /// The response exceeds the size limit.
+    #[error("the answer is longer than {} MiB", socket::MAX_RESPONSE_BYTES >> 20)]
     TooLong,
-    /// The balancer understood and said no.
+    /// The command was rejected.
     #[error("{0}")]
-    Refused(String),
-    /// A reload failed; the old worker goes on.
+    Rejected(String),
+    /// A reload failed, and the old worker keeps running.
     #[error("the reload failed, the old worker keeps running: {0}")]
     Reload(String),
 }
 
 impl Error {
-    /// The lower-case word records carry.
+    /// Returns the lower-case error code for records.
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Connect(error) => match error.kind() {
@@ -65,21 +64,20 @@ impl Error {
             },
             Self::Timeout => "timeout",
             Self::Io(_) => "reset",
-            Self::Garbled(_) | Self::TooLong => "garbled",
-            Self::Refused(_) => "denied",
+            Self::InvalidResponse(_) | Self::TooLong => "garbled",
+            Self::Rejected(_) => "denied",
             Self::Reload(_) => "reload",
         }
     }
 }
 
 impl Fault for Error {
-    /// A peer that is gone, silent or garbled may be well again next time
-    /// (a reload takes the socket away for a moment); one that refuses, or a
-    /// socket that may not be opened, will do so again.
+    /// A missing, silent or garbled peer may recover, since a reload removes the socket briefly. A rejected
+    /// command or a permission error will recur.
     fn kind(&self) -> FaultKind {
         match self {
             Self::Connect(error) if error.kind() == io::ErrorKind::PermissionDenied => FaultKind::Invalid,
-            Self::Refused(_) => FaultKind::Invalid,
+            Self::Rejected(_) => FaultKind::Invalid,
             _ => FaultKind::Unavailable,
         }
     }

@@ -1,4 +1,4 @@
-//! `show proc` of the master socket.
+//! Parses the output of `show proc` on the master socket.
 //!
 //! ```text
 //! #<PID>          <type>          <reloads>       <uptime>        <version>
@@ -15,42 +15,43 @@ use load_balancing_records::{LbWorker, WorkerRole};
 use crate::Error;
 use crate::socket::first_line;
 
-/// Reads the answer to `show proc`.
+/// Parses the response to `show proc`.
 ///
 /// # Errors
-/// Fails if it is not one, or lacks the master.
-pub fn parse(answer: &str) -> Result<Vec<LbWorker>, Error> {
-    let mut table = Table::default();
+/// Fails if the response is malformed or lists no master process.
+pub fn parse(response: &str) -> Result<Vec<LbWorker>, Error> {
+    let mut state = ParseState::default();
     let mut processes = Vec::new();
-    for line in answer.lines().map(str::trim).filter(|line| !line.is_empty()) {
+    for line in response.lines().map(str::trim).filter(|line| !line.is_empty()) {
         if let Some(section) = line.strip_prefix('#') {
-            table.relative |= section.contains("<relative PID>");
-            table.old = section.trim_start().starts_with("old");
-            table.programs = section.trim_end().ends_with("programs");
+            state.has_relative_pid |= section.contains("<relative PID>");
+            state.in_old_workers = section.trim_start().starts_with("old");
+            state.in_programs = section.trim_end().ends_with("programs");
         } else {
-            processes.push(row(line, &table).ok_or_else(|| Error::Garbled(first_line(line)))?);
+            processes.push(parse_row(line, &state).ok_or_else(|| Error::InvalidResponse(first_line(line)))?);
         }
     }
     if processes.iter().any(|process| process.role == WorkerRole::Master) {
         Ok(processes)
     } else {
-        Err(Error::Garbled(first_line(answer)))
+        Err(Error::InvalidResponse(first_line(response)))
     }
 }
 
-/// Where in the answer we are.
+/// The parser state that the header and section lines set.
 #[derive(Default)]
-struct Table {
-    /// Up to 2.4 there is a column between type and reloads: a number, or `[was: 1]`.
-    relative: bool,
-    old: bool,
-    programs: bool,
+struct ParseState {
+    /// Up to haproxy 2.4, a relative PID column follows the type: a number, or `[was: 1]`.
+    has_relative_pid: bool,
+    in_old_workers: bool,
+    in_programs: bool,
 }
 
-/// One process.
-fn row(line: &str, table: &Table) -> Option<LbWorker> {
-    let was = line.split_once("[was:").and_then(|(before, after)| Some((before, after.split_once(']')?.1)));
-    let line = &was.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}0{after}"));
+/// Parses the line of one process.
+fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
+    let around_old_pid =
+        line.split_once("[was:").and_then(|(before, after)| Some((before, after.split_once(']')?.1)));
+    let line = &around_old_pid.map_or_else(|| line.to_owned(), |(before, after)| format!("{before}0{after}"));
     let (line, failed_reloads) = match line.split_once("[failed:") {
         Some((before, after)) => {
             let (count, after) = after.split_once(']')?;
@@ -58,26 +59,26 @@ fn row(line: &str, table: &Table) -> Option<LbWorker> {
         }
         None => (line.to_owned(), None),
     };
-    let mut words = line.split_whitespace();
-    let pid = words.next()?.parse().ok()?;
-    let role = match (words.next()?, table.old) {
-        // A program is called as its section of haproxy.cfg.
-        _ if table.programs => WorkerRole::Program,
+    let mut fields = line.split_whitespace();
+    let pid = fields.next()?.parse().ok()?;
+    let role = match (fields.next()?, state.in_old_workers) {
+        // A program's type column has the name of its section in haproxy.cfg.
+        _ if state.in_programs => WorkerRole::Program,
         ("master", _) => WorkerRole::Master,
         ("worker", false) => WorkerRole::Worker,
         ("worker", true) => WorkerRole::OldWorker,
         _ => return None,
     };
-    if table.relative {
-        words.next()?;
+    if state.has_relative_pid {
+        fields.next()?;
     }
-    let reloads = words.next()?.parse().ok()?;
-    let uptime_s = seconds(words.next()?)?;
-    Some(LbWorker { pid, role, reloads, failed_reloads, uptime_s, version: words.next().map(str::to_owned) })
+    let reloads = fields.next()?.parse().ok()?;
+    let uptime_s = parse_uptime(fields.next()?)?;
+    Some(LbWorker { pid, role, reloads, failed_reloads, uptime_s, version: fields.next().map(str::to_owned) })
 }
 
-/// `1d02h03m04s`
-fn seconds(text: &str) -> Option<u64> {
+/// Parses an uptime such as `1d02h03m04s` into seconds.
+fn parse_uptime(text: &str) -> Option<u64> {
     let (days, rest) = text.split_once('d')?;
     let (hours, rest) = rest.split_once('h')?;
     let (minutes, rest) = rest.split_once('m')?;
@@ -94,7 +95,7 @@ mod tests {
     use WorkerRole::{Master, OldWorker, Program, Worker};
     use proptest::prelude::*;
 
-    const FOUR: &str = "\
+    const FOUR_PROCESSES: &str = "\
 #<PID>          <type>          <reloads>       <uptime>        <version>
 20115           master          3 [failed: 1]   1d02h03m04s     2.6.12-1+deb12u4
 # workers
@@ -107,8 +108,8 @@ mod tests {
 ";
 
     #[test]
-    fn old_workers_and_failed_reloads_are_told() {
-        let processes = parse(FOUR).unwrap();
+    fn parses_old_workers_and_failed_reloads() {
+        let processes = parse(FOUR_PROCESSES).unwrap();
         let roles: Vec<_> = processes.iter().map(|process| process.role).collect();
         assert_eq!(roles, [Master, Worker, OldWorker, Program]);
         assert_eq!((processes[0].reloads, processes[0].failed_reloads), (3, Some(1)));
@@ -117,15 +118,16 @@ mod tests {
     }
 
     #[test]
-    fn an_older_haproxy_has_a_column_more_and_programs_have_names() {
+    fn parses_the_relative_pid_column_and_named_programs() {
         let text = "#<PID> <type> <relative PID> <reloads> <uptime> <version>\n7 master 0 4 0d00h00m09s 2.4.1\n\
                     # old workers\n8 worker [was: 1] 3 0d00h00m09s 2.4.1\n# programs\n9 exporter - 0 0d00h00m01s -\n";
-        let told: Vec<_> = parse(text).unwrap().iter().map(|one| (one.pid, one.role, one.reloads)).collect();
-        assert_eq!(told, [(7, Master, 4), (8, OldWorker, 3), (9, Program, 0)]);
+        let parsed: Vec<_> =
+            parse(text).unwrap().iter().map(|process| (process.pid, process.role, process.reloads)).collect();
+        assert_eq!(parsed, [(7, Master, 4), (8, OldWorker, 3), (9, Program, 0)]);
     }
 
     #[test]
-    fn an_answer_without_a_master_is_none() {
+    fn rejects_a_response_without_a_master() {
         for text in ["", "\n", "Unknown command\n", "# workers\n"] {
             assert!(parse(text).is_err(), "{text:?}");
         }
@@ -133,10 +135,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_breaks_it(text: String) {
+        fn arbitrary_text_does_not_panic(text: String) {
             let _ = parse(&text);
             let _ = parse(&format!("1 master 0 [failed:{text}"));
-            let _ = seconds(&text);
+            let _ = parse_uptime(&text);
         }
     }
 }

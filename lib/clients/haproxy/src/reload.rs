@@ -1,9 +1,8 @@
-//! Reloading through the master socket.
+//! Reloads haproxy through the master socket.
 //!
-//! Up to 2.6 the master answers nothing, closes and executes itself anew:
-//! whether it worked shows only in `show proc`, where a new worker stands
-//! and no reload has failed. From 2.7 on it says `Success=1` or `Success=0`
-//! and the log of the attempt, when it is done.
+//! Up to 2.6, the master sends no response, closes the connection and re-executes itself. Success then shows
+//! only in `show proc`, as a new worker and no failed reload. Since 2.7, the master responds after the
+//! attempt with `Success=1` or `Success=0` and the startup log.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,27 +12,28 @@ use load_balancing_records::{LbWorker, WorkerRole};
 use crate::{Error, Socket};
 
 impl Socket {
-    /// Reloads the configuration and waits until a new worker serves.
-    /// To be asked of the master socket.
+    /// Reloads the configuration and waits until a new worker is serving. Needs the master socket.
     ///
     /// # Errors
-    /// [`Error::Reload`] if the new configuration was not taken and the old
-    /// worker goes on; otherwise as [`Socket::ask`].
+    /// Returns [`Error::Reload`] if the new configuration was rejected and the old worker keeps running.
+    /// Otherwise fails like [`Socket::execute`].
     pub fn reload(&self, deadline: Instant) -> Result<(), Error> {
         let before = self.processes(deadline)?;
-        match self.ask("reload", deadline) {
-            Ok(answer) if answer.contains("Success=1") => return Ok(()),
-            Ok(answer) if answer.contains("Success=0") => return Err(Error::Reload(log(&answer))),
-            Ok(answer) if !answer.trim().is_empty() => {
-                return Err(Error::Refused(crate::socket::first_line(&answer)));
+        match self.execute("reload", deadline) {
+            Ok(response) if response.contains("Success=1") => return Ok(()),
+            Ok(response) if response.contains("Success=0") => {
+                return Err(Error::Reload(reload_log(&response)));
             }
-            // The socket may break off while the master executes itself.
+            Ok(response) if !response.trim().is_empty() => {
+                return Err(Error::Rejected(crate::socket::first_line(&response)));
+            }
+            // The connection may break while the master re-executes itself.
             Ok(_) | Err(Error::Io(_)) => {}
             Err(error) => return Err(error),
         }
         loop {
             match self.processes(deadline) {
-                Ok(after) => match outcome(&before, &after) {
+                Ok(after) => match reload_outcome(&before, &after) {
                     Some(true) => return Ok(()),
                     Some(false) => {
                         return Err(Error::Reload("see the master's log".to_owned()));
@@ -41,7 +41,7 @@ impl Socket {
                     None => {}
                 },
                 Err(Error::Timeout) => return Err(Error::Timeout),
-                // Nobody listens for a moment.
+                // The socket has no listener during the re-execution.
                 Err(_) => {}
             }
             if Instant::now() >= deadline {
@@ -52,29 +52,29 @@ impl Socket {
     }
 }
 
-/// What a reload came to; `None` if it is still under way.
-fn outcome(before: &[LbWorker], after: &[LbWorker]) -> Option<bool> {
-    let worker = |processes: &[LbWorker]| {
+/// Returns whether a reload succeeded, or `None` if it is still in progress.
+fn reload_outcome(before: &[LbWorker], after: &[LbWorker]) -> Option<bool> {
+    let worker_pid = |processes: &[LbWorker]| {
         processes.iter().find(|process| process.role == WorkerRole::Worker).map(|process| process.pid)
     };
-    let master = |processes: &[LbWorker]| {
+    let reload_counts = |processes: &[LbWorker]| {
         let master = processes.iter().find(|process| process.role == WorkerRole::Master)?;
         Some((master.reloads, master.failed_reloads.unwrap_or_default()))
     };
-    let ((reloads_before, _), (reloads, failed)) = (master(before)?, master(after)?);
+    let ((reloads_before, _), (reloads, failed)) = (reload_counts(before)?, reload_counts(after)?);
     match (reloads > reloads_before, failed) {
         (false, _) => None,
         (true, 0) => {
-            let now = worker(after)?;
-            (worker(before) != Some(now)).then_some(true)
+            let current_pid = worker_pid(after)?;
+            (worker_pid(before) != Some(current_pid)).then_some(true)
         }
         (true, _) => Some(false),
     }
 }
 
-/// The log of the attempt on one line.
-fn log(answer: &str) -> String {
-    let lines = answer.lines().filter(|line| !line.starts_with("Success=") && *line != "--");
+/// Returns the startup log of a reload response as one line of at most 400 characters.
+fn reload_log(response: &str) -> String {
+    let lines = response.lines().filter(|line| !line.starts_with("Success=") && *line != "--");
     let log = lines.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
     log.chars().take(400).collect()
 }
@@ -92,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn a_new_worker_without_a_failure_is_a_reload_that_worked() {
+    fn new_worker_without_failures_means_success() {
         let before = processes(4, 0, 10);
-        assert_eq!(outcome(&before, &processes(4, 0, 10)), None);
-        assert_eq!(outcome(&before, &processes(5, 0, 11)), Some(true));
-        assert_eq!(outcome(&before, &processes(5, 1, 10)), Some(false));
+        assert_eq!(reload_outcome(&before, &processes(4, 0, 10)), None);
+        assert_eq!(reload_outcome(&before, &processes(5, 0, 11)), Some(true));
+        assert_eq!(reload_outcome(&before, &processes(5, 1, 10)), Some(false));
     }
 
     #[test]
-    fn one_that_fails_again_is_told_from_the_failure_before_it() {
+    fn distinguishes_a_new_failure_from_an_earlier_one() {
         let before = processes(5, 1, 10);
-        assert_eq!(outcome(&before, &before), None);
-        assert_eq!(outcome(&before, &processes(6, 2, 10)), Some(false));
-        assert_eq!(outcome(&before, &processes(6, 0, 12)), Some(true));
+        assert_eq!(reload_outcome(&before, &before), None);
+        assert_eq!(reload_outcome(&before, &processes(6, 2, 10)), Some(false));
+        assert_eq!(reload_outcome(&before, &processes(6, 0, 12)), Some(true));
     }
 }

@@ -1,4 +1,4 @@
-//! `show stat … typed`: one line a value.
+//! Parses the output of `show stat … typed`, which has one value per line.
 //!
 //! ```text
 //! S.3.1.17.status.1:SGP:str:UP
@@ -6,9 +6,9 @@
 //! | | |  | |      | |   type
 //! | | |  | |      | origin, nature, scope
 //! | | |  | |      process
-//! | | |  position: moves between versions, not read
+//! | | |  position: changes between versions, ignored
 //! | proxy, server
-//! Server (Frontend, Backend, Listener are passed over)
+//! Server (Frontend, Backend, Listener are skipped)
 //! ```
 
 use std::collections::HashMap;
@@ -18,20 +18,21 @@ use load_balancing_records::{LbServer, ServerStatus};
 use crate::Error;
 use crate::socket::first_line;
 
-/// Reads the answer to `show stat BACKEND 4 -1 typed`.
+/// Parses the response to `show stat BACKEND 4 -1 typed`.
 ///
 /// # Errors
-/// Fails if it is not one; no server at all is fine.
-pub fn parse(answer: &str) -> Result<Vec<LbServer>, Error> {
-    let garbled = || Error::Garbled(first_line(answer));
+/// Fails if the response is malformed or is an error message. An empty list of servers is valid.
+pub fn parse(response: &str) -> Result<Vec<LbServer>, Error> {
+    let malformed = || Error::InvalidResponse(first_line(response));
     let mut servers = Vec::new();
     let mut fields = HashMap::new();
     let mut current = None;
-    for line in answer.lines().filter(|line| !line.trim().is_empty()) {
-        let (key, name, value) = field(line).ok_or_else(|| answered_no(answer).unwrap_or_else(garbled))?;
+    for line in response.lines().filter(|line| !line.trim().is_empty()) {
+        let (key, name, value) =
+            parse_field(line).ok_or_else(|| parse_rejection(response).unwrap_or_else(malformed))?;
         if current != Some(key) {
             if current.is_some_and(is_server) {
-                servers.push(server(&fields).ok_or_else(garbled)?);
+                servers.push(server_from_fields(&fields).ok_or_else(malformed)?);
             }
             fields.clear();
             current = Some(key);
@@ -39,13 +40,13 @@ pub fn parse(answer: &str) -> Result<Vec<LbServer>, Error> {
         fields.insert(name, value);
     }
     if current.is_some_and(is_server) {
-        servers.push(server(&fields).ok_or_else(garbled)?);
+        servers.push(server_from_fields(&fields).ok_or_else(malformed)?);
     }
     Ok(servers)
 }
 
-/// Object, name and value of one line.
-fn field(line: &str) -> Option<((&str, &str, &str), &str, &str)> {
+/// Splits a line into the object key, the field name and the value.
+fn parse_field(line: &str) -> Option<((&str, &str, &str), &str, &str)> {
     let (head, rest) = line.split_once(':')?;
     let (_tags, rest) = rest.split_once(':')?;
     let (_type, value) = rest.split_once(':')?;
@@ -59,26 +60,26 @@ fn is_server((object, _, _): (&str, &str, &str)) -> bool {
     object == "S"
 }
 
-/// Sentences it answers with instead of values.
-fn answered_no(answer: &str) -> Option<Error> {
-    let line = first_line(answer);
+/// Recognizes the error messages that haproxy sends instead of statistics.
+fn parse_rejection(response: &str) -> Option<Error> {
+    let line = first_line(response);
     ["No such proxy", "Permission denied"]
         .iter()
-        .any(|known| line.starts_with(known))
-        .then_some(Error::Refused(line))
+        .any(|prefix| line.starts_with(prefix))
+        .then_some(Error::Rejected(line))
 }
 
-fn server(fields: &HashMap<&str, &str>) -> Option<LbServer> {
+fn server_from_fields(fields: &HashMap<&str, &str>) -> Option<LbServer> {
     let text = |name| fields.get(name).copied().filter(|value: &&str| !value.is_empty()).map(str::to_owned);
     let number = |name| fields.get(name).and_then(|value| value.parse::<u64>().ok());
     Some(LbServer {
         backend: text("pxname")?,
         server: text("svname")?,
         address: text("addr"),
-        status: status(fields.get("status")?),
-        // A running check shows its last result behind a star.
+        status: parse_status(fields.get("status")?),
+        // While a check is running, its previous result is prefixed with an asterisk.
         check: text("check_status").map(|check| check.trim_start_matches("* ").to_owned()),
-        // Its code may be 0 meanwhile, which no server has answered.
+        // The code may be 0 during a check, which is not a real response code.
         code: fields.get("check_code").and_then(|code| code.parse().ok()).filter(|code| *code != 0),
         check_text: text("last_chk"),
         last_change_s: number("lastchg"),
@@ -89,9 +90,9 @@ fn server(fields: &HashMap<&str, &str>) -> Option<LbServer> {
     })
 }
 
-/// `UP`, `UP 1/2`, `DOWN`, `DOWN 1/2`, `DOWN (agent)`, `NOLB 1/2`, `MAINT`, `MAINT (via b/s)`,
-/// `MAINT (resolution)`, `DRAIN`, `DRAIN (agent)`, `no check`: haproxy 2.6, `src/stats.c`.
-fn status(text: &str) -> ServerStatus {
+/// Parses a status. haproxy 2.6 (`src/stats.c`) writes `UP`, `UP 1/2`, `DOWN`, `DOWN 1/2`, `DOWN (agent)`,
+/// `NOLB 1/2`, `MAINT`, `MAINT (via b/s)`, `MAINT (resolution)`, `DRAIN`, `DRAIN (agent)` or `no check`.
+fn parse_status(text: &str) -> ServerStatus {
     match text.split([' ', '(']).next() {
         Some("UP") => ServerStatus::Up,
         Some("DOWN") => ServerStatus::Down,
@@ -108,7 +109,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const TWO: &str = "\
+    const TWO_SERVERS: &str = "\
 S.3.1.0.pxname.1:KNS:str:apiservers
 S.3.1.1.svname.1:KNS:str:cp1
 S.3.1.4.scur.1:MGP:u32:2
@@ -126,8 +127,8 @@ S.3.2.56.last_chk.1:MOP:str:Connection refused: a:b
 ";
 
     #[test]
-    fn values_are_found_by_their_names() {
-        let servers = parse(TWO).unwrap();
+    fn reads_fields_by_name() {
+        let servers = parse(TWO_SERVERS).unwrap();
         assert_eq!(servers.len(), 2);
         assert_eq!(servers[0].status, ServerStatus::Up);
         assert_eq!(servers[0].check.as_deref(), Some("L7OK"));
@@ -139,13 +140,13 @@ S.3.2.56.last_chk.1:MOP:str:Connection refused: a:b
     }
 
     #[test]
-    fn a_check_that_has_no_answer_yet_has_no_code() {
-        assert_eq!(parse(&TWO.replace("u32:200", "u32:0")).unwrap()[0].code, None);
+    fn pending_check_has_no_code() {
+        assert_eq!(parse(&TWO_SERVERS.replace("u32:200", "u32:0")).unwrap()[0].code, None);
     }
 
     #[test]
-    fn every_word_for_a_status_is_known() {
-        for (text, want) in [
+    fn parses_every_status() {
+        for (text, expected) in [
             ("UP", ServerStatus::Up),
             ("DOWN (agent)", ServerStatus::Down),
             ("NOLB 1/2", ServerStatus::Stopping),
@@ -155,28 +156,28 @@ S.3.2.56.last_chk.1:MOP:str:Connection refused: a:b
             ("no check", ServerStatus::Unchecked),
             ("", ServerStatus::Unknown),
         ] {
-            assert_eq!(status(text), want, "{text}");
+            assert_eq!(parse_status(text), expected, "{text}");
         }
     }
 
     #[test]
-    fn an_answer_cut_short_is_not_taken_for_fewer_servers() {
-        let cut = TWO.find("S.3.2.17").unwrap();
-        assert!(matches!(parse(&TWO[..cut]), Err(Error::Garbled(_))));
+    fn rejects_a_truncated_response() {
+        let cut = TWO_SERVERS.find("S.3.2.17").unwrap();
+        assert!(matches!(parse(&TWO_SERVERS[..cut]), Err(Error::InvalidResponse(_))));
     }
 
     #[test]
-    fn an_unknown_backend_is_refused_and_an_empty_answer_has_no_servers() {
-        assert!(matches!(parse("No such proxy.\n\n"), Err(Error::Refused(_))));
+    fn unknown_backend_is_an_error_and_empty_response_has_no_servers() {
+        assert!(matches!(parse("No such proxy.\n\n"), Err(Error::Rejected(_))));
         assert_eq!(parse("\n").unwrap(), []);
     }
 
     proptest! {
         #[test]
-        fn no_text_breaks_it(text: String) {
+        fn arbitrary_text_does_not_panic(text: String) {
             let _ = parse(&text);
             let _ = parse(&format!("S.3.1.{text}"));
-            let _ = parse(&format!("{TWO}{text}\n{TWO}"));
+            let _ = parse(&format!("{TWO_SERVERS}{text}\n{TWO_SERVERS}"));
         }
     }
 }

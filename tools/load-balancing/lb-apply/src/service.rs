@@ -8,9 +8,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use file_transaction::Tree;
 use clap::Args;
 use cli::{Context, Error};
+use file_transaction::Tree;
 use haproxy::{ServerStatus, Socket};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -224,7 +224,7 @@ fn reload_haproxy(socket: &Path, patience: &mut Patience) -> Result<(), String> 
 /// it. A new worker takes every server for up until its first check: only a
 /// check that passed counts, or that there is none.
 fn up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, haproxy::Error> {
-    let answer = Socket::new(socket).ask("@1 show stat -1 4 -1 typed", deadline)?;
+    let answer = Socket::new(socket).execute("@1 show stat -1 4 -1 typed", deadline)?;
     let mut up = BTreeMap::new();
     for server in haproxy::parse_servers(&answer)? {
         let passed = server.check.is_some_and(|check| check.ends_with("OK"));

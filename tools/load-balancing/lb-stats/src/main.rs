@@ -208,7 +208,11 @@ impl Haproxy {
         let master = args.master.clone().map(Socket::new);
         let stats = match &args.stats_file {
             Some(_) => None,
-            None => args.socket.clone().map(Socket::new).or_else(|| master.clone().map(Socket::worker)),
+            None => args
+                .socket
+                .clone()
+                .map(Socket::new)
+                .or_else(|| master.clone().map(Socket::via_current_worker)),
         };
         if stats.is_none() && args.stats_file.is_none() {
             return Err(Error::invalid("reading arguments", "no haproxy socket given")
