@@ -1,4 +1,4 @@
-//! Who changes topics.
+//! Topic administration.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -15,128 +15,134 @@ use rdkafka::admin::{
 };
 use rdkafka::error::KafkaError;
 
-use crate::hearing::Hearing;
-use crate::native::{self, Queue, Told};
-use crate::{Connection, Error, Place, Result};
+use crate::diagnostics::Diagnostics;
+use crate::native::{self, Queue, QueueEvent};
+use crate::{Connection, Error, Result, TopicPartition};
 
-/// Makes, changes and removes topics.
+/// Admin client that creates, alters and deletes topics.
 pub struct Admin {
     queue: Queue,
-    client: AdminClient<Hearing>,
+    client: AdminClient<Diagnostics>,
     connection: Connection,
 }
 
-/// A topic to be made.
+/// The specification of a topic to create.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// How many partitions.
+    /// The number of partitions.
     pub partitions: u32,
-    /// On how many brokers each is kept.
+    /// The replication factor.
     pub replicas: u16,
-    /// Its settings.
+    /// The topic-level configuration.
     pub config: BTreeMap<String, String>,
 }
 
-/// A setting of a topic.
+/// One configuration entry of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Setting {
-    /// Its value; `None` if it is secret.
+pub struct ConfigEntry {
+    /// The value; `None` if it is sensitive.
     pub value: Option<String>,
-    /// Who set it.
-    pub source: Source,
+    /// The level at which the value was set.
+    pub source: ConfigOrigin,
 }
 
-/// Who set a setting.
+/// The level at which a topic's configuration entry was set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Source {
-    /// Somebody, for this topic.
+pub enum ConfigOrigin {
+    /// An override for this topic.
     Topic,
-    /// The broker's own settings.
+    /// The broker configuration.
     Broker,
-    /// Nobody: it is Kafka's default.
+    /// Kafka's built-in default.
     Default,
 }
 
 impl Admin {
     pub(crate) fn open(connection: &Connection) -> Result<Self> {
-        let client = connection.config().create_with_context(Hearing::default());
-        let client: AdminClient<Hearing> = client.map_err(|error| Error::of(&error, ""))?;
+        let client = connection.config().create_with_context(Diagnostics::default());
+        let client: AdminClient<Diagnostics> = client.map_err(|error| Error::from_rdkafka(&error, ""))?;
         let queue = Queue::main(client.inner().native_client())
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         Ok(Self { queue, client, connection: connection.clone() })
     }
 
-    /// Makes a topic.
+    /// Creates a topic.
     ///
     /// # Errors
-    /// Fails if there is one of that name, the brokers do not want it, or nobody answers in time.
+    /// Fails if the topic already exists, the brokers reject it, or the request times out.
     pub fn create(&self, topic: &NewTopic) -> Result<()> {
         let count = i32::try_from(topic.partitions).unwrap_or(i32::MAX);
         let replicas = TopicReplication::Fixed(i32::from(topic.replicas));
-        let mut new = rdkafka::admin::NewTopic::new(&topic.name, count, replicas);
+        let mut request = rdkafka::admin::NewTopic::new(&topic.name, count, replicas);
         for (name, value) in &topic.config {
-            new = new.set(name, value);
+            request = request.set(name, value);
         }
-        let done = self.wait(self.client.create_topics([&new], &self.options()), &topic.name)?;
-        self.each(done)
+        let results = self.wait(self.client.create_topics([&request], &self.options()), &topic.name)?;
+        self.check_results(results)
     }
 
-    /// Removes topics with all that is in them.
+    /// Deletes topics and all their messages.
     ///
     /// # Errors
-    /// Fails if there is none of such a name, or nobody answers in time.
+    /// Fails if a topic does not exist, or the request times out.
     pub fn delete(&self, names: &[&str]) -> Result<()> {
         let first = names.first().copied().unwrap_or_default();
-        let done = self.wait(self.client.delete_topics(names, &self.options()), first)?;
-        self.each(done)
+        let results = self.wait(self.client.delete_topics(names, &self.options()), first)?;
+        self.check_results(results)
     }
 
-    /// Gives a topic more partitions, so that it has so many.
+    /// Increases a topic's partition count to `count`.
     ///
     /// # Errors
-    /// Fails if it has as many already, or nobody answers in time.
+    /// Fails if the topic already has that many partitions, or the request times out.
     pub fn add_partitions(&self, name: &str, count: u32) -> Result<()> {
-        let new = NewPartitions::new(name, count as usize);
-        let done = self.wait(self.client.create_partitions([&new], &self.options()), name)?;
-        self.each(done)
+        let request = NewPartitions::new(name, count as usize);
+        let results = self.wait(self.client.create_partitions([&request], &self.options()), name)?;
+        self.check_results(results)
     }
 
-    /// A topic's settings.
+    /// Returns a topic's configuration.
     ///
     /// # Errors
-    /// Fails if there is none of that name, or nobody answers in time.
-    pub fn settings(&self, name: &str) -> Result<BTreeMap<String, Setting>> {
+    /// Fails if the topic does not exist, or the request times out.
+    pub fn topic_config(&self, name: &str) -> Result<BTreeMap<String, ConfigEntry>> {
         let topic = ResourceSpecifier::Topic(name);
-        let mut told = self.wait(self.client.describe_configs([&topic], &self.options()), name)?;
-        let resource = match told.pop() {
-            // A topic that is not there is described without a word.
+        let mut results = self.wait(self.client.describe_configs([&topic], &self.options()), name)?;
+        let resource = match results.pop() {
+            // A missing topic yields an empty description instead of an error.
             Some(Ok(resource)) if resource.entries.is_empty() => {
                 return Err(Error::NoSuchTopic(name.to_owned()));
             }
             Some(Ok(resource)) => resource,
-            Some(Err(code)) => return Err(Error::of_code(code, name)),
+            Some(Err(code)) => return Err(Error::from_code(code, name)),
             None => return Err(Error::Other("the brokers describe no topic".to_owned())),
         };
-        let setting = |entry: rdkafka::admin::ConfigEntry| {
+        let convert = |entry: rdkafka::admin::ConfigEntry| {
             let source = match entry.source {
-                ConfigSource::DynamicTopic => Source::Topic,
-                ConfigSource::Default | ConfigSource::Unknown => Source::Default,
-                _ => Source::Broker,
+                ConfigSource::DynamicTopic => ConfigOrigin::Topic,
+                ConfigSource::Default | ConfigSource::Unknown => ConfigOrigin::Default,
+                _ => ConfigOrigin::Broker,
             };
-            (entry.name, Setting { value: entry.value, source })
+            (entry.name, ConfigEntry { value: entry.value, source })
         };
-        Ok(resource.entries.into_iter().map(setting).collect())
+        Ok(resource.entries.into_iter().map(convert).collect())
     }
 
-    /// Changes some of a topic's settings, the others stay; `None` gives one back to the brokers.
+    /// Alters the given configuration entries of a topic and keeps the others. `None` removes the topic's
+    /// override.
     ///
     /// # Errors
-    /// Fails if there is none of that name, the brokers do not want it, or nobody answers in time.
+    /// Fails if the topic does not exist, the brokers reject the change, or the request times out.
     pub fn alter(&self, name: &str, changes: &BTreeMap<String, Option<String>>) -> Result<()> {
-        native::alter_topic(self.client.inner().native_client(), name, changes, self.connection.patience())
-            .map_err(|error| self.explain(error))
+        native::alter_topic(
+            self.client.inner().native_client(),
+            name,
+            changes,
+            self.connection.request_timeout(),
+        )
+        .map_err(|error| self.explain(error))
     }
 
     /// Returns a topic's ID, which differs from that of a deleted topic of the same name; `None` from
@@ -145,77 +151,77 @@ impl Admin {
     /// # Errors
     /// Fails if the topic does not exist, or the request times out.
     pub fn topic_id(&self, name: &str) -> Result<Option<String>> {
-        native::topic_id(self.client.inner().native_client(), name, self.connection.patience())
+        native::topic_id(self.client.inner().native_client(), name, self.connection.request_timeout())
             .map_err(|error| self.explain(error))
     }
 
     /// Returns the cluster ID; `None` if no broker reports one in time.
     pub fn cluster_id(&self) -> Option<String> {
-        self.client.inner().fetch_cluster_id(self.connection.patience())
+        self.client.inner().fetch_cluster_id(self.connection.request_timeout())
     }
 
-    /// Removes the messages before these offsets.
+    /// Deletes the messages before the given offsets.
     ///
     /// # Errors
-    /// Fails if there is no such partition or offset, or nobody answers in time.
-    pub fn delete_records(&self, before: &BTreeMap<Place, i64>) -> Result<()> {
+    /// Fails if a partition or offset does not exist, or the request times out.
+    pub fn delete_records(&self, before: &BTreeMap<TopicPartition, i64>) -> Result<()> {
         let mut list = TopicPartitionList::with_capacity(before.len());
-        for (place, offset) in before {
-            list.add_partition_offset(&place.topic, place.partition, Offset::Offset(*offset))
-                .map_err(|error| Error::of(&error, &place.topic))?;
+        for (partition, offset) in before {
+            list.add_partition_offset(&partition.topic, partition.partition, Offset::Offset(*offset))
+                .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         }
-        let done = self.wait(self.client.delete_records(&list, &self.options()), "")?;
-        done.elements()
-            .iter()
-            .try_for_each(|element| element.error().map_err(|error| Error::of(&error, element.topic())))
+        let results = self.wait(self.client.delete_records(&list, &self.options()), "")?;
+        results.elements().iter().try_for_each(|element| {
+            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
+        })
     }
 
     fn options(&self) -> AdminOptions {
-        let timeout = self.connection.patience();
+        let timeout = self.connection.request_timeout();
         AdminOptions::new().request_timeout(Some(timeout)).operation_timeout(Some(timeout))
     }
 
-    fn each(&self, results: Vec<TopicResult>) -> Result<()> {
+    fn check_results(&self, results: Vec<TopicResult>) -> Result<()> {
         results.into_iter().try_for_each(|result| match result {
             Ok(_) => Ok(()),
-            Err((topic, code)) => Err(self.explain(Error::of_code(code, &topic))),
+            Err((topic, code)) => Err(self.explain(Error::from_code(code, &topic))),
         })
     }
 
     fn wait<T>(
         &self,
-        asked: impl Future<Output = std::result::Result<T, KafkaError>>,
+        request: impl Future<Output = std::result::Result<T, KafkaError>>,
         name: &str,
     ) -> Result<T> {
-        block_on(asked).map_err(|error| self.explain(Error::of(&error, name)))
+        block_on(request).map_err(|error| self.explain(Error::from_rdkafka(&error, name)))
     }
 
-    /// The error with what was heard of its cause.
+    /// Drains the event queue and adds the recorded connection failure to `error`.
     fn explain(&self, error: Error) -> Error {
-        let hearing = self.client.inner().context();
-        while let Some(told) = self.queue.poll(Duration::ZERO) {
-            match told {
-                Told::Error(code, text) => hearing.note(code.into(), &text),
-                Told::Log(facility, text) => hearing.log_line(&facility, &text),
+        let diagnostics = self.client.inner().context();
+        while let Some(event) = self.queue.poll(Duration::ZERO) {
+            match event {
+                QueueEvent::Error(code, text) => diagnostics.record_error(code.into(), &text),
+                QueueEvent::Log(facility, text) => diagnostics.record_log(&facility, &text),
                 _ => {}
             }
         }
-        hearing.explain(error)
+        diagnostics.explain(error)
     }
 }
 
-/// Wakes the thread that waits.
-struct Waits(Thread);
+/// Waker that unparks the blocked thread.
+struct ThreadWaker(Thread);
 
-impl Wake for Waits {
+impl Wake for ThreadWaker {
     fn wake(self: Arc<Self>) {
         self.0.unpark();
     }
 }
 
-/// librdkafka's own thread finishes it, within the time of the request.
+/// Blocks until `future` is ready. librdkafka's own thread completes it within the request timeout.
 fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let waker = Waker::from(Arc::new(Waits(std::thread::current())));
+    let waker = Waker::from(Arc::new(ThreadWaker(std::thread::current())));
     let mut context = Context::from_waker(&waker);
     let mut future = pin!(future);
     loop {

@@ -1,4 +1,4 @@
-//! What there is: topics, offsets, groups.
+//! Read-only queries for topics, offsets and consumer groups.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -9,251 +9,297 @@ use rdkafka::error::KafkaError;
 use rdkafka::metadata::Metadata;
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::hearing::Hearing;
-use crate::{Connection, Error, Isolation, Place, Result};
+use crate::diagnostics::Diagnostics;
+use crate::{Connection, Error, Isolation, Result, TopicPartition};
 
-/// Asks the brokers what there is; changes nothing.
+/// Read-only client for topic metadata, offsets and consumer groups.
 pub struct Cluster {
-    client: BaseConsumer<Hearing>,
+    client: BaseConsumer<Diagnostics>,
     connection: Connection,
 }
 
-/// A topic as the brokers describe it.
+/// The metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its name.
+    /// The topic name.
     pub name: String,
-    /// Its partitions, by their numbers.
+    /// The partitions, sorted by number.
     pub partitions: Vec<Partition>,
 }
 
-/// A partition as the brokers describe it.
+/// The metadata of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Its number, from 0.
+    /// The partition number, starting at 0.
     pub id: i32,
-    /// The broker that leads it; none for now if `None`.
+    /// The ID of the leader broker; `None` while there is no leader.
     pub leader: Option<i32>,
-    /// The brokers it is kept on.
+    /// The IDs of the brokers that hold a replica.
     pub replicas: Vec<i32>,
 }
 
-/// How far a group has come in a partition.
+/// A consumer group's committed offset in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
-    /// The offset of the next message.
+pub struct CommittedOffset {
+    /// The offset of the next message to consume.
     pub offset: i64,
-    /// What was left beside it; empty if nothing was.
+    /// The metadata string committed with the offset; empty if there is none.
     pub metadata: String,
 }
 
-/// A group of consumers.
+/// A consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
-    /// Its name.
+    /// The group ID.
     pub name: String,
-    /// As the broker calls it: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Dead`.
+    /// The state reported by the broker: `Stable`, `Empty`, `PreparingRebalance`, `CompletingRebalance` or
+    /// `Dead`.
     pub state: String,
-    /// How many are in it.
+    /// The number of members.
     pub members: usize,
 }
 
-/// What Kafka takes for the first and the next offset where a time is asked for.
+/// Special timestamps of a `ListOffsets` request that select the start and the end of a partition.
 const EARLIEST: Offset = Offset::Beginning;
 const LATEST: Offset = Offset::End;
 
 impl Cluster {
     pub(crate) fn open(connection: &Connection, isolation: Isolation) -> Result<Self> {
-        Ok(Self { client: client(connection, None, None, isolation)?, connection: connection.clone() })
+        Ok(Self {
+            client: create_consumer(connection, None, None, isolation)?,
+            connection: connection.clone(),
+        })
     }
 
-    /// Every topic but the brokers' own, by name.
+    /// Lists all topics except Kafka's internal ones, sorted by name.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
+    /// Fails if the request times out.
     pub fn topics(&self) -> Result<Vec<Topic>> {
-        let metadata = metadata(&self.client, None, &self.connection)?;
-        let mut topics: Vec<_> =
-            metadata.topics().iter().filter(|topic| !topic.name().starts_with("__")).map(described).collect();
+        let metadata = fetch_metadata(&self.client, None, &self.connection)?;
+        let mut topics: Vec<_> = metadata
+            .topics()
+            .iter()
+            .filter(|topic| !topic.name().starts_with("__"))
+            .map(convert_topic)
+            .collect();
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)
     }
 
-    /// One topic that ought to be there.
+    /// Returns the metadata of a topic that is expected to exist, retrying while a new topic propagates.
     ///
     /// # Errors
-    /// Fails if there is none of that name, also after a while, or nobody answers in time.
-    pub fn known(&self, name: &str) -> Result<Topic> {
-        after_a_while(|| self.topic(name))
+    /// Fails if the topic is still missing after 2 s, or the request times out.
+    pub fn wait_for_topic(&self, name: &str) -> Result<Topic> {
+        retry_missing_topic(|| self.topic(name))
     }
 
-    /// One topic, as the broker that is asked knows it now.
+    /// Returns a topic's metadata as the responding broker currently has it.
     ///
     /// # Errors
-    /// Fails if there is none of that name, or nobody answers in time.
+    /// Fails if the topic does not exist, or the request times out.
     pub fn topic(&self, name: &str) -> Result<Topic> {
-        let metadata = metadata(&self.client, Some(name), &self.connection)?;
+        let metadata = fetch_metadata(&self.client, Some(name), &self.connection)?;
         let Some(topic) = metadata.topics().iter().find(|topic| topic.name() == name) else {
             return Err(Error::NoSuchTopic(name.to_owned()));
         };
         match topic.error() {
-            Some(code) => Err(Error::of_code(code.into(), name)),
-            None => Ok(described(topic)),
+            Some(code) => Err(Error::from_code(code.into(), name)),
+            None => Ok(convert_topic(topic)),
         }
     }
 
-    /// How many brokers there are.
+    /// Returns the number of brokers.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
-    pub fn brokers(&self) -> Result<usize> {
-        Ok(metadata(&self.client, None, &self.connection)?.brokers().len())
+    /// Fails if the request times out.
+    pub fn broker_count(&self) -> Result<usize> {
+        Ok(fetch_metadata(&self.client, None, &self.connection)?.brokers().len())
     }
 
-    /// The offset of each partition's first message.
+    /// Returns the offset of each partition's first message.
     ///
     /// # Errors
-    /// Fails if there is no such partition, or nobody answers in time.
-    pub fn begins(&self, places: &[Place]) -> Result<BTreeMap<Place, i64>> {
-        self.offsets(places, EARLIEST)
+    /// Fails if a partition does not exist, or the request times out.
+    pub fn start_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
+        self.offsets(partitions, EARLIEST)
     }
 
-    /// The offset each partition's next message will have; for readers of what is
-    /// committed that is the last stable one.
+    /// Returns the offset that each partition's next message will get. Under `read_committed` this is the
+    /// last stable offset.
     ///
     /// # Errors
-    /// Fails if there is no such partition, or nobody answers in time.
-    pub fn ends(&self, places: &[Place]) -> Result<BTreeMap<Place, i64>> {
-        self.offsets(places, LATEST)
+    /// Fails if a partition does not exist, or the request times out.
+    pub fn end_offsets(&self, partitions: &[TopicPartition]) -> Result<BTreeMap<TopicPartition, i64>> {
+        self.offsets(partitions, LATEST)
     }
 
-    /// The ends of what was committed until now. Writers hear that their transaction is committed before
-    /// its messages are marked so: these are waited for, but no longer than it takes if one stays open.
+    /// Returns end offsets that include every transaction committed so far.
+    ///
+    /// A commit is acknowledged to the producer before its markers are written. This waits for the markers,
+    /// but at most 2 s, because a transaction may stay open.
     ///
     /// # Errors
-    /// Fails if there is no such partition, or nobody answers in time.
-    pub fn ends_by_now(&self, places: &[Place]) -> Result<BTreeMap<Place, i64>> {
-        let all = self.connection.cluster_uncommitted()?.ends(places)?;
-        let since = Instant::now();
+    /// Fails if a partition does not exist, or the request times out.
+    pub fn settled_end_offsets(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let high_watermarks = self.connection.cluster_uncommitted()?.end_offsets(partitions)?;
+        let started_at = Instant::now();
         loop {
-            let ends = self.ends(places)?;
-            if since.elapsed() >= SPREAD || all.iter().all(|(place, end)| ends[place] >= *end) {
+            let ends = self.end_offsets(partitions)?;
+            if started_at.elapsed() >= PROPAGATION_TIMEOUT
+                || high_watermarks.iter().all(|(partition, end)| ends[partition] >= *end)
+            {
                 return Ok(ends);
             }
             thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// The offset of each partition's first message that is not older, milliseconds
-    /// since 1970; where there is none, the partition's end.
+    /// Returns the offset of each partition's first message at or after `time_ms` (milliseconds since the
+    /// Unix epoch), or the end offset if there is no such message.
     ///
     /// # Errors
-    /// Fails if there is no such partition, or nobody answers in time.
-    pub fn since(&self, places: &[Place], time_ms: i64) -> Result<BTreeMap<Place, i64>> {
-        let found = self.asked(places, Offset::Offset(time_ms.max(0)))?;
-        let missing: Vec<_> = places.iter().filter(|place| !found.contains_key(place)).cloned().collect();
-        let mut found = found;
+    /// Fails if a partition does not exist, or the request times out.
+    pub fn offsets_for_time(
+        &self,
+        partitions: &[TopicPartition],
+        time_ms: i64,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let offsets = self.list_offsets(partitions, Offset::Offset(time_ms.max(0)))?;
+        let missing: Vec<_> =
+            partitions.iter().filter(|partition| !offsets.contains_key(partition)).cloned().collect();
+        let mut offsets = offsets;
         if !missing.is_empty() {
-            found.extend(self.ends(&missing)?);
+            offsets.extend(self.end_offsets(&missing)?);
         }
-        Ok(found)
+        Ok(offsets)
     }
 
-    fn offsets(&self, places: &[Place], which: Offset) -> Result<BTreeMap<Place, i64>> {
-        let found = self.asked(places, which)?;
-        match places.iter().find(|place| !found.contains_key(place)) {
-            Some(place) => Err(Error::Other(format!("no offset is known of {place}"))),
-            None => Ok(found),
+    fn offsets(
+        &self,
+        partitions: &[TopicPartition],
+        position: Offset,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let offsets = self.list_offsets(partitions, position)?;
+        match partitions.iter().find(|partition| !offsets.contains_key(partition)) {
+            Some(partition) => Err(Error::Other(format!("no offset is known of {partition}"))),
+            None => Ok(offsets),
         }
     }
 
-    fn asked(&self, places: &[Place], what: Offset) -> Result<BTreeMap<Place, i64>> {
-        if places.is_empty() {
+    fn list_offsets(
+        &self,
+        partitions: &[TopicPartition],
+        timestamp: Offset,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let mut list = TopicPartitionList::with_capacity(places.len());
-        for place in places {
-            self.heard(list.add_partition_offset(&place.topic, place.partition, what), &place.topic)?;
+        let mut list = TopicPartitionList::with_capacity(partitions.len());
+        for partition in partitions {
+            self.explain_result(
+                list.add_partition_offset(&partition.topic, partition.partition, timestamp),
+                &partition.topic,
+            )?;
         }
-        led(self.connection.patience(), || {
-            let answer = self.asked_once(&list, &places[0].topic);
-            match answer {
-                // That is also said of what nobody leads for now.
-                Err(Error::NoSuchTopic(name)) if self.has(&name, places) => {
+        retry_without_leader(self.connection.request_timeout(), || {
+            let result = self.list_offsets_once(&list, &partitions[0].topic);
+            match result {
+                // A partition that currently has no leader causes the same error.
+                Err(Error::NoSuchTopic(name)) if self.has_partitions(&name, partitions) => {
                     Err(Error::NoLeader(format!("no leader for topic {name}")))
                 }
-                answer => answer,
+                result => result,
             }
         })
     }
 
-    /// Whether the brokers know the topic, and those of these partitions that are of it.
-    fn has(&self, topic: &str, places: &[Place]) -> bool {
-        let mut of_it = places.iter().filter(|place| place.topic == topic);
-        self.topic(topic).is_ok_and(|topic| of_it.all(|place| topic.places().contains(place)))
+    /// Whether `topic` exists and has all the given partitions that belong to it.
+    fn has_partitions(&self, topic: &str, partitions: &[TopicPartition]) -> bool {
+        let mut requested = partitions.iter().filter(|partition| partition.topic == topic);
+        self.topic(topic)
+            .is_ok_and(|topic| requested.all(|partition| topic.topic_partitions().contains(partition)))
     }
 
-    fn asked_once(&self, list: &TopicPartitionList, topic: &str) -> Result<BTreeMap<Place, i64>> {
-        let asked = self.client.offsets_for_times(list.clone(), self.connection.patience());
-        let list = self.heard(asked, topic)?;
-        let mut found = BTreeMap::new();
+    fn list_offsets_once(
+        &self,
+        list: &TopicPartitionList,
+        topic: &str,
+    ) -> Result<BTreeMap<TopicPartition, i64>> {
+        let result = self.client.offsets_for_times(list.clone(), self.connection.request_timeout());
+        let list = self.explain_result(result, topic)?;
+        let mut offsets = BTreeMap::new();
         for element in list.elements() {
-            self.heard(element.error(), element.topic())?;
+            self.explain_result(element.error(), element.topic())?;
             if let Offset::Offset(offset) = element.offset() {
-                found.insert(Place::new(element.topic(), element.partition()), offset);
+                offsets.insert(TopicPartition::new(element.topic(), element.partition()), offset);
             }
         }
-        Ok(found)
+        Ok(offsets)
     }
 
-    /// How far the group has come: the partitions among these it has an offset for.
+    /// Returns the group's committed offsets, omitting partitions that have none.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
-    pub fn committed(&self, group: &str, places: &[Place]) -> Result<BTreeMap<Place, Committed>> {
-        let member = client(&self.connection, Some(group), None, Isolation::Committed)?;
-        read_committed(&member, places, self.connection.patience(), |error| cause(&member, error))
+    /// Fails if the request times out.
+    pub fn committed(
+        &self,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>> {
+        let consumer = create_consumer(&self.connection, Some(group), None, Isolation::Committed)?;
+        fetch_committed(&consumer, partitions, self.connection.request_timeout(), |error| {
+            drain_and_explain(&consumer, error)
+        })
     }
 
-    /// Every group, by name.
+    /// Lists all consumer groups, sorted by name.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
+    /// Fails if the request times out.
     pub fn groups(&self) -> Result<Vec<Group>> {
-        let list = self.heard(self.client.fetch_group_list(None, self.connection.patience()), "")?;
-        let mut groups: Vec<_> = list.groups().iter().map(grouped).collect();
+        let list =
+            self.explain_result(self.client.fetch_group_list(None, self.connection.request_timeout()), "")?;
+        let mut groups: Vec<_> = list.groups().iter().map(convert_group).collect();
         groups.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(groups)
     }
 
-    /// One group.
+    /// Describes one consumer group.
     ///
     /// # Errors
-    /// Fails if there is none of that name, or nobody answers in time.
+    /// Fails if the group does not exist, or the request times out.
     pub fn group(&self, name: &str) -> Result<Group> {
-        let list = self.heard(self.client.fetch_group_list(Some(name), self.connection.patience()), name)?;
-        let group = list.groups().iter().find(|group| group.name() == name).map(grouped);
+        let list = self.explain_result(
+            self.client.fetch_group_list(Some(name), self.connection.request_timeout()),
+            name,
+        )?;
+        let group = list.groups().iter().find(|group| group.name() == name).map(convert_group);
         if let Some(group) = group.filter(|group| group.state != "Dead") {
             return Ok(group);
         }
-        // Kafka 4 says so, too, of groups of the new protocol (KIP-848) when it is asked the old way: only
-        // those that are there are in its list.
-        let there = self.groups()?.into_iter().find(|group| group.name == name);
-        there.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
+        // Kafka 4 also reports groups of the new protocol (KIP-848) as dead when they are described through
+        // the old API. Its group list contains only groups that exist.
+        let listed = self.groups()?.into_iter().find(|group| group.name == name);
+        listed.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
     }
 
-    fn heard<T>(&self, result: std::result::Result<T, KafkaError>, name: &str) -> Result<T> {
-        heard(&self.client, result, name)
+    fn explain_result<T>(&self, result: std::result::Result<T, KafkaError>, name: &str) -> Result<T> {
+        explain_result(&self.client, result, name)
     }
 }
 
-/// A client that asks; with a group, in its name.
-pub(crate) fn client(
+/// Creates a librdkafka consumer, which acts for `group` if one is given.
+pub(crate) fn create_consumer(
     connection: &Connection,
     group: Option<&str>,
     instance: Option<&str>,
     isolation: Isolation,
-) -> Result<BaseConsumer<Hearing>> {
+) -> Result<BaseConsumer<Diagnostics>> {
     let mut config = connection.config();
     let isolation = if isolation == Isolation::Committed { "read_committed" } else { "read_uncommitted" };
     config
@@ -263,18 +309,18 @@ pub(crate) fn client(
         .set("enable.partition.eof", "true")
         .set("auto.offset.reset", "error");
     for (name, value) in [
-        // What waits is bounded in bytes, of which librdkafka takes several times as many for small
-        // messages; the next question does not wait a second for room.
+        // The prefetch queue is bounded in bytes; for small messages librdkafka uses several times that much
+        // memory. With a full queue, the next fetch is not delayed by a whole second.
         ("queued.min.messages", "500000"),
         ("queued.max.messages.kbytes", "16384"),
         ("fetch.queue.backoff.ms", "5"),
         ("partition.assignment.strategy", "range"),
-        // A topic that is new is soon part of what a group shares.
+        // A newly created topic soon becomes part of the group's assignment.
         ("topic.metadata.refresh.interval.ms", "10000"),
-        // Who was killed holds the others up no longer than this.
+        // Bounds how long a killed member blocks the rest of the group.
         ("session.timeout.ms", "10000"),
         ("heartbeat.interval.ms", "1000"),
-        // Numbers about the client itself: they cost more than some messages do.
+        // Client telemetry costs more than some messages do.
         ("enable.metrics.push", "false"),
     ] {
         if config.get(name).is_none() {
@@ -287,73 +333,82 @@ pub(crate) fn client(
     if let Some(instance) = instance {
         config.set("group.instance.id", instance);
     }
-    config.create_with_context(Hearing::default()).map_err(|error| Error::of(&error, ""))
+    config.create_with_context(Diagnostics::default()).map_err(|error| Error::from_rdkafka(&error, ""))
 }
 
-/// What there is. librdkafka waits for brokers that turn us away as it waits for those that are
-/// down; so it is asked for a while, then for longer, and the cause looked at in between.
-pub(crate) fn metadata(
-    client: &BaseConsumer<Hearing>,
+/// Fetches metadata. librdkafka waits for brokers that reject the client just as for brokers that are down,
+/// so this uses growing timeouts and checks the cause between attempts.
+pub(crate) fn fetch_metadata(
+    client: &BaseConsumer<Diagnostics>,
     topic: Option<&str>,
     connection: &Connection,
 ) -> Result<Metadata> {
-    patiently(connection, |wait| heard(client, client.fetch_metadata(topic, wait), topic.unwrap_or_default()))
+    with_retries(connection, |wait| {
+        explain_result(client, client.fetch_metadata(topic, wait), topic.unwrap_or_default())
+    })
 }
 
-/// Asks until there is an answer or a cause that stays, as long as the connection has patience.
-pub(crate) fn patiently<T>(connection: &Connection, mut ask: impl FnMut(Duration) -> Result<T>) -> Result<T> {
-    let since = Instant::now();
+/// Retries `request` with growing timeouts until it succeeds, fails permanently, or the connection's timeout
+/// expires.
+pub(crate) fn with_retries<T>(
+    connection: &Connection,
+    mut request: impl FnMut(Duration) -> Result<T>,
+) -> Result<T> {
+    let started_at = Instant::now();
     let mut wait = Duration::from_millis(500);
     loop {
-        let left = connection.patience().saturating_sub(since.elapsed());
-        match ask(if left < 2 * wait { left } else { wait }) {
-            Err(Error::Network(_) | Error::Timeout) if left >= 2 * wait => {
+        let remaining = connection.request_timeout().saturating_sub(started_at.elapsed());
+        match request(if remaining < 2 * wait { remaining } else { wait }) {
+            Err(Error::Network(_) | Error::Timeout) if remaining >= 2 * wait => {
                 wait = (2 * wait).min(Duration::from_secs(2));
             }
-            told => return told,
+            result => return result,
         }
     }
 }
 
-/// Brokers hear one after the other of a topic that was made: one is missing only if it still is after this.
-const SPREAD: Duration = Duration::from_secs(2);
+/// The time that a new topic may need to reach all brokers. A topic counts as missing only after this.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Asks for a topic until the broker that answers has heard of it.
-pub(crate) fn after_a_while<T>(mut ask: impl FnMut() -> Result<T>) -> Result<T> {
-    let since = Instant::now();
+/// Retries `request` while it reports a missing topic, for up to [`PROPAGATION_TIMEOUT`].
+pub(crate) fn retry_missing_topic<T>(mut request: impl FnMut() -> Result<T>) -> Result<T> {
+    let started_at = Instant::now();
     loop {
-        match ask() {
-            Err(Error::NoSuchTopic(_)) if since.elapsed() < SPREAD => {
+        match request() {
+            Err(Error::NoSuchTopic(_)) if started_at.elapsed() < PROPAGATION_TIMEOUT => {
                 thread::sleep(Duration::from_millis(100));
             }
-            told => return told,
+            result => return result,
         }
     }
 }
 
-/// The result, its error with what was heard of the cause.
-pub(crate) fn heard<T>(
-    client: &BaseConsumer<Hearing>,
+/// Converts a librdkafka result and adds the recorded connection failure to its error.
+pub(crate) fn explain_result<T>(
+    client: &BaseConsumer<Diagnostics>,
     result: std::result::Result<T, KafkaError>,
     name: &str,
 ) -> Result<T> {
-    result.map_err(|error| cause(client, Error::of(&error, name)))
+    result.map_err(|error| drain_and_explain(client, Error::from_rdkafka(&error, name)))
 }
 
-/// The error with what was heard of its cause. That waits in the client's queue, and whatever else is
-/// there is lost: who reads messages, or hears a group there, asks [`crate::Consumer::explain`].
-fn cause(client: &BaseConsumer<Hearing>, error: Error) -> Error {
-    // What went wrong on the connections waits there already, or is about to.
-    let until = Instant::now() + Duration::from_millis(300);
-    let unexplained =
-        |error: &Error| matches!(error, Error::Network(_) | Error::Timeout) && !client.context().knows_why();
+/// Adds the recorded connection failure to `error`.
+///
+/// This drains the client's queue and discards all other events. Callers that read messages or rebalance
+/// events from the queue must use [`crate::Consumer::explain`] instead.
+fn drain_and_explain(client: &BaseConsumer<Diagnostics>, error: Error) -> Error {
+    // The connection errors are already in the queue or will arrive shortly.
+    let deadline = Instant::now() + Duration::from_millis(300);
+    let unexplained = |error: &Error| {
+        matches!(error, Error::Network(_) | Error::Timeout) && !client.context().has_failure()
+    };
     loop {
         match client.poll(Duration::ZERO) {
             Some(Err(KafkaError::MessageConsumption(code))) => {
-                client.context().note(code, &code.to_string());
+                client.context().record_error(code, &code.to_string());
             }
             Some(_) => {}
-            None if unexplained(&error) && Instant::now() < until => {
+            None if unexplained(&error) && Instant::now() < deadline => {
                 std::thread::sleep(Duration::from_millis(5));
             }
             None => return client.context().explain(error),
@@ -361,50 +416,56 @@ fn cause(client: &BaseConsumer<Hearing>, error: Error) -> Error {
     }
 }
 
-/// Asks again while there is no leader, or the one that was asked is gone.
-fn led<T>(timeout: Duration, mut ask: impl FnMut() -> Result<T>) -> Result<T> {
-    let until = Instant::now() + timeout;
+/// Retries `request` while the partition has no leader or the contacted leader is gone.
+fn retry_without_leader<T>(timeout: Duration, mut request: impl FnMut() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + timeout;
     loop {
-        match ask() {
-            Err(Error::NoLeader(_)) if Instant::now() < until => {
+        match request() {
+            Err(Error::NoLeader(_)) if Instant::now() < deadline => {
                 std::thread::sleep(Duration::from_millis(100));
             }
-            answer => return answer,
+            result => return result,
         }
     }
 }
 
-/// How far the client's group has come in these; `explain` adds the cause to an error.
-pub(crate) fn read_committed(
-    client: &BaseConsumer<Hearing>,
-    places: &[Place],
+/// Fetches the committed offsets of the client's group; `explain` adds the cause to an error.
+pub(crate) fn fetch_committed(
+    client: &BaseConsumer<Diagnostics>,
+    partitions: &[TopicPartition],
     timeout: Duration,
     explain: impl Fn(Error) -> Error,
-) -> Result<BTreeMap<Place, Committed>> {
-    if places.is_empty() {
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>> {
+    if partitions.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let mut list = TopicPartitionList::with_capacity(places.len());
-    for place in places {
-        list.add_partition(&place.topic, place.partition);
+    let mut list = TopicPartitionList::with_capacity(partitions.len());
+    for partition in partitions {
+        list.add_partition(&partition.topic, partition.partition);
     }
-    let told = |error: &KafkaError, topic: &str| explain(Error::of(error, topic));
-    let ask =
-        || client.committed_offsets(list.clone(), timeout).map_err(|error| told(&error, &places[0].topic));
-    let list = led(timeout, ask)?;
-    let mut found = BTreeMap::new();
+    let convert_error = |error: &KafkaError, topic: &str| explain(Error::from_rdkafka(error, topic));
+    let request = || {
+        client
+            .committed_offsets(list.clone(), timeout)
+            .map_err(|error| convert_error(&error, &partitions[0].topic))
+    };
+    let list = retry_without_leader(timeout, request)?;
+    let mut offsets = BTreeMap::new();
     for element in list.elements() {
-        // What could not be told is not an offset that is missing: that would begin anew.
-        element.error().map_err(|error| told(&error, element.topic()))?;
+        // An error must not pass for a missing offset, or the group would start over.
+        element.error().map_err(|error| convert_error(&error, element.topic()))?;
         if let Offset::Offset(offset) = element.offset() {
             let metadata = element.metadata().to_owned();
-            found.insert(Place::new(element.topic(), element.partition()), Committed { offset, metadata });
+            offsets.insert(
+                TopicPartition::new(element.topic(), element.partition()),
+                CommittedOffset { offset, metadata },
+            );
         }
     }
-    Ok(found)
+    Ok(offsets)
 }
 
-fn described(topic: &rdkafka::metadata::MetadataTopic) -> Topic {
+fn convert_topic(topic: &rdkafka::metadata::MetadataTopic) -> Topic {
     let mut partitions: Vec<_> = topic
         .partitions()
         .iter()
@@ -418,15 +479,15 @@ fn described(topic: &rdkafka::metadata::MetadataTopic) -> Topic {
     Topic { name: topic.name().to_owned(), partitions }
 }
 
-fn grouped(group: &rdkafka::groups::GroupInfo) -> Group {
+fn convert_group(group: &rdkafka::groups::GroupInfo) -> Group {
     let members = group.members().len();
     Group { name: group.name().to_owned(), state: group.state().to_owned(), members }
 }
 
 impl Topic {
-    /// Its partitions as places.
-    pub fn places(&self) -> Vec<Place> {
-        self.partitions.iter().map(|partition| Place::new(&self.name, partition.id)).collect()
+    /// Returns a [`TopicPartition`] for each partition.
+    pub fn topic_partitions(&self) -> Vec<TopicPartition> {
+        self.partitions.iter().map(|partition| TopicPartition::new(&self.name, partition.id)).collect()
     }
 }
 
@@ -438,13 +499,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_leader_that_does_not_know_the_end_yet_is_asked_again() {
+    fn retries_while_a_new_leader_has_no_end_offset() {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 1, 1).unwrap();
         let cluster = Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap();
-        let not_yet = RDKafkaRespErr::RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
-        brokers.request_errors(RDKafkaApiKey::ListOffsets, &[not_yet; 5]);
-        let place = Place::new("V", 0);
-        assert_eq!(cluster.ends(std::slice::from_ref(&place)), Ok(BTreeMap::from([(place, 0)])));
+        let unavailable = RDKafkaRespErr::RD_KAFKA_RESP_ERR_OFFSET_NOT_AVAILABLE;
+        brokers.request_errors(RDKafkaApiKey::ListOffsets, &[unavailable; 5]);
+        let partition = TopicPartition::new("V", 0);
+        assert_eq!(
+            cluster.end_offsets(std::slice::from_ref(&partition)),
+            Ok(BTreeMap::from([(partition, 0)]))
+        );
     }
 }

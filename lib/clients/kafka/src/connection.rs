@@ -1,4 +1,4 @@
-//! The brokers, and the settings of the client.
+//! Bootstrap brokers and client settings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,33 +9,33 @@ use rdkafka::ClientConfig;
 
 use crate::{Admin, Cluster, Error, Result};
 
-/// Where the brokers are, and how one speaks with them.
+/// The bootstrap brokers, settings and timeout from which Kafka clients are created.
 #[derive(Clone)]
 pub struct Connection {
     brokers: String,
     settings: BTreeMap<String, String>,
     secrets: BTreeMap<String, String>,
     timeout: Duration,
-    /// Whether somebody has asked for the end.
-    ended: Arc<dyn Fn() -> bool + Send + Sync>,
+    /// Returns whether shutdown has been requested.
+    should_stop: Arc<dyn Fn() -> bool + Send + Sync>,
 }
 
-/// How long brokers are waited for once somebody has asked for the end: a command has ten seconds
-/// then, and may have to send what it has and to break a transaction off.
-const SOON: Duration = Duration::from_secs(4);
+/// The request timeout once shutdown has been requested. A command then has ten seconds, in which it may need
+/// to flush its messages and abort a transaction.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// What of transactions a reader sees.
+/// The isolation level, which decides what a consumer sees of transactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// Only what was committed; the end of a partition is its last stable offset.
+    /// Only committed messages; the end of a partition is its last stable offset.
     #[default]
     Committed,
-    /// Everything; the end of a partition is its high watermark.
+    /// All messages; the end of a partition is its high watermark.
     Uncommitted,
 }
 
-/// What would take from us what the commands promise.
-const OURS: [&str; 13] = [
+/// Settings that users cannot override, because the commands' guarantees depend on them.
+const RESERVED_SETTINGS: [&str; 13] = [
     "bootstrap.servers",
     "metadata.broker.list",
     "enable.auto.commit",
@@ -51,76 +51,77 @@ const OURS: [&str; 13] = [
     "acks",
 ];
 
-/// Parts of the names of settings that hold secrets.
-const SECRET: [&str; 5] = ["pass", "secret", "ssl.key.pem", "oauthbearer.config", "private.key.pem"];
+/// Substrings that mark a setting name as secret.
+const SECRET_NAME_PARTS: [&str; 5] =
+    ["pass", "secret", "ssl.key.pem", "oauthbearer.config", "private.key.pem"];
 
 impl Connection {
-    /// Brokers, each `HOST:PORT`.
+    /// Creates a connection to the given bootstrap brokers, each `HOST:PORT`.
     pub fn new(brokers: &[String]) -> Self {
         let (settings, secrets) = (BTreeMap::new(), BTreeMap::new());
-        let (timeout, ended) = (Duration::from_secs(30), Arc::new(|| false));
-        Self { brokers: brokers.join(","), settings, secrets, timeout, ended }
+        let (timeout, should_stop) = (Duration::from_secs(30), Arc::new(|| false));
+        Self { brokers: brokers.join(","), settings, secrets, timeout, should_stop }
     }
 
-    /// How long one question may take.
+    /// Sets the timeout for one request.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
     }
 
-    /// Once this says yes, no question may take longer than 4 s.
+    /// Sets a shutdown check. Once it returns true, requests time out after at most 4 s.
     #[must_use]
-    pub fn until(mut self, ended: impl Fn() -> bool + Send + Sync + 'static) -> Self {
-        self.ended = Arc::new(ended);
+    pub fn with_stop_check(mut self, should_stop: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        self.should_stop = Arc::new(should_stop);
         self
     }
 
-    /// How long one question may take now.
-    pub fn patience(&self) -> Duration {
-        if (self.ended)() { self.timeout.min(SOON) } else { self.timeout }
+    /// Returns the current request timeout, which is shorter during shutdown.
+    pub fn request_timeout(&self) -> Duration {
+        if (self.should_stop)() { self.timeout.min(SHUTDOWN_TIMEOUT) } else { self.timeout }
     }
 
-    /// A setting of librdkafka's.
+    /// Sets a librdkafka configuration property.
     ///
     /// # Errors
-    /// Fails if it is secret, or one the commands decide themselves, or there is none of that name.
+    /// Fails if the property is secret, is reserved for the commands, or does not exist.
     pub fn set(mut self, name: &str, value: &str) -> Result<Self> {
-        if SECRET.iter().any(|part| name.contains(part)) {
-            let why = format!("{name} is a secret: set it under `security`, as a file or a variable");
-            return Err(Error::Invalid(why));
+        if SECRET_NAME_PARTS.iter().any(|part| name.contains(part)) {
+            let message = format!("{name} is a secret: set it under `security`, as a file or a variable");
+            return Err(Error::Invalid(message));
         }
-        check(name, value)?;
+        validate_setting(name, value)?;
         self.settings.insert(name.to_owned(), value.to_owned());
         Ok(self)
     }
 
-    /// The same, unless it is set already.
+    /// Like [`Connection::set`], but keeps a value that is already set.
     ///
     /// # Errors
-    /// As [`Connection::set`].
-    pub fn or_set(self, name: &str, value: &str) -> Result<Self> {
+    /// See [`Connection::set`].
+    pub fn set_default(self, name: &str, value: &str) -> Result<Self> {
         if self.settings.contains_key(name) || self.secrets.contains_key(name) {
             return Ok(self);
         }
         self.set(name, value)
     }
 
-    /// Settings that are secret: `name=value` lines; `#` begins a comment.
+    /// Adds secret settings from `name=value` lines; `#` starts a comment.
     ///
     /// # Errors
-    /// As [`Connection::set`]; messages never hold a value.
+    /// See [`Connection::set`]. Error messages never contain a value.
     pub fn secrets(mut self, text: &str) -> Result<Self> {
         for (number, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let wrong = |why: &str| Error::Invalid(format!("line {}: {why}", number + 1));
-            let (name, value) = line.split_once('=').ok_or_else(|| wrong("not name=value"))?;
+            let invalid = |message: &str| Error::Invalid(format!("line {}: {message}", number + 1));
+            let (name, value) = line.split_once('=').ok_or_else(|| invalid("not name=value"))?;
             let (name, value) = (name.trim(), value.trim());
-            check(name, value).map_err(|error| match error {
-                Error::Invalid(why) => wrong(&why),
+            validate_setting(name, value).map_err(|error| match error {
+                Error::Invalid(message) => invalid(&message),
                 other => other,
             })?;
             self.secrets.insert(name.to_owned(), value.to_owned());
@@ -128,26 +129,26 @@ impl Connection {
         Ok(self)
     }
 
-    /// What there is: topics, offsets, groups.
+    /// Creates a read-only client for topics, offsets and groups.
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn cluster(&self) -> Result<Cluster> {
         Cluster::open(self, Isolation::Committed)
     }
 
-    /// The same with the ends as readers of uncommitted messages see them.
+    /// Like [`Connection::cluster`], but with end offsets as a `read_uncommitted` consumer sees them.
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn cluster_uncommitted(&self) -> Result<Cluster> {
         Cluster::open(self, Isolation::Uncommitted)
     }
 
-    /// Who changes topics.
+    /// Creates an admin client for changing topics.
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn admin(&self) -> Result<Admin> {
         Admin::open(self)
     }
@@ -159,9 +160,9 @@ impl Connection {
             .set("client.id", "bareplane")
             .set("client.software.name", "bareplane")
             .set("allow.auto.create.topics", "false")
-            // Half of it passes before a client connects to a second broker, too.
+            // A client also waits half of this before it connects to a second broker.
             .set("reconnect.backoff.ms", "20")
-            // A broker that was killed is back within a second.
+            // Reconnects to a restarted broker within a second.
             .set("reconnect.backoff.max.ms", "1000")
             .set_log_level(rdkafka::config::RDKafkaLogLevel::Info);
         for (name, value) in self.settings.iter().chain(&self.secrets) {
@@ -171,22 +172,22 @@ impl Connection {
     }
 }
 
-/// Names are right, values of the right kind: librdkafka says so itself, without the value.
-fn check(name: &str, value: &str) -> Result<()> {
-    if OURS.contains(&name) {
+/// Validates a setting's name and value with librdkafka. The error never contains the value.
+fn validate_setting(name: &str, value: &str) -> Result<()> {
+    if RESERVED_SETTINGS.contains(&name) {
         return Err(Error::Invalid(format!("{name} cannot be set: the command controls it")));
     }
     match ClientConfig::new().set(name, value).create_native_config() {
         Ok(_) => Ok(()),
         Err(rdkafka::error::KafkaError::ClientConfig(kind, ..)) => {
             let unknown = format!("{kind:?}").contains("UNKNOWN");
-            // What librdkafka says of a wrong value quotes it.
-            let why = if unknown {
+            // librdkafka's own message would quote the value.
+            let message = if unknown {
                 format!("no setting named {name}")
             } else {
                 format!("{name} does not accept this value")
             };
-            Err(Error::Invalid(why))
+            Err(Error::Invalid(message))
         }
         Err(_) => Err(Error::Invalid(format!("{name} cannot be set"))),
     }
@@ -214,38 +215,41 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_has_a_name_and_a_value_librdkafka_knows() {
+    fn validates_setting_names_and_values() {
         assert!(connection().set("linger.ms", "7").is_ok());
-        let told = |name: &str, value: &str| connection().set(name, value).unwrap_err().to_string();
-        assert_eq!(told("linger.mss", "7"), "no setting named linger.mss");
-        assert_eq!(told("linger.ms", "soon"), "linger.ms does not accept this value");
-        assert!(told("sasl.password", "hunter2").starts_with("sasl.password is a secret: "));
+        let error_for = |name: &str, value: &str| connection().set(name, value).unwrap_err().to_string();
+        assert_eq!(error_for("linger.mss", "7"), "no setting named linger.mss");
+        assert_eq!(error_for("linger.ms", "soon"), "linger.ms does not accept this value");
+        assert!(error_for("sasl.password", "hunter2").starts_with("sasl.password is a secret: "));
         let passphrase = "sasl.oauthbearer.assertion.private.key.passphrase";
-        assert!(told(passphrase, "hunter2").contains(" is a secret: "));
-        for ours in ["acks", "auto.offset.reset", "partitioner"] {
-            assert_eq!(told(ours, "1"), format!("{ours} cannot be set: the command controls it"));
+        assert!(error_for(passphrase, "hunter2").contains(" is a secret: "));
+        for reserved in ["acks", "auto.offset.reset", "partitioner"] {
+            assert_eq!(
+                error_for(reserved, "1"),
+                format!("{reserved} cannot be set: the command controls it")
+            );
         }
     }
 
     #[test]
-    fn who_is_asked_to_end_waits_a_few_seconds_at_most() {
-        let asked = Arc::new(AtomicBool::new(false));
-        let ended = Arc::clone(&asked);
-        let connection = connection().until(move || ended.load(Ordering::SeqCst));
-        assert_eq!(connection.patience(), Duration::from_secs(30));
-        asked.store(true, Ordering::SeqCst);
-        assert_eq!(connection.patience(), SOON);
-        assert_eq!(connection.timeout(Duration::from_secs(1)).patience(), Duration::from_secs(1));
+    fn shortens_the_timeout_during_shutdown() {
+        let stop_requested = Arc::new(AtomicBool::new(false));
+        let flag = Arc::clone(&stop_requested);
+        let connection = connection().with_stop_check(move || flag.load(Ordering::SeqCst));
+        assert_eq!(connection.request_timeout(), Duration::from_secs(30));
+        stop_requested.store(true, Ordering::SeqCst);
+        assert_eq!(connection.request_timeout(), SHUTDOWN_TIMEOUT);
+        assert_eq!(connection.timeout(Duration::from_secs(1)).request_timeout(), Duration::from_secs(1));
     }
 
     #[test]
-    fn a_secret_is_in_no_message() {
+    fn keeps_secrets_out_of_messages() {
         let secret =
             connection().secrets("# a comment\n\nsasl.username = me\nsasl.password=hunter2=\n").unwrap();
         assert!(!format!("{secret:?}").contains("hunter2"));
         assert_eq!(secret.config().get("sasl.password"), Some("hunter2="));
-        let wrong = connection().secrets("\nsecurity.protocol=hunter2").unwrap_err();
-        assert_eq!(wrong.to_string(), "line 2: security.protocol does not accept this value");
+        let error = connection().secrets("\nsecurity.protocol=hunter2").unwrap_err();
+        assert_eq!(error.to_string(), "line 2: security.protocol does not accept this value");
         assert_eq!(connection().secrets("hunter2").unwrap_err().to_string(), "line 1: not name=value");
     }
 }

@@ -1,4 +1,4 @@
-//! Messages in.
+//! The Kafka consumer.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,89 +10,94 @@ use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer as _, ConsumerGroupMe
 use rdkafka::error::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, TopicPartitionList};
 
-use crate::cluster::{client, metadata, read_committed};
-use crate::hearing::Hearing;
-use crate::native::{Queue, Told};
-use crate::{Committed, Connection, Error, Isolation, Message, Place, Result};
+use crate::cluster::{create_consumer, fetch_committed, fetch_metadata};
+use crate::diagnostics::Diagnostics;
+use crate::native::{Queue, QueueEvent};
+use crate::{CommittedOffset, Connection, Error, Isolation, Message, Result, TopicPartition};
 
-/// Reads partitions: those it is told, or those its group gives it.
+/// Kafka consumer that reads manually assigned partitions or those that its group assigns.
 ///
-/// Where to begin is said by the caller, always: nothing is passed over
-/// because an offset is gone. Nothing is committed by itself.
+/// The caller always supplies the start offsets, so no message is silently skipped because an offset no
+/// longer exists. Offsets are never committed automatically.
 pub struct Consumer {
     queue: Queue,
-    client: Arc<BaseConsumer<Hearing>>,
+    client: Arc<BaseConsumer<Diagnostics>>,
     /// Dropped after `queue` and `client`.
-    _last: Last,
+    _closer: BackgroundCloser,
     connection: Connection,
-    hastened: Cell<bool>,
-    /// Whether the group is one somebody named.
-    grouped: bool,
+    has_fetched_metadata: Cell<bool>,
+    /// Whether the caller named the group; otherwise the group ID is a placeholder.
+    has_group: bool,
 }
 
-/// The last owner of a client. Closing one never ends if its group is left before a rebalance that
-/// was announced is answered, as happens to a member that is fenced. So somebody else waits for it.
-struct Last(Option<Arc<BaseConsumer<Hearing>>>);
+/// Holds the last reference to a client and closes it on another thread.
+///
+/// Closing hangs forever if the client leaves its group before it has responded to an announced rebalance, as
+/// happens to a fenced member.
+struct BackgroundCloser(Option<Arc<BaseConsumer<Diagnostics>>>);
 
-/// So long a client may take to close.
-const CLOSING: Duration = Duration::from_secs(5);
+/// The maximum time to wait for a client to close.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Drop for Last {
+impl Drop for BackgroundCloser {
     fn drop(&mut self) {
-        let (tell, told) = mpsc::channel::<()>();
+        let (sender, receiver) = mpsc::channel::<()>();
         let client = self.0.take();
-        thread::spawn(move || drop((client, tell)));
-        let _ = told.recv_timeout(CLOSING);
+        thread::spawn(move || drop((client, sender)));
+        let _ = receiver.recv_timeout(CLOSE_TIMEOUT);
     }
 }
 
-/// What a consumer has to tell.
+/// The result of polling a [`Consumer`].
 #[derive(Debug)]
 pub enum Event<'a> {
-    /// A message.
+    /// A consumed message.
     Message(Message<'a>),
-    /// All there is in the partition has been read, for now: up to this offset,
-    /// which lies behind the marks of transactions.
-    End(Place, i64),
-    /// The group gives these partitions; [`Consumer::take`] answers.
-    Assigned(Vec<Place>),
-    /// The group wants these partitions back; [`Consumer::let_go`] answers.
-    Revoked(Vec<Place>),
-    /// Nothing in that time.
-    Nothing,
+    /// The consumer has reached the current end of the partition, at this offset. The offset lies after any
+    /// transaction markers.
+    PartitionEof(TopicPartition, i64),
+    /// The group assigned these partitions; respond with [`Consumer::assign`].
+    Assigned(Vec<TopicPartition>),
+    /// The group revoked these partitions; respond with [`Consumer::unassign`].
+    Revoked(Vec<TopicPartition>),
+    /// The poll produced nothing for the caller to handle.
+    Idle,
 }
 
-/// What a member says that was fenced by its group, but not [replaced](crate::Producer::is_replaced).
-pub const JOINING_AGAIN: &str =
+/// The log message of a member that its group fenced although it was not
+/// [replaced](crate::Producer::is_replaced).
+pub const REJOIN_MESSAGE: &str =
     "the group dropped this member, but nobody took over its --txn-id: joining again";
 
-/// Who we are in the group, for a transaction that commits its offsets.
+/// The consumer's group membership, which a transaction needs to commit the group's offsets.
 pub struct GroupMetadata(pub(crate) ConsumerGroupMetadata);
 
 impl Consumer {
-    /// Reads these partitions from these offsets on. With a group it can commit in its name.
+    /// Creates a consumer that reads the given partitions from the given offsets. With a `group`, it can
+    /// commit offsets for that group.
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn assigned(
         connection: &Connection,
         group: Option<&str>,
         isolation: Isolation,
-        from: &BTreeMap<Place, i64>,
+        offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<Self> {
-        // Without a group librdkafka has no queue for a consumer; a name is no membership.
+        // librdkafka creates a consumer queue only if a group ID is set. Setting one does not join the group.
         let mut consumer = Self::open(connection, group.unwrap_or("bareplane"), None, isolation)?;
-        consumer.grouped = group.is_some();
-        consumer.take(from)?;
+        consumer.has_group = group.is_some();
+        consumer.assign(offsets)?;
         Ok(consumer)
     }
 
-    /// Joins a group, which says by [`Event::Assigned`] what to read. With an
-    /// instance's name, another one of that name takes its place at once, and
-    /// [`Error::Fenced`] tells it so.
+    /// Creates a consumer that joins `group` and receives its partitions through [`Event::Assigned`].
+    ///
+    /// With an `instance` ID (static membership), a new consumer with the same ID takes over immediately, and
+    /// the old one gets [`Error::Fenced`].
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn subscribed(
         connection: &Connection,
         group: &str,
@@ -101,17 +106,17 @@ impl Consumer {
         topics: &[&str],
     ) -> Result<Self> {
         let consumer = Self::open(connection, group, instance, isolation)?;
-        consumer.hasten(topics.first().copied())?;
-        consumer.client.subscribe(topics).map_err(|error| Error::of(&error, ""))?;
+        consumer.prefetch_metadata(topics.first().copied())?;
+        consumer.client.subscribe(topics).map_err(|error| Error::from_rdkafka(&error, ""))?;
         Ok(consumer)
     }
 
-    /// librdkafka looks for brokers and leaders now and then, unless it is asked.
-    fn hasten(&self, topic: Option<&str>) -> Result<()> {
-        if topic.is_none() || self.hastened.replace(true) {
+    /// Fetches metadata once up front; otherwise librdkafka discovers brokers and leaders only periodically.
+    fn prefetch_metadata(&self, topic: Option<&str>) -> Result<()> {
+        if topic.is_none() || self.has_fetched_metadata.replace(true) {
             return Ok(());
         }
-        metadata(&self.client, topic, &self.connection).map(drop)
+        fetch_metadata(&self.client, topic, &self.connection).map(drop)
     }
 
     fn open(
@@ -120,160 +125,166 @@ impl Consumer {
         instance: Option<&str>,
         isolation: Isolation,
     ) -> Result<Self> {
-        let client = Arc::new(client(connection, Some(group), instance, isolation)?);
+        let client = Arc::new(create_consumer(connection, Some(group), instance, isolation)?);
         let queue = Queue::consumer(client.client().native_client())
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
-        let (connection, hastened) = (connection.clone(), Cell::new(false));
+        let (connection, has_fetched_metadata) = (connection.clone(), Cell::new(false));
         Ok(Self {
             queue,
-            _last: Last(Some(Arc::clone(&client))),
+            _closer: BackgroundCloser(Some(Arc::clone(&client))),
             client,
             connection,
-            hastened,
-            grouped: true,
+            has_fetched_metadata,
+            has_group: true,
         })
     }
 
-    /// The next thing there is to tell. Must be asked again before the group loses
-    /// patience (`max.poll.interval.ms`).
+    /// Waits for the next event. Must be called again within `max.poll.interval.ms`.
     ///
     /// # Errors
-    /// Fails if trying on cannot help: no such topic, no right, an offset that is gone.
-    /// A broker that is away is no error: it may come back.
+    /// Fails on permanent errors: a missing topic, denied access, or an offset that no longer exists. An
+    /// unreachable broker is not an error, because it may come back.
     #[inline]
     pub fn poll(&self, timeout: Duration) -> Result<Event<'_>> {
         match self.queue.poll(timeout) {
-            Some(Told::Message(message)) => Ok(Event::Message(message)),
-            None => Ok(Event::Nothing),
-            Some(told) => self.aside(told),
+            Some(QueueEvent::Message(message)) => Ok(Event::Message(message)),
+            None => Ok(Event::Idle),
+            Some(event) => self.handle_event(event),
         }
     }
 
     #[cold]
-    fn aside<'a>(&'a self, told: Told<'a>) -> Result<Event<'a>> {
-        let hearing = self.client.context();
-        match told {
-            Told::Message(message) => Ok(Event::Message(message)),
-            Told::End(place, offset) => Ok(Event::End(place, offset)),
-            Told::Assign(places) => Ok(Event::Assigned(places)),
-            Told::Revoke(places) => Ok(Event::Revoked(places)),
-            Told::Log(facility, text) => {
-                hearing.log_line(&facility, &text);
-                Ok(Event::Nothing)
+    fn handle_event<'a>(&'a self, event: QueueEvent<'a>) -> Result<Event<'a>> {
+        let diagnostics = self.client.context();
+        match event {
+            QueueEvent::Message(message) => Ok(Event::Message(message)),
+            QueueEvent::PartitionEof(partition, offset) => Ok(Event::PartitionEof(partition, offset)),
+            QueueEvent::Assign(partitions) => Ok(Event::Assigned(partitions)),
+            QueueEvent::Revoke(partitions) => Ok(Event::Revoked(partitions)),
+            QueueEvent::Log(facility, text) => {
+                diagnostics.record_log(&facility, &text);
+                Ok(Event::Idle)
             }
-            Told::Error(code, text) => {
+            QueueEvent::Error(code, text) => {
                 let code = Code::from(code);
-                if code == Code::GroupAuthorizationFailed && !self.grouped {
-                    // librdkafka asks for a group's coordinator where no group matters.
-                    return Ok(Event::Nothing);
+                if code == Code::GroupAuthorizationFailed && !self.has_group {
+                    // librdkafka looks up a coordinator even for the placeholder group.
+                    return Ok(Event::Idle);
                 }
-                hearing.note(code, &text);
-                if let Some(error) = hearing.turned_away() {
+                diagnostics.record_error(code, &text);
+                if let Some(error) = diagnostics.auth_error() {
                     return Err(error);
                 }
                 if code == Code::Fatal {
                     let (cause, text) = self.client.client().fatal_error().unwrap_or((code, text));
-                    return Err(match Error::of_code(cause, "") {
+                    return Err(match Error::from_code(cause, "") {
                         Error::Other(_) => Error::Other(text),
                         error => error,
                     });
                 }
-                match Error::of_code(code, &text) {
-                    Error::NoSuchTopic(_) => Err(Error::NoSuchTopic(named(&text))),
+                match Error::from_code(code, &text) {
+                    Error::NoSuchTopic(_) => Err(Error::NoSuchTopic(topic_from_error(&text))),
                     Error::Auth(_) => Err(Error::Auth(text)),
                     Error::Fenced => Err(Error::Fenced),
                     _ if matches!(code, Code::AutoOffsetReset | Code::OffsetOutOfRange) => {
-                        Err(Error::Gone(text))
+                        Err(Error::OffsetOutOfRange(text))
                     }
-                    // Everything else librdkafka tries again by itself.
-                    _ => Ok(Event::Nothing),
+                    // librdkafka retries all other errors itself.
+                    _ => Ok(Event::Idle),
                 }
             }
-            Told::Delivered(_) | Told::Other => Ok(Event::Nothing),
+            QueueEvent::Delivered(_) | QueueEvent::Other => Ok(Event::Idle),
         }
     }
 
-    /// Why nobody answers, if something was heard.
+    /// Adds the recorded connection failure, if any, to a network error or timeout.
     pub fn explain(&self, error: Error) -> Error {
         self.client.context().explain(error)
     }
 
-    /// Reads these from these offsets on, and nothing else.
+    /// Replaces the assignment with the given partitions, starting at the given offsets.
     ///
     /// # Errors
-    /// Fails if the client is broken for good.
-    pub fn take(&self, from: &BTreeMap<Place, i64>) -> Result<()> {
-        self.hasten(from.keys().next().map(|place| place.topic.as_str()))?;
-        let list = listed(from.iter().map(|(place, offset)| (place, *offset)))?;
-        self.client.assign(&list).map_err(|error| Error::of(&error, ""))
+    /// Fails if the client has had a fatal error.
+    pub fn assign(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+        self.prefetch_metadata(offsets.keys().next().map(|partition| partition.topic.as_str()))?;
+        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.client.assign(&list).map_err(|error| Error::from_rdkafka(&error, ""))
     }
 
-    /// Reads nothing any more, until the group gives partitions again.
+    /// Clears the assignment until the group assigns partitions again.
     ///
     /// # Errors
-    /// Fails if the client is broken for good.
-    pub fn let_go(&self) -> Result<()> {
-        self.client.unassign().map_err(|error| Error::of(&error, ""))
+    /// Fails if the client has had a fatal error.
+    pub fn unassign(&self) -> Result<()> {
+        self.client.unassign().map_err(|error| Error::from_rdkafka(&error, ""))
     }
 
-    /// Reads no more of this partition, also if it is taken again.
+    /// Pauses a partition. It stays paused even if it is assigned again.
     ///
     /// # Errors
-    /// Fails if the client has never heard of it.
-    pub fn pause(&self, place: &Place) -> Result<()> {
-        let list = listed([(place, 0)])?;
-        self.client.pause(&list).map_err(|error| Error::of(&error, &place.topic))?;
-        // librdkafka says yes in any case, and what went wrong beside the partition.
-        list.elements()
-            .iter()
-            .try_for_each(|element| element.error().map_err(|error| Error::of(&error, element.topic())))
+    /// Fails if the client does not know the partition.
+    pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
+        let list = partition_list([(partition, 0)])?;
+        self.client.pause(&list).map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
+        // librdkafka always returns success and stores any error in the list element.
+        list.elements().iter().try_for_each(|element| {
+            element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))
+        })
     }
 
-    /// Leaves the group, so that the others need not wait until it is missed.
+    /// Leaves the group, so that the other members need not wait for the session timeout.
     pub fn leave(self) {
         self.client.unsubscribe();
-        // What it had is taken from it first, and the farewell goes out then.
-        let until = Instant::now() + Duration::from_secs(2);
-        let mut left = false;
-        while Instant::now() < until {
-            match self.queue.poll(Duration::from_millis(if left { 50 } else { 200 })) {
-                Some(Told::Revoke(_)) => left = self.let_go().is_ok(),
-                None if left => return,
+        // The partitions are revoked first; only then does librdkafka send the request to leave.
+        let deadline = Instant::now() + Duration::from_secs(2);
+        let mut is_unassigned = false;
+        while Instant::now() < deadline {
+            match self.queue.poll(Duration::from_millis(if is_unassigned { 50 } else { 200 })) {
+                Some(QueueEvent::Revoke(_)) => is_unassigned = self.unassign().is_ok(),
+                None if is_unassigned => return,
                 _ => {}
             }
         }
     }
 
-    /// Whether the group gave our partitions to others before we let them go.
-    pub fn has_lost(&self) -> bool {
+    /// Whether the group reassigned this consumer's partitions before it released them.
+    pub fn is_assignment_lost(&self) -> bool {
         self.client.assignment_lost()
     }
 
-    /// How far the group has come in these; nothing for those it has no offset for.
-    /// Waits for transactions that are about to commit some.
+    /// Returns the group's committed offsets, omitting partitions that have none. Waits for pending
+    /// transactional offset commits.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
-    pub fn committed(&self, places: &[Place]) -> Result<BTreeMap<Place, Committed>> {
-        read_committed(&self.client, places, self.connection.patience(), |error| self.explain(error))
+    /// Fails if the request times out.
+    pub fn committed(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>> {
+        fetch_committed(&self.client, partitions, self.connection.request_timeout(), |error| {
+            self.explain(error)
+        })
     }
 
-    /// Commits that the group has come so far: the offsets of the next messages.
+    /// Commits the group's offsets, each of which is that of the next message to consume.
     ///
     /// # Errors
-    /// Fails if they are not ours any more, or nobody answers in time.
-    pub fn commit(&self, next: &BTreeMap<Place, i64>) -> Result<()> {
-        if next.is_empty() {
+    /// Fails if the partitions are no longer assigned to this consumer, or the request times out.
+    pub fn commit(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+        if offsets.is_empty() {
             return Ok(());
         }
-        let list = listed(next.iter().map(|(place, offset)| (place, *offset)))?;
-        self.client.commit(&list, CommitMode::Sync).map_err(|error| self.explain(Error::of(&error, "")))
+        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.client
+            .commit(&list, CommitMode::Sync)
+            .map_err(|error| self.explain(Error::from_rdkafka(&error, "")))
     }
 
-    /// Who we are in the group.
+    /// Returns the consumer's group membership.
     ///
     /// # Errors
-    /// Fails if the client is broken for good.
+    /// Fails if the client has had a fatal error.
     pub fn group_metadata(&self) -> Result<GroupMetadata> {
         self.client
             .group_metadata()
@@ -284,24 +295,26 @@ impl Consumer {
 
 impl Drop for Consumer {
     fn drop(&mut self) {
-        // librdkafka would wait for the answer to a group that has missed us, without an end.
-        if self.has_lost() {
-            let _ = self.let_go();
+        // After a lost assignment, librdkafka would wait forever for the response to the rebalance.
+        if self.is_assignment_lost() {
+            let _ = self.unassign();
         }
     }
 }
 
-pub(crate) fn listed<'a>(places: impl IntoIterator<Item = (&'a Place, i64)>) -> Result<TopicPartitionList> {
+pub(crate) fn partition_list<'a>(
+    partitions: impl IntoIterator<Item = (&'a TopicPartition, i64)>,
+) -> Result<TopicPartitionList> {
     let mut list = TopicPartitionList::new();
-    for (place, offset) in places {
-        list.add_partition_offset(&place.topic, place.partition, Offset::Offset(offset))
-            .map_err(|error| Error::of(&error, &place.topic))?;
+    for (partition, offset) in partitions {
+        list.add_partition_offset(&partition.topic, partition.partition, Offset::Offset(offset))
+            .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
     }
     Ok(list)
 }
 
-/// `Subscribed topic not available: V: Broker: Unknown topic or partition` as `V`.
-fn named(text: &str) -> String {
+/// Extracts the topic name `V` from `Subscribed topic not available: V: Broker: Unknown topic or partition`.
+fn topic_from_error(text: &str) -> String {
     let name = text.split_once("not available: ").and_then(|(_, rest)| rest.split_once(": "));
     name.map_or_else(|| text.to_owned(), |(name, _)| name.to_owned())
 }
@@ -314,56 +327,58 @@ mod tests {
 
     use super::*;
 
-    /// The next thing the group says.
-    fn word(consumer: &Consumer) -> Event<'_> {
-        let until = Instant::now() + Duration::from_secs(30);
+    /// Polls until partitions are assigned or revoked.
+    fn next_rebalance(consumer: &Consumer) -> Event<'_> {
+        let deadline = Instant::now() + Duration::from_secs(30);
         loop {
             match consumer.poll(Duration::from_millis(100)).unwrap() {
-                word @ (Event::Assigned(_) | Event::Revoked(_)) => return word,
-                _ => assert!(Instant::now() < until, "the group says nothing"),
+                event @ (Event::Assigned(_) | Event::Revoked(_)) => return event,
+                _ => assert!(Instant::now() < deadline, "no rebalance event arrived"),
             }
         }
     }
 
-    /// A reader that learns by a commit that the group has missed it, and the brokers.
-    fn missed() -> (MockCluster<'static, DefaultProducerContext>, Consumer) {
+    /// Returns mock brokers and a consumer whose commit has just shown that the group evicted it.
+    fn evicted_consumer() -> (MockCluster<'static, DefaultProducerContext>, Consumer) {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 1, 1).unwrap();
         let connection = Connection::new(&[brokers.bootstrap_servers()]);
         let consumer = Consumer::subscribed(&connection, "g", None, Isolation::Committed, &["V"]).unwrap();
-        assert!(matches!(word(&consumer), Event::Assigned(places) if places == [Place::new("V", 0)]));
-        let next = BTreeMap::from([(Place::new("V", 0), 0)]);
-        consumer.take(&next).unwrap();
+        assert!(
+            matches!(next_rebalance(&consumer), Event::Assigned(partitions) if partitions == [TopicPartition::new("V", 0)])
+        );
+        let offsets = BTreeMap::from([(TopicPartition::new("V", 0), 0)]);
+        consumer.assign(&offsets).unwrap();
         let unknown = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID;
         brokers.request_errors(RDKafkaApiKey::OffsetCommit, &[unknown]);
-        assert_eq!(consumer.commit(&next), Err(Error::Rebalanced));
+        assert_eq!(consumer.commit(&offsets), Err(Error::Rebalanced));
         (brokers, consumer)
     }
 
     #[test]
-    fn what_the_group_wants_back_is_told_after_a_commit_that_failed() {
-        let (_brokers, consumer) = missed();
-        assert!(matches!(word(&consumer), Event::Revoked(_)));
-        consumer.let_go().unwrap();
+    fn reports_revoked_partitions_after_a_failed_commit() {
+        let (_brokers, consumer) = evicted_consumer();
+        assert!(matches!(next_rebalance(&consumer), Event::Revoked(_)));
+        consumer.unassign().unwrap();
     }
 
     #[test]
-    fn a_partition_that_is_not_read_is_not_paused() {
+    fn fails_to_pause_an_unassigned_partition() {
         let connection = Connection::new(&["127.0.0.1:1".to_owned()]);
-        let nothing = BTreeMap::new();
-        let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &nothing).unwrap();
-        let told = consumer.pause(&Place::new("V", 0));
-        assert_eq!(told, Err(Error::NoSuchTopic("V".to_owned())));
+        let no_offsets = BTreeMap::new();
+        let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &no_offsets).unwrap();
+        let result = consumer.pause(&TopicPartition::new("V", 0));
+        assert_eq!(result, Err(Error::NoSuchTopic("V".to_owned())));
     }
 
     #[test]
-    fn who_fails_before_the_group_has_its_answer_comes_to_an_end() {
-        let (_brokers, consumer) = missed();
-        assert!(matches!(word(&consumer), Event::Revoked(_)));
-        let gone = thread::spawn(move || drop(consumer));
-        let until = Instant::now() + Duration::from_secs(30);
-        while !gone.is_finished() {
-            assert!(Instant::now() < until, "it waits without an end");
+    fn drop_finishes_during_an_unanswered_rebalance() {
+        let (_brokers, consumer) = evicted_consumer();
+        assert!(matches!(next_rebalance(&consumer), Event::Revoked(_)));
+        let dropper = thread::spawn(move || drop(consumer));
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while !dropper.is_finished() {
+            assert!(Instant::now() < deadline, "dropping the consumer hangs");
             thread::sleep(Duration::from_millis(10));
         }
     }

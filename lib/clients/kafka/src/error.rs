@@ -1,88 +1,88 @@
-//! What went wrong, and whether another try could help.
+//! Kafka errors, classified by whether a retry could help.
 
 use fault::{Fault, FaultKind};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why the brokers did not do as they were asked.
+/// A failed Kafka operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nobody answers.
+    /// No broker or coordinator is reachable.
     #[error("{0}")]
     Network(String),
-    /// They do not know us, or we may not.
+    /// Authentication or authorization failed.
     #[error("{0}")]
     Auth(String),
     /// There is no such topic or partition.
     #[error("no topic {0}")]
     NoSuchTopic(String),
-    /// A topic of that name is there already.
+    /// A topic with this name already exists.
     #[error("topic {0} already exists")]
     TopicExists(String),
     /// There is no such group.
     #[error("no group {0}")]
     NoSuchGroup(String),
-    /// Another writer with the same transactional id has taken over.
+    /// Another producer with the same transactional ID has taken over.
     #[error("another producer with this transactional id has taken over")]
     Fenced,
-    /// The transaction was open for so long that the brokers broke it off.
+    /// The brokers aborted the transaction because it exceeded this timeout, in seconds.
     #[error("the transaction was open longer than {0} s, and the brokers aborted it")]
-    Overdue(u64),
+    TransactionTimedOut(u64),
     /// The partitions went to another member of the group in the middle of a transaction.
     #[error("the partitions were assigned to another member of the group")]
     Rebalanced,
-    /// The transaction cannot be ended: the client waits for a coordinator that is no broker
-    /// any more. A new writer with the same id breaks it off.
+    /// The transaction cannot be ended, because the client waits for a coordinator that has left the cluster.
+    /// A new producer with the same transactional ID aborts it.
     #[error("the group's coordinator was not found")]
-    Stuck,
-    /// A message is longer than the brokers take.
+    CoordinatorLost,
+    /// A message exceeds the brokers' size limit.
     #[error("{0}")]
     TooLarge(String),
-    /// Too few replicas, or no leader for now.
+    /// The partition currently has no leader or too few in-sync replicas.
     #[error("{0}")]
     NoLeader(String),
-    /// They ask for less.
+    /// The client exceeded a quota.
     #[error("{0}")]
     Throttled(String),
-    /// The deadline came first.
+    /// The request timed out.
     #[error("no answer in time")]
     Timeout,
     /// Messages were deleted before they were read.
     #[error("the requested offset no longer exists: {0}")]
-    Gone(String),
-    /// What was asked for can not be done.
+    OffsetOutOfRange(String),
+    /// The request or a setting is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// Anything else that may pass.
+    /// Any other error, which may be transient.
     #[error("{0}")]
     Other(String),
 }
 
 impl Error {
-    /// The lower-case word closing lines and records carry.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lowercase error code used in summary lines and records.
+    pub fn code(&self) -> &'static str {
         match self {
-            Self::Network(_) | Self::Timeout | Self::Stuck => "network",
+            Self::Network(_) | Self::Timeout | Self::CoordinatorLost => "network",
             Self::Auth(_) => "auth",
             Self::NoSuchTopic(_) => "no_such_topic",
             Self::TopicExists(_) => "topic_exists",
             Self::NoSuchGroup(_) => "no_such_group",
             Self::Fenced => "fenced",
-            Self::Overdue(_) => "overdue",
+            Self::TransactionTimedOut(_) => "overdue",
             Self::Rebalanced => "rebalanced",
             Self::TooLarge(_) => "too_large",
             Self::NoLeader(_) => "no_leader",
             Self::Throttled(_) => "throttled",
-            Self::Gone(_) | Self::Invalid(_) => "invalid",
+            Self::OffsetOutOfRange(_) | Self::Invalid(_) => "invalid",
             Self::Other(_) => "failed",
         }
     }
 
-    /// What a code says of a topic or group of that name.
-    pub(crate) fn of_code(code: Code, name: &str) -> Self {
-        let text = || words(code);
+    /// Converts a librdkafka error code; `name` is the affected topic or group.
+    pub(crate) fn from_code(code: Code, name: &str) -> Self {
+        let text = || describe_code(code);
         match code {
             Code::UnknownTopicOrPartition
             | Code::UnknownTopic
@@ -113,7 +113,8 @@ impl Error {
             | Code::GroupAuthorizationFailed
             | Code::ClusterAuthorizationFailed
             | Code::TransactionalIdAuthorizationFailed => Self::Auth(text()),
-            // The broker that was asked is none any more: another one leads, or will, or has begun anew.
+            // The contacted broker is no longer the leader: another one leads, will lead, or has started a
+            // new epoch.
             Code::DestroyBroker
             | Code::FencedLeaderEpoch
             | Code::UnknownLeaderEpoch
@@ -162,58 +163,62 @@ impl Error {
         }
     }
 
-    /// The same for what the wrapper says.
-    pub(crate) fn of(error: &KafkaError, name: &str) -> Self {
+    /// Converts an error of the `rdkafka` crate; `name` is the affected topic or group.
+    pub(crate) fn from_rdkafka(error: &KafkaError, name: &str) -> Self {
         match error {
-            KafkaError::ClientConfig(_, why, setting, _) => {
-                Self::Invalid(format!("setting {setting}: {why}"))
+            KafkaError::ClientConfig(_, message, setting, _) => {
+                Self::Invalid(format!("setting {setting}: {message}"))
             }
-            KafkaError::ClientCreation(why) | KafkaError::AdminOpCreation(why) => Self::Invalid(why.clone()),
-            KafkaError::AdminOp(code) => Self::of_code(*code, name),
+            KafkaError::ClientCreation(message) | KafkaError::AdminOpCreation(message) => {
+                Self::Invalid(message.clone())
+            }
+            KafkaError::AdminOp(code) => Self::from_code(*code, name),
             KafkaError::Nul(_) => Self::Invalid(format!("`{}` has a zero byte", name.escape_default())),
             KafkaError::Transaction(error) => {
-                let said = Self::of_code(error.code(), name);
-                match said {
+                let converted = Self::from_code(error.code(), name);
+                match converted {
                     Self::Other(_) => Self::Other(error.string()),
-                    said => said,
+                    converted => converted,
                 }
             }
             _ => match error.rdkafka_error_code() {
-                Some(code) => Self::of_code(code, name),
+                Some(code) => Self::from_code(code, name),
                 None => Self::Other(error.to_string()),
             },
         }
     }
 }
 
-/// What the code means, as librdkafka puts it.
-pub(crate) fn words(code: Code) -> String {
+/// Returns librdkafka's description of an error code, without its prefix.
+pub(crate) fn describe_code(code: Code) -> String {
     let text = code.to_string();
     // "BrokerTransportFailure (Local: Broker transport failure)": the part in parentheses.
     let inner = text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')')).unwrap_or(&text);
-    let plain = inner.strip_prefix("Local: ").or_else(|| inner.strip_prefix("Broker: ")).unwrap_or(inner);
-    let mut chars = plain.chars();
+    let description =
+        inner.strip_prefix("Local: ").or_else(|| inner.strip_prefix("Broker: ")).unwrap_or(inner);
+    let mut chars = description.chars();
     chars.next().map(|first| first.to_lowercase().collect::<String>() + chars.as_str()).unwrap_or_default()
 }
 
 impl Fault for Error {
-    /// Brokers come back and leaders are found; a name, a right or a limit stays what it is.
+    /// Unreachable brokers and missing leaders are transient; wrong names, denied access and exceeded limits
+    /// are permanent.
     fn kind(&self) -> FaultKind {
         match self {
             Self::Network(_)
-            | Self::Overdue(_)
+            | Self::TransactionTimedOut(_)
             | Self::NoLeader(_)
             | Self::Throttled(_)
             | Self::Timeout
             | Self::Rebalanced
-            | Self::Stuck
+            | Self::CoordinatorLost
             | Self::Other(_) => FaultKind::Unavailable,
             Self::Auth(_)
             | Self::NoSuchTopic(_)
             | Self::TopicExists(_)
             | Self::NoSuchGroup(_)
             | Self::Fenced
-            | Self::Gone(_)
+            | Self::OffsetOutOfRange(_)
             | Self::TooLarge(_)
             | Self::Invalid(_) => FaultKind::Invalid,
         }
@@ -225,22 +230,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dead_broker_is_worth_another_try_and_a_missing_topic_is_not() {
-        let dead = Error::of_code(Code::BrokerTransportFailure, "V");
-        assert_eq!((dead.kind(), dead.word()), (FaultKind::Unavailable, "network"));
+    fn a_dead_broker_is_retryable_and_a_missing_topic_is_not() {
+        let dead = Error::from_code(Code::BrokerTransportFailure, "V");
+        assert_eq!((dead.kind(), dead.code()), (FaultKind::Unavailable, "network"));
         assert_eq!(dead.to_string(), "broker transport failure");
-        let gone = Error::of_code(Code::DestroyBroker, "V");
-        assert_eq!((gone.kind(), gone.word()), (FaultKind::Unavailable, "no_leader"));
-        let begun_anew = Error::of_code(Code::FencedLeaderEpoch, "V");
-        assert_eq!((begun_anew.kind(), begun_anew.word()), (FaultKind::Unavailable, "no_leader"));
-        let missing = Error::of_code(Code::UnknownTopicOrPartition, "V");
+        let removed = Error::from_code(Code::DestroyBroker, "V");
+        assert_eq!((removed.kind(), removed.code()), (FaultKind::Unavailable, "no_leader"));
+        let new_epoch = Error::from_code(Code::FencedLeaderEpoch, "V");
+        assert_eq!((new_epoch.kind(), new_epoch.code()), (FaultKind::Unavailable, "no_leader"));
+        let missing = Error::from_code(Code::UnknownTopicOrPartition, "V");
         assert_eq!((missing.kind(), missing.to_string().as_str()), (FaultKind::Invalid, "no topic V"));
     }
 
     #[test]
-    fn every_way_of_being_replaced_is_fenced() {
+    fn maps_all_fencing_codes_to_fenced() {
         for code in [Code::Fenced, Code::ProducerFenced, Code::InvalidProducerEpoch] {
-            assert_eq!(Error::of_code(code, ""), Error::Fenced);
+            assert_eq!(Error::from_code(code, ""), Error::Fenced);
         }
     }
 }

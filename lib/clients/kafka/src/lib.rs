@@ -1,9 +1,8 @@
-//! Kafka: messages in and out, transactions, offsets, topics.
+//! Kafka client for consuming, producing, transactions, offsets and topic administration.
 //!
-//! The only crate that sees librdkafka. A [`Connection`] holds the brokers and
-//! the client's settings; from it come a [`Consumer`], a [`Producer`], a
-//! [`Cluster`] (what there is: topics, offsets, groups) and an [`Admin`] (who
-//! changes that). Whatever waits has the connection's timeout.
+//! This is the only crate that uses librdkafka. A [`Connection`] holds the bootstrap brokers and the client
+//! settings. It is used to create a [`Consumer`], a [`Producer`], a [`Cluster`] (reads topics, offsets and
+//! groups) or an [`Admin`] (changes topics). Blocking calls use the connection's timeout.
 //!
 //! ```no_run
 //! let connection = kafka::Connection::new(&["127.0.0.1:9092".to_owned()]);
@@ -12,46 +11,47 @@
 //! # Ok::<(), kafka::Error>(())
 //! ```
 //!
-//! Readers see what is committed and nothing of transactions that were broken
-//! off; writers are idempotent and wait for all replicas in sync.
+//! By default, consumers see only committed messages and none from aborted transactions. Producers are
+//! idempotent and wait for all in-sync replicas.
 
 mod admin;
 mod cluster;
 mod connection;
 mod consumer;
+mod diagnostics;
 mod error;
-mod hearing;
 mod native;
 mod producer;
 
-pub use admin::{Admin, NewTopic, Setting, Source};
-pub use cluster::{Cluster, Committed, Group, Partition, Topic};
+pub use admin::{Admin, ConfigEntry, ConfigOrigin, NewTopic};
+pub use cluster::{Cluster, CommittedOffset, Group, Partition, Topic};
 pub use connection::{Connection, Isolation};
-pub use consumer::{Consumer, Event, GroupMetadata, JOINING_AGAIN};
+pub use consumer::{Consumer, Event, GroupMetadata, REJOIN_MESSAGE};
 pub use error::{Error, Result};
 pub use native::{Headers, Message};
-pub use producer::{Delivered, Outgoing, Partitioner, Producer, Run};
+pub use producer::{DeliveredOffsets, OffsetRange, OutgoingMessage, Partitioner, Producer};
 
-/// What groups are called that note the batches a topic has: nobody is in them, and nothing lags.
-pub const BATCHES: &str = "bareplane-batches.";
+/// The name prefix of the consumer groups that record which batches a topic has received. These groups have
+/// no members and no lag.
+pub const BATCH_GROUP_PREFIX: &str = "bareplane-batches.";
 
 /// A partition of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Place {
-    /// The topic.
+pub struct TopicPartition {
+    /// The topic name.
     pub topic: String,
-    /// Its number, from 0.
+    /// The partition number, starting at 0.
     pub partition: i32,
 }
 
-impl Place {
-    /// That partition of that topic.
+impl TopicPartition {
+    /// Creates a topic partition from a topic name and a partition number.
     pub fn new(topic: &str, partition: i32) -> Self {
         Self { topic: topic.to_owned(), partition }
     }
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for TopicPartition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.topic, self.partition)
     }

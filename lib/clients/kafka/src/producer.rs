@@ -1,4 +1,4 @@
-//! Messages out.
+//! The Kafka producer and its transactions.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -11,129 +11,133 @@ use rdkafka::TopicPartitionList;
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::producer::{BaseProducer, Producer as _};
 
-use crate::cluster::{after_a_while, patiently};
-use crate::consumer::listed;
-use crate::hearing::Hearing;
-use crate::native::{Delivery, Queue, Target, Told, hurry};
-use crate::{Committed, Connection, Error, GroupMetadata, Place, Result};
+use crate::cluster::{retry_missing_topic, with_retries};
+use crate::consumer::partition_list;
+use crate::diagnostics::Diagnostics;
+use crate::native::{DeliveryReports, Queue, QueueEvent, TopicHandle, start_flush};
+use crate::{CommittedOffset, Connection, Error, GroupMetadata, Result, TopicPartition};
 
-/// Writes messages: each once, in order within its partition, to all replicas in sync.
+/// Idempotent Kafka producer: each message is written once, in order within its partition, to all in-sync
+/// replicas.
 ///
-/// What [`Producer::send`] took is delivered when [`Producer::flush`] has
-/// returned; a message that was not makes the next call fail.
+/// Messages accepted by [`Producer::send`] are delivered once [`Producer::flush`] has returned. A failed
+/// delivery makes the next call fail.
 pub struct Producer {
-    targets: RefCell<BTreeMap<String, Target>>,
+    topic_handles: RefCell<BTreeMap<String, TopicHandle>>,
     queue: Queue,
-    client: Arc<BaseProducer<Hearing>>,
+    client: Arc<BaseProducer<Diagnostics>>,
     connection: Connection,
-    sent: Cell<u64>,
-    delivered: RefCell<Delivered>,
-    /// What the brokers had when the transaction began.
-    before: RefCell<Delivered>,
-    failed: RefCell<Option<Error>>,
-    /// When the open transaction began.
-    begun: Cell<Option<Instant>>,
+    sent_count: Cell<u64>,
+    delivered: RefCell<DeliveredOffsets>,
+    /// The deliveries that were acknowledged before the current transaction began.
+    delivered_before_txn: RefCell<DeliveredOffsets>,
+    delivery_error: RefCell<Option<Error>>,
+    /// The start time of the open transaction.
+    txn_started_at: Cell<Option<Instant>>,
 }
 
-/// Longer than it takes until brokers agree on who is gone (`broker.session.timeout.ms`, 9 s).
-const STUCK: Duration = Duration::from_secs(10);
+/// The maximum wait for a group coordinator. It exceeds the time that brokers need to detect a dead broker
+/// (`broker.session.timeout.ms`, 9 s).
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// So long the cause of a failure may be told after its effects.
-const CAUSE: Duration = Duration::from_secs(3);
+/// The maximum wait for the root cause of a failure, which librdkafka may report after its effects.
+const ROOT_CAUSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A message to be written.
+/// A message to produce.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Outgoing<'a> {
-    /// The topic.
+pub struct OutgoingMessage<'a> {
+    /// The topic name.
     pub topic: &'a str,
     /// The partition; the partitioner chooses if `None`.
     pub partition: Option<i32>,
-    /// The key, if it has one.
+    /// The key, if any.
     pub key: Option<&'a [u8]>,
-    /// The value; `None` deletes the key.
+    /// The value; `None` is a tombstone, which deletes the key.
     pub value: Option<&'a [u8]>,
-    /// The time, milliseconds since 1970; now if `None`.
+    /// The timestamp in milliseconds since the Unix epoch; `None` means the current time.
     pub time_ms: Option<i64>,
-    /// Headers, in their order; names without zero bytes.
+    /// The headers, in order. Names must not contain zero bytes.
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
 }
 
-/// Who chooses the partition of a message.
+/// The algorithm that chooses the partition of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Partitioner {
-    /// CRC32 of the key, as librdkafka does; without a key anyone.
+    /// CRC32 of the key, as in librdkafka; a random partition if there is no key.
     #[default]
     Consistent,
-    /// Murmur2 of the key, as the Java client does; without a key anyone.
+    /// Murmur2 of the key, as in the Java client; a random partition if there is no key.
     Murmur2,
 }
 
-/// What the brokers have.
+/// The offsets that the brokers have acknowledged, by topic and partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Delivered {
-    topics: BTreeMap<String, Vec<Option<Run>>>,
+pub struct DeliveredOffsets {
+    topics: BTreeMap<String, Vec<Option<OffsetRange>>>,
 }
 
-/// What went to one partition.
+/// The offsets of the messages delivered to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Run {
+pub struct OffsetRange {
     /// The first offset.
     pub first: i64,
     /// The last offset.
     pub last: i64,
-    /// How many messages.
+    /// The number of messages.
     pub count: u64,
 }
 
-impl Run {
-    /// Adds what went to the same partition.
-    pub fn add(&mut self, other: Self) {
-        // One the brokers did not tell is below zero: any other comes before it.
+impl OffsetRange {
+    /// Merges another range of the same partition into this one.
+    pub fn merge(&mut self, other: Self) {
+        // An offset that the broker did not report is negative, so the unsigned comparison prefers any real
+        // offset.
         self.first = self.first.cast_unsigned().min(other.first.cast_unsigned()).cast_signed();
         self.last = self.last.max(other.last);
         self.count += other.count;
     }
 }
 
-impl Delivered {
+impl DeliveredOffsets {
     fn add(&mut self, topic: &str, partition: i32, offset: i64) {
         let Ok(partition) = usize::try_from(partition) else { return };
-        let runs = match self.topics.get_mut(topic) {
-            Some(runs) => runs,
+        let ranges = match self.topics.get_mut(topic) {
+            Some(ranges) => ranges,
             None => self.topics.entry(topic.to_owned()).or_default(),
         };
-        if runs.len() <= partition {
-            runs.resize(partition + 1, None);
+        if ranges.len() <= partition {
+            ranges.resize(partition + 1, None);
         }
-        let one = Run { first: offset, last: offset, count: 1 };
-        runs[partition].get_or_insert(Run { count: 0, ..one }).add(one);
+        let single = OffsetRange { first: offset, last: offset, count: 1 };
+        ranges[partition].get_or_insert(OffsetRange { count: 0, ..single }).merge(single);
     }
 
-    /// Each partition something went to.
-    pub fn runs(&self) -> impl Iterator<Item = (Place, Run)> {
-        self.topics.iter().flat_map(|(topic, runs)| {
-            runs.iter()
-                .zip(0..)
-                .filter_map(move |(run, partition)| run.map(|run| (Place::new(topic, partition), run)))
+    /// Returns the offset range of each partition that received messages.
+    pub fn ranges(&self) -> impl Iterator<Item = (TopicPartition, OffsetRange)> {
+        self.topics.iter().flat_map(|(topic, ranges)| {
+            ranges.iter().zip(0..).filter_map(move |(range, partition)| {
+                range.map(|range| (TopicPartition::new(topic, partition), range))
+            })
         })
     }
 
-    /// How many messages.
+    /// Returns the total number of delivered messages.
     pub fn count(&self) -> u64 {
-        self.runs().map(|(_, run)| run.count).sum()
+        self.ranges().map(|(_, range)| range.count).sum()
     }
 }
 
 impl Producer {
-    /// A writer; with an id, one of transactions, of which there is one at a time.
+    /// Creates a producer, which is transactional if it has a `transactional_id`. It runs one transaction at
+    /// a time.
     ///
     /// # Errors
-    /// Fails if the settings make no sense.
+    /// Fails if the settings are invalid.
     pub fn open(
         connection: &Connection,
         partitioner: Partitioner,
         transactional_id: Option<&str>,
-        largest_bytes: usize,
+        max_message_bytes: usize,
     ) -> Result<Self> {
         let mut config = connection.config();
         let partitioner = match partitioner {
@@ -143,10 +147,10 @@ impl Producer {
         config
             .set("enable.idempotence", "true")
             .set("partitioner", partitioner)
-            .set("message.max.bytes", (largest_bytes + 1024).to_string());
+            .set("message.max.bytes", (max_message_bytes + 1024).to_string());
         for (name, value) in [
-            // An idempotent writer has one batch of a partition under way: batches are as
-            // large as brokers take, and the next messages go to another partition.
+            // An idempotent producer has one batch per partition in flight. So batches are as large as
+            // brokers accept, and the next messages go to another partition.
             ("linger.ms", "50"),
             ("sticky.partitioning.linger.ms", "10"),
             ("batch.num.messages", "100000"),
@@ -156,343 +160,360 @@ impl Producer {
                 config.set(name, value);
             }
         }
-        // Batches that wait behind one under way cost librdkafka a processor: it turns
-        // in a circle meanwhile. So no more wait than there are batches under way.
+        // librdkafka busy-loops on one CPU while batches wait behind one in flight. So the queue holds no
+        // more batches than can be in flight.
         if config.get("queue.buffering.max.kbytes").is_none() {
-            let most = (largest_bytes / 256).clamp(5120, 2_097_151);
-            config.set("queue.buffering.max.kbytes", most.to_string());
+            let max_kbytes = (max_message_bytes / 256).clamp(5120, 2_097_151);
+            config.set("queue.buffering.max.kbytes", max_kbytes.to_string());
         }
         if let Some(id) = transactional_id {
             config.set("transactional.id", id);
         }
-        let client: BaseProducer<Hearing> =
-            config.create_with_context(Hearing::default()).map_err(|error| Error::of(&error, ""))?;
+        let client: BaseProducer<Diagnostics> = config
+            .create_with_context(Diagnostics::default())
+            .map_err(|error| Error::from_rdkafka(&error, ""))?;
         let queue = Queue::main(client.client().native_client())
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         let connection = connection.clone();
         Ok(Self {
-            targets: RefCell::default(),
+            topic_handles: RefCell::default(),
             queue,
             client: Arc::new(client),
             connection,
-            sent: Cell::new(0),
+            sent_count: Cell::new(0),
             delivered: RefCell::default(),
-            before: RefCell::default(),
-            failed: RefCell::default(),
-            begun: Cell::new(None),
+            delivered_before_txn: RefCell::default(),
+            delivery_error: RefCell::default(),
+            txn_started_at: Cell::new(None),
         })
     }
 
-    /// How many partitions a topic has.
+    /// Returns the number of partitions of a topic.
     ///
     /// # Errors
-    /// Fails if there is none of that name, also after a while, or nobody answers in time.
-    pub fn partitions(&self, topic: &str) -> Result<usize> {
-        after_a_while(|| self.partitions_now(topic))
+    /// Fails if the topic is still missing after 2 s, or the request times out.
+    pub fn partition_count(&self, topic: &str) -> Result<usize> {
+        retry_missing_topic(|| self.fetch_partition_count(topic))
     }
 
-    fn partitions_now(&self, topic: &str) -> Result<usize> {
-        let metadata = patiently(&self.connection, |wait| {
+    fn fetch_partition_count(&self, topic: &str) -> Result<usize> {
+        let metadata = with_retries(&self.connection, |wait| {
             self.client.client().fetch_metadata(Some(topic), wait).map_err(|error| {
                 while let Ok(true) = self.poll(Duration::ZERO) {}
-                self.explain(Error::of(&error, topic))
+                self.explain(Error::from_rdkafka(&error, topic))
             })
         })?;
-        let Some(found) = metadata.topics().iter().find(|found| found.name() == topic) else {
+        let Some(entry) = metadata.topics().iter().find(|entry| entry.name() == topic) else {
             return Err(Error::NoSuchTopic(topic.to_owned()));
         };
-        match found.error() {
-            Some(code) => Err(Error::of_code(code.into(), topic)),
-            None => Ok(found.partitions().len()),
+        match entry.error() {
+            Some(code) => Err(Error::from_code(code.into(), topic)),
+            None => Ok(entry.partitions().len()),
         }
     }
 
-    /// Takes a message to be sent, and waits while too many are under way.
+    /// Enqueues a message, blocking while the send queue is full.
     ///
     /// # Errors
-    /// Fails if this message can not be sent, an earlier one was not delivered, or
-    /// nobody takes any in time.
-    pub fn send(&self, message: &Outgoing) -> Result<()> {
+    /// Fails if this message cannot be sent, an earlier one was not delivered, or no delivery completes
+    /// within the timeout.
+    pub fn send(&self, message: &OutgoingMessage) -> Result<()> {
         let client = self.client.client().native_client();
-        let mut targets = self.targets.borrow_mut();
-        if !targets.contains_key(message.topic) {
-            // librdkafka looks for brokers and leaders once a second, unless it is asked.
-            self.partitions(message.topic)?;
-            let target = Target::new(client, message.topic)
+        let mut handles = self.topic_handles.borrow_mut();
+        if !handles.contains_key(message.topic) {
+            // Without an explicit metadata request, librdkafka looks for brokers and leaders only once a
+            // second.
+            self.partition_count(message.topic)?;
+            let handle = TopicHandle::new(client, message.topic)
                 .ok_or_else(|| Error::Invalid(format!("{} is not a valid topic name", message.topic)))?;
-            targets.insert(message.topic.to_owned(), target);
+            handles.insert(message.topic.to_owned(), handle);
         }
-        let Some(target) = targets.get(message.topic) else { return Ok(()) };
-        let mut since = None;
+        let Some(handle) = handles.get(message.topic) else { return Ok(()) };
+        let mut last_progress_at = None;
         loop {
             let (partition, time_ms) = (message.partition.unwrap_or(-1), message.time_ms.unwrap_or(0));
             let headers = message.headers.iter().copied();
-            match target.send(client, partition, message.key, message.value, time_ms, headers) {
+            match handle.send(client, partition, message.key, message.value, time_ms, headers) {
                 Ok(()) => break,
                 Err(code) if Code::from(code) == Code::QueueFull => {
-                    let since: &mut Instant = since.get_or_insert_with(Instant::now);
+                    let last_progress_at: &mut Instant = last_progress_at.get_or_insert_with(Instant::now);
                     if self.poll(Duration::from_millis(100))? {
-                        *since = Instant::now();
+                        *last_progress_at = Instant::now();
                     }
-                    if since.elapsed() > self.connection.patience() {
+                    if last_progress_at.elapsed() > self.connection.request_timeout() {
                         return Err(self.explain(Error::Timeout));
                     }
                 }
                 Err(code) if Code::from(code) == Code::State => {
-                    return Err(self.explain(self.await_cause(Code::State)));
+                    return Err(self.explain(self.await_root_cause(Code::State)));
                 }
-                Err(code) => return Err(self.failure(code.into(), message.topic)),
+                Err(code) => return Err(self.error_from_code(code.into(), message.topic)),
             }
         }
-        self.sent.set(self.sent.get() + 1);
-        // The reports of those that were delivered are read now and then.
-        if self.sent.get().is_multiple_of(4096) { self.check() } else { Ok(()) }
+        self.sent_count.set(self.sent_count.get() + 1);
+        // Drain the delivery reports periodically.
+        if self.sent_count.get().is_multiple_of(4096) { self.check_deliveries() } else { Ok(()) }
     }
 
-    /// Looks at what has become of messages, and waits for none.
+    /// Processes pending delivery reports without blocking.
     ///
     /// # Errors
-    /// Fails if one was not delivered.
-    pub fn check(&self) -> Result<()> {
-        while self.hear(Duration::ZERO)?.is_some() {}
+    /// Fails if a message was not delivered.
+    pub fn check_deliveries(&self) -> Result<()> {
+        while self.poll_event(Duration::ZERO)?.is_some() {}
         Ok(())
     }
 
-    /// What the brokers have told to have.
-    pub fn delivered(&self) -> Delivered {
+    /// Returns the offsets that the brokers have acknowledged so far.
+    pub fn delivered(&self) -> DeliveredOffsets {
         self.delivered.borrow().clone()
     }
 
-    /// Waits until the brokers have all that was sent.
+    /// Waits until the brokers have acknowledged all sent messages.
     ///
     /// # Errors
-    /// Fails if a message was not delivered, or nobody takes any in time.
+    /// Fails if a message was not delivered, or no delivery completes within the timeout.
     pub fn flush(&self) -> Result<()> {
-        let mut since = Instant::now();
-        while hurry(self.client.client().native_client()) > 0 {
+        let mut last_progress_at = Instant::now();
+        while start_flush(self.client.client().native_client()) > 0 {
             if self.poll(Duration::from_millis(50))? {
-                since = Instant::now();
+                last_progress_at = Instant::now();
             }
-            if since.elapsed() > self.connection.patience() {
+            if last_progress_at.elapsed() > self.connection.request_timeout() {
                 return Err(self.explain(Error::Timeout));
             }
         }
-        self.check()
+        self.check_deliveries()
     }
 
-    /// Reads what librdkafka has to tell; true if messages were delivered.
+    /// Processes one librdkafka event and returns whether it held delivery reports.
     fn poll(&self, timeout: Duration) -> Result<bool> {
-        self.hear(timeout).map(Option::unwrap_or_default)
+        self.poll_event(timeout).map(Option::unwrap_or_default)
     }
 
-    /// The same; `None` if it has nothing to tell.
-    fn hear(&self, timeout: Duration) -> Result<Option<bool>> {
-        let mut some = false;
-        let hearing = self.client.context();
+    /// Like [`Self::poll`], but returns `None` if there was no event.
+    fn poll_event(&self, timeout: Duration) -> Result<Option<bool>> {
+        let mut has_reports = false;
+        let diagnostics = self.client.context();
         match self.queue.poll(timeout) {
-            Some(Told::Delivered(delivery)) => {
-                if self.note(&delivery) {
-                    self.await_cause(Code::PurgeQueue);
+            Some(QueueEvent::Delivered(reports)) => {
+                if self.record_deliveries(&reports) {
+                    self.await_root_cause(Code::PurgeQueue);
                 }
-                some = true;
+                has_reports = true;
             }
-            Some(Told::Error(code, text)) => hearing.note(code.into(), &text),
-            Some(Told::Log(facility, text)) => hearing.log_line(&facility, &text),
+            Some(QueueEvent::Error(code, text)) => diagnostics.record_error(code.into(), &text),
+            Some(QueueEvent::Log(facility, text)) => diagnostics.record_log(&facility, &text),
             Some(_) => {}
             None => {
-                if let Some(error) = hearing.turned_away() {
+                if let Some(error) = diagnostics.auth_error() {
                     return Err(error);
                 }
                 return Ok(None);
             }
         }
-        match &*self.failed.borrow() {
+        match &*self.delivery_error.borrow() {
             Some(error) => Err(self.explain(error.clone())),
-            None => Ok(Some(some)),
+            None => Ok(Some(has_reports)),
         }
     }
 
-    /// Keeps what became of messages; true if some were dropped for another one's failure.
-    fn note(&self, delivery: &Delivery) -> bool {
-        let (mut delivered, mut dropped) = (self.delivered.borrow_mut(), false);
-        delivery.each(|topic, partition, result| match result.map_err(Code::from) {
+    /// Records delivery reports and returns whether messages were purged because another one failed.
+    fn record_deliveries(&self, reports: &DeliveryReports) -> bool {
+        let (mut delivered, mut is_purged) = (self.delivered.borrow_mut(), false);
+        reports.for_each(|topic, partition, result| match result.map_err(Code::from) {
             Ok(offset) => delivered.add(topic, partition, offset),
-            Err(Code::PurgeQueue) => dropped = true,
+            Err(Code::PurgeQueue) => is_purged = true,
             Err(code) => {
-                let error = self.failure(code, topic);
-                self.failed.borrow_mut().get_or_insert(error);
+                let error = self.error_from_code(code, topic);
+                self.delivery_error.borrow_mut().get_or_insert(error);
             }
         });
-        dropped
+        is_purged
     }
 
-    /// When a transaction fails, librdkafka first drops or refuses the other messages, and then tells why.
-    fn await_cause(&self, effect: Code) -> Error {
-        let since = Instant::now();
-        let is_told = || self.failed.borrow().is_some() || self.client.client().fatal_error().is_some();
-        while !is_told() && since.elapsed() < CAUSE {
-            if let Some(Told::Delivered(delivery)) = self.queue.poll(Duration::from_millis(50)) {
-                self.note(&delivery);
+    /// Waits for the root cause of a failed transaction. librdkafka first purges or rejects the other
+    /// messages and reports the cause afterwards.
+    fn await_root_cause(&self, effect: Code) -> Error {
+        let started_at = Instant::now();
+        let has_cause =
+            || self.delivery_error.borrow().is_some() || self.client.client().fatal_error().is_some();
+        while !has_cause() && started_at.elapsed() < ROOT_CAUSE_TIMEOUT {
+            if let Some(QueueEvent::Delivered(reports)) = self.queue.poll(Duration::from_millis(50)) {
+                self.record_deliveries(&reports);
             }
         }
-        self.failed
+        self.delivery_error
             .borrow_mut()
-            .get_or_insert_with(|| self.spoiled().unwrap_or_else(|| self.failure(effect, "")))
+            .get_or_insert_with(|| self.abortable_error().unwrap_or_else(|| self.error_from_code(effect, "")))
             .clone()
     }
 
-    /// Why the open transaction cannot be committed any more. librdkafka tells who tries to begin another.
-    fn spoiled(&self) -> Option<Error> {
-        self.begun.get()?;
+    /// Returns the error that makes the open transaction uncommittable. librdkafka reveals it on an attempt
+    /// to begin another transaction.
+    fn abortable_error(&self) -> Option<Error> {
+        self.txn_started_at.get()?;
         let error = self.client.begin_transaction().err()?;
-        matches!(&error, KafkaError::Transaction(why) if why.txn_requires_abort())
-            .then(|| Error::of(&error, ""))
+        matches!(&error, KafkaError::Transaction(cause) if cause.txn_requires_abort())
+            .then(|| Error::from_rdkafka(&error, ""))
     }
 
-    /// What a code says; of one that ends everything, its cause.
-    fn failure(&self, code: Code, name: &str) -> Error {
+    /// Converts an error code, replacing the effect of a fatal error with its cause.
+    fn error_from_code(&self, code: Code, name: &str) -> Error {
         match self.client.client().fatal_error() {
             Some((cause, text)) if matches!(code, Code::Fatal | Code::PurgeQueue | Code::State) => {
-                match Error::of_code(cause, name) {
+                match Error::from_code(cause, name) {
                     Error::Other(_) => Error::Other(text),
                     error => error,
                 }
             }
-            _ => Error::of_code(code, name),
+            _ => Error::from_code(code, name),
         }
     }
 
     fn explain(&self, error: Error) -> Error {
-        match (self.client.context().explain(error), self.begun.get()) {
-            (Error::Fenced, Some(begun)) => fenced(begun.elapsed(), &self.connection),
+        match (self.client.context().explain(error), self.txn_started_at.get()) {
+            (Error::Fenced, Some(started_at)) => classify_fencing(started_at.elapsed(), &self.connection),
             (error, _) => error,
         }
     }
 
-    /// Makes all earlier writers with this transactional id powerless, and breaks off what they left.
+    /// Fences all earlier producers with this transactional ID and aborts their open transactions.
     ///
     /// # Errors
-    /// Fails if nobody answers in time.
+    /// Fails if the request times out.
     pub fn init_transactions(&self) -> Result<()> {
-        self.transaction(self.client.init_transactions(self.connection.patience()))
+        self.convert_txn_result(self.client.init_transactions(self.connection.request_timeout()))
     }
 
     /// Whether a transaction is open.
-    pub fn is_open(&self) -> bool {
-        self.begun.get().is_some()
+    pub fn in_transaction(&self) -> bool {
+        self.txn_started_at.get().is_some()
     }
 
     /// Begins a transaction, unless one is open.
     ///
     /// # Errors
-    /// Fails if another writer with this id has begun.
+    /// Fails if another producer with this transactional ID has taken over.
     pub fn begin(&self) -> Result<()> {
-        if !self.is_open() {
-            self.before.replace(self.delivered());
-            self.transaction(self.client.begin_transaction())?;
-            self.begun.set(Some(Instant::now()));
+        if !self.in_transaction() {
+            self.delivered_before_txn.replace(self.delivered());
+            self.convert_txn_result(self.client.begin_transaction())?;
+            self.txn_started_at.set(Some(Instant::now()));
         }
         Ok(())
     }
 
-    /// Makes a group's offsets, those of the next messages, part of the transaction.
+    /// Adds a group's offsets, each that of the next message to consume, to the transaction.
     ///
     /// # Errors
-    /// Fails if the group has given the partitions away, another writer with this id has
-    /// begun, or nobody answers in time. After [`Error::Stuck`] only a new writer helps.
-    pub fn send_offsets(&self, next: &BTreeMap<Place, i64>, group: GroupMetadata) -> Result<()> {
-        let list = listed(next.iter().map(|(place, offset)| (place, *offset)))?;
-        self.make_part(list, group)
+    /// Fails if the group has reassigned the partitions, another producer with this transactional ID has
+    /// taken over, or the request times out. After [`Error::CoordinatorLost`], the producer must be
+    /// recreated.
+    pub fn send_offsets(&self, offsets: &BTreeMap<TopicPartition, i64>, group: GroupMetadata) -> Result<()> {
+        let list = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.add_offsets_to_txn(list, group)
     }
 
-    /// The same with something beside each offset, for whoever goes on from there.
+    /// Like [`Producer::send_offsets`], with a metadata string for each offset that a resuming consumer can
+    /// read.
     ///
     /// # Errors
-    /// As [`Producer::send_offsets`].
-    pub fn send_progress(&self, next: &BTreeMap<Place, Committed>, group: GroupMetadata) -> Result<()> {
-        let list = listed(next.iter().map(|(place, next)| (place, next.offset)))?;
-        for (place, next) in next {
-            if let Some(mut entry) = list.find_partition(&place.topic, place.partition) {
-                entry.set_metadata(&next.metadata);
+    /// See [`Producer::send_offsets`].
+    pub fn send_offsets_with_metadata(
+        &self,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+        group: GroupMetadata,
+    ) -> Result<()> {
+        let list =
+            partition_list(offsets.iter().map(|(partition, committed)| (partition, committed.offset)))?;
+        for (partition, committed) in offsets {
+            if let Some(mut entry) = list.find_partition(&partition.topic, partition.partition) {
+                entry.set_metadata(&committed.metadata);
             }
         }
-        self.make_part(list, group)
+        self.add_offsets_to_txn(list, group)
     }
 
-    /// librdkafka does not keep the time it is given here: it waits without an end for a
-    /// coordinator that was killed (its issues 5456 and 5511). So somebody else waits for it.
-    fn make_part(&self, offsets: TopicPartitionList, group: GroupMetadata) -> Result<()> {
-        // If the group says no, librdkafka drops what waits to be sent: see `settle`.
+    /// Sends the offsets on another thread, because librdkafka ignores the timeout of this call and waits
+    /// forever for a killed coordinator (librdkafka issues 5456 and 5511).
+    fn add_offsets_to_txn(&self, offsets: TopicPartitionList, group: GroupMetadata) -> Result<()> {
+        // If the group rejects the offsets, librdkafka purges unsent messages; see `drain_in_flight`.
         self.flush()?;
-        let (tell, told) = mpsc::channel();
-        let (client, timeout) = (Arc::clone(&self.client), self.connection.patience());
+        let (sender, receiver) = mpsc::channel();
+        let (client, timeout) = (Arc::clone(&self.client), self.connection.request_timeout());
         thread::spawn(move || {
-            let _ = tell.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
+            let _ = sender.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
         });
-        match told.recv_timeout(STUCK.min(timeout)) {
-            Ok(done) => self.transaction(done),
-            Err(_) => Err(Error::Stuck),
+        match receiver.recv_timeout(COORDINATOR_TIMEOUT.min(timeout)) {
+            Ok(result) => self.convert_txn_result(result),
+            Err(_) => Err(Error::CoordinatorLost),
         }
     }
 
-    /// Breaks the open transaction off, and asks whether a later writer has this transactional id.
+    /// Aborts the open transaction and checks whether a newer producer has this transactional ID.
     ///
-    /// A group also fences a member that has no rival: when its coordinator dies before it has stored
-    /// the member's new id. The coordinator of transactions knows better. It is asked by a transaction
-    /// that names a partition of the group, and is broken off.
+    /// A group can fence a member that has no successor: this happens when its coordinator dies before
+    /// storing the member's new ID. The transaction coordinator is authoritative. It is probed with a
+    /// transaction that names one of the group's partitions and is then aborted.
     ///
     /// # Errors
-    /// Fails if nobody answers in time. After [`Error::Stuck`] only a new writer helps.
-    pub fn is_replaced(&self, place: &Place, group: GroupMetadata) -> Result<bool> {
-        let begun = self.abort().and_then(|()| self.begin());
-        let asked = begun.and_then(|()| match self.make_part(listed([(place, 0)])?, group) {
-            Ok(()) | Err(Error::Fenced | Error::Rebalanced) => self.abort(),
-            Err(error) => Err(error),
-        });
-        match asked {
-            Ok(()) => Ok(false),
-            Err(silence @ (Error::Network(_) | Error::NoLeader(_) | Error::Timeout | Error::Stuck)) => {
-                Err(silence)
+    /// Fails if the request times out. After [`Error::CoordinatorLost`], the producer must be recreated.
+    pub fn is_replaced(&self, partition: &TopicPartition, group: GroupMetadata) -> Result<bool> {
+        let restarted = self.abort().and_then(|()| self.begin());
+        let probe = restarted.and_then(|()| {
+            match self.add_offsets_to_txn(partition_list([(partition, 0)])?, group) {
+                Ok(()) | Err(Error::Fenced | Error::Rebalanced) => self.abort(),
+                Err(error) => Err(error),
             }
-            // A writer that was replaced fails in many ways.
+        });
+        match probe {
+            Ok(()) => Ok(false),
+            Err(
+                unavailable @ (Error::Network(_)
+                | Error::NoLeader(_)
+                | Error::Timeout
+                | Error::CoordinatorLost),
+            ) => Err(unavailable),
+            // A replaced producer can fail with many different errors.
             Err(_) => Ok(true),
         }
     }
 
-    /// What the brokers had when the transaction began.
-    pub fn committed(&self) -> Delivered {
-        self.before.borrow().clone()
+    /// Returns the offsets that were acknowledged before the current transaction began.
+    pub fn committed(&self) -> DeliveredOffsets {
+        self.delivered_before_txn.borrow().clone()
     }
 
-    /// Commits the transaction with all that was sent.
+    /// Flushes all sent messages and commits the transaction.
     ///
     /// # Errors
-    /// Fails if a message was not delivered, another writer with this id has begun, or
-    /// nobody answers in time.
+    /// Fails if a message was not delivered, another producer with this transactional ID has taken over, or
+    /// the request times out.
     pub fn commit(&self) -> Result<()> {
         self.flush()?;
         let committed = self.end_transaction(BaseProducer::commit_transaction, Instant::now(), || ())?;
-        self.transaction(committed).map(|()| self.begun.set(None))
+        self.convert_txn_result(committed).map(|()| self.txn_started_at.set(None))
     }
 
-    /// Breaks the open transaction off, if there is one: nobody will see what was sent in it.
+    /// Aborts the open transaction, if any. `read_committed` consumers never see its messages.
     ///
     /// # Errors
-    /// Fails if another writer with this id has begun, or nobody answers in time.
+    /// Fails if another producer with this transactional ID has taken over, or the request times out.
     pub fn abort(&self) -> Result<()> {
-        if !self.is_open() {
+        if !self.in_transaction() {
             return Ok(());
         }
         let started_at = Instant::now();
-        self.settle(self.connection.patience() / 2);
+        self.drain_in_flight(self.connection.request_timeout() / 2);
         // The abort blocks until the delivery reports are read.
         let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
         let aborted = self.end_transaction(BaseProducer::abort_transaction, started_at, discard_reports);
         discard_reports();
-        self.failed.borrow_mut().take();
-        self.delivered.replace(self.before.take());
-        let aborted = aborted.and_then(|aborted| self.transaction(aborted));
-        self.begun.set(None);
+        self.delivery_error.borrow_mut().take();
+        self.delivered.replace(self.delivered_before_txn.take());
+        let aborted = aborted.and_then(|aborted| self.convert_txn_result(aborted));
+        self.txn_started_at.set(None);
         aborted
     }
 
@@ -503,12 +524,12 @@ impl Producer {
     /// starting a transaction.
     fn end_transaction(
         &self,
-        call: fn(&BaseProducer<Hearing>, Duration) -> KafkaResult<()>,
+        call: fn(&BaseProducer<Diagnostics>, Duration) -> KafkaResult<()>,
         started_at: Instant,
         while_waiting: impl Fn(),
     ) -> Result<KafkaResult<()>> {
         let (sender, receiver) = mpsc::channel();
-        let (client, timeout) = (Arc::clone(&self.client), self.connection.patience());
+        let (client, timeout) = (Arc::clone(&self.client), self.connection.request_timeout());
         thread::spawn(move || {
             let result = call(&client, timeout);
             // The caller's reference must be the last, so that it is the caller who closes the client.
@@ -518,7 +539,9 @@ impl Producer {
         loop {
             match receiver.recv_timeout(Duration::from_millis(10)) {
                 Ok(result) => return Ok(result),
-                Err(RecvTimeoutError::Timeout) if started_at.elapsed() <= self.connection.patience() => {
+                Err(RecvTimeoutError::Timeout)
+                    if started_at.elapsed() <= self.connection.request_timeout() =>
+                {
                     while_waiting();
                 }
                 Err(_) => return Err(self.explain(Error::Timeout)),
@@ -526,32 +549,34 @@ impl Producer {
         }
     }
 
-    /// Lets what was sent reach the brokers, whatever they say. A request that librdkafka drops unsent
-    /// keeps its sequence numbers, and the brokers refuse the next transaction for the gap.
-    fn settle(&self, most: Duration) {
-        let since = Instant::now();
-        while hurry(self.client.client().native_client()) > 0 && since.elapsed() < most {
+    /// Waits until sent messages have reached the brokers, ignoring the results. A request that librdkafka
+    /// purges unsent keeps its sequence numbers, and the brokers reject the next transaction because of the
+    /// gap.
+    fn drain_in_flight(&self, timeout: Duration) {
+        let started_at = Instant::now();
+        while start_flush(self.client.client().native_client()) > 0 && started_at.elapsed() < timeout {
             self.queue.poll(Duration::from_millis(50));
         }
     }
 
-    fn transaction(&self, done: std::result::Result<(), KafkaError>) -> Result<()> {
-        done.map_err(|error| {
+    fn convert_txn_result(&self, result: std::result::Result<(), KafkaError>) -> Result<()> {
+        result.map_err(|error| {
             let code = error.rdkafka_error_code().unwrap_or(Code::Unknown);
             if code == Code::Fatal {
-                return self.explain(self.failure(code, ""));
+                return self.explain(self.error_from_code(code, ""));
             }
             let _ = self.poll(Duration::ZERO);
-            self.explain(Error::of(&error, ""))
+            self.explain(Error::from_rdkafka(&error, ""))
         })
     }
 }
 
-/// Who fences a writer: another one, or the coordinator, to which its transaction took too long.
-fn fenced(open: Duration, connection: &Connection) -> Error {
-    let most_ms = connection.config().get("transaction.timeout.ms").and_then(|ms| ms.parse().ok());
-    let most = Duration::from_millis(most_ms.unwrap_or(60_000));
-    if open >= most { Error::Overdue(most.as_secs()) } else { Error::Fenced }
+/// Classifies a fencing error: a transaction timeout if the transaction was open too long, otherwise a
+/// takeover by another producer.
+fn classify_fencing(open_for: Duration, connection: &Connection) -> Error {
+    let timeout_ms = connection.config().get("transaction.timeout.ms").and_then(|ms| ms.parse().ok());
+    let timeout = Duration::from_millis(timeout_ms.unwrap_or(60_000));
+    if open_for >= timeout { Error::TransactionTimedOut(timeout.as_secs()) } else { Error::Fenced }
 }
 
 #[cfg(test)]
@@ -564,108 +589,117 @@ mod tests {
     use crate::{Consumer, Isolation};
 
     #[test]
-    fn a_message_that_was_not_delivered_is_told_although_no_other_is_sent() {
+    fn reports_a_failed_delivery_without_a_further_send() {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 1, 1).unwrap();
-        let refused = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
-        brokers.request_errors(RDKafkaApiKey::Produce, &[refused]);
+        let rejection = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+        brokers.request_errors(RDKafkaApiKey::Produce, &[rejection]);
         let connection = Connection::new(&[brokers.bootstrap_servers()]);
         let producer = Producer::open(&connection, Partitioner::Consistent, None, 1000).unwrap();
-        producer.send(&Outgoing { topic: "V", value: Some(b"x"), ..Outgoing::default() }).unwrap();
-        let until = Instant::now() + Duration::from_secs(30);
-        while producer.check().is_ok() {
-            assert!(Instant::now() < until, "nobody tells");
+        producer
+            .send(&OutgoingMessage { topic: "V", value: Some(b"x"), ..OutgoingMessage::default() })
+            .unwrap();
+        let deadline = Instant::now() + Duration::from_secs(30);
+        while producer.check_deliveries().is_ok() {
+            assert!(Instant::now() < deadline, "the failure was not reported");
             thread::sleep(Duration::from_millis(10));
         }
     }
 
-    /// A writer to a slow broker, with one request under way and others waiting for it.
-    fn crowded(brokers: &MockCluster<'_, DefaultProducerContext>) -> (Connection, Producer) {
+    /// Returns a producer to a slow broker, with one request in flight and others queued behind it.
+    fn backlogged_producer(brokers: &MockCluster<'_, DefaultProducerContext>) -> (Connection, Producer) {
         brokers.create_topic("V", 8, 1).unwrap();
         let connection = Connection::new(&[brokers.bootstrap_servers()]).set("max.in.flight", "1").unwrap();
         let producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
         producer.init_transactions().unwrap();
-        write_everywhere(&producer);
+        send_to_all_partitions(&producer);
         producer.flush().unwrap();
         brokers.broker_round_trip_time(1, Duration::from_millis(100)).unwrap();
-        write_everywhere(&producer);
+        send_to_all_partitions(&producer);
         while !producer.poll(Duration::from_millis(10)).unwrap() {}
         (connection, producer)
     }
 
-    fn write_everywhere(producer: &Producer) {
+    fn send_to_all_partitions(producer: &Producer) {
         producer.begin().unwrap();
         for partition in (0..8).map(Some) {
             producer
-                .send(&Outgoing { topic: "V", partition, value: Some(b"x"), ..Outgoing::default() })
+                .send(&OutgoingMessage {
+                    topic: "V",
+                    partition,
+                    value: Some(b"x"),
+                    ..OutgoingMessage::default()
+                })
                 .unwrap();
         }
     }
 
     fn group(connection: &Connection) -> GroupMetadata {
-        let reader = Consumer::assigned(connection, Some("g"), Isolation::Committed, &BTreeMap::new());
-        reader.unwrap().group_metadata().unwrap()
+        let consumer = Consumer::assigned(connection, Some("g"), Isolation::Committed, &BTreeMap::new());
+        consumer.unwrap().group_metadata().unwrap()
     }
 
     #[test]
-    fn a_writer_goes_on_after_it_has_broken_a_transaction_off() {
+    fn continues_after_an_aborted_transaction() {
         let brokers = MockCluster::new(1).unwrap();
-        let (_, producer) = crowded(&brokers);
+        let (_, producer) = backlogged_producer(&brokers);
         producer.abort().unwrap();
-        write_everywhere(&producer);
+        send_to_all_partitions(&producer);
         assert_eq!(producer.commit(), Ok(()));
         assert_eq!(producer.delivered().count(), 8);
     }
 
     #[test]
-    fn a_writer_goes_on_after_the_group_has_refused_its_offsets() {
+    fn continues_after_the_group_rejects_its_offsets() {
         let brokers = MockCluster::new(1).unwrap();
-        let (connection, producer) = crowded(&brokers);
-        let refused = RDKafkaRespErr::RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION;
-        brokers.request_errors(RDKafkaApiKey::TxnOffsetCommit, &[refused]);
-        let next = BTreeMap::from([(Place::new("V", 0), 1)]);
-        assert_eq!(producer.send_offsets(&next, group(&connection)), Err(Error::Rebalanced));
+        let (connection, producer) = backlogged_producer(&brokers);
+        let rejection = RDKafkaRespErr::RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION;
+        brokers.request_errors(RDKafkaApiKey::TxnOffsetCommit, &[rejection]);
+        let offsets = BTreeMap::from([(TopicPartition::new("V", 0), 1)]);
+        assert_eq!(producer.send_offsets(&offsets, group(&connection)), Err(Error::Rebalanced));
         producer.abort().unwrap();
-        write_everywhere(&producer);
+        send_to_all_partitions(&producer);
         assert_eq!(producer.commit(), Ok(()));
     }
 
     #[test]
-    fn messages_that_are_dropped_tell_why_their_transaction_failed() {
+    fn reports_the_root_cause_of_purged_messages() {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 1, 1).unwrap();
         let connection = Connection::new(&[brokers.bootstrap_servers()]);
         let producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
         producer.init_transactions().unwrap();
-        let refused = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
-        brokers.request_errors(RDKafkaApiKey::AddPartitionsToTxn, &[refused]);
+        let rejection = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
+        brokers.request_errors(RDKafkaApiKey::AddPartitionsToTxn, &[rejection]);
         producer.begin().unwrap();
-        producer.send(&Outgoing { topic: "V", value: Some(b"x"), ..Outgoing::default() }).unwrap();
-        assert_eq!(producer.commit().unwrap_err().word(), "auth");
+        producer
+            .send(&OutgoingMessage { topic: "V", value: Some(b"x"), ..OutgoingMessage::default() })
+            .unwrap();
+        assert_eq!(producer.commit().unwrap_err().code(), "auth");
     }
 
     #[test]
-    fn brokers_that_are_gone_do_not_say_that_a_writer_was_replaced() {
+    fn unreachable_brokers_do_not_count_as_a_takeover() {
         let brokers = MockCluster::new(1).unwrap();
-        let (connection, mut producer) = crowded(&brokers);
+        let (connection, mut producer) = backlogged_producer(&brokers);
         let group = group(&connection);
         brokers.broker_down(1).unwrap();
         producer.connection = connection.timeout(Duration::from_secs(1));
-        assert_eq!(producer.is_replaced(&Place::new("V", 0), group).unwrap_err().word(), "network");
+        assert_eq!(producer.is_replaced(&TopicPartition::new("V", 0), group).unwrap_err().code(), "network");
     }
 
     #[test]
-    fn a_transaction_that_took_too_long_is_nobodys_takeover() {
+    fn a_transaction_timeout_is_not_a_takeover() {
         let connection = Connection::new(&["b:1".to_owned()]).set("transaction.timeout.ms", "5000").unwrap();
-        assert_eq!(fenced(Duration::from_secs(4), &connection), Error::Fenced);
-        assert_eq!(fenced(Duration::from_secs(6), &connection), Error::Overdue(5));
+        assert_eq!(classify_fencing(Duration::from_secs(4), &connection), Error::Fenced);
+        assert_eq!(classify_fencing(Duration::from_secs(6), &connection), Error::TransactionTimedOut(5));
     }
 
     #[test]
-    fn an_offset_the_brokers_did_not_tell_is_not_the_first() {
-        let mut delivered = Delivered::default();
+    fn an_unreported_offset_does_not_become_the_first() {
+        let mut delivered = DeliveredOffsets::default();
         [-1001, 7, 8, -1001].into_iter().for_each(|offset| delivered.add("V", 0, offset));
-        let run = Run { first: 7, last: 8, count: 4 };
-        assert_eq!(delivered.runs().collect::<Vec<_>>(), [(Place::new("V", 0), run)]);
+        let range = OffsetRange { first: 7, last: 8, count: 4 };
+        assert_eq!(delivered.ranges().collect::<Vec<_>>(), [(TopicPartition::new("V", 0), range)]);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Place, Result};
+use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Result, TopicPartition};
 use streaming_records::Lag;
 
 use crate::judge::{Known, Seen, judge};
@@ -31,15 +31,15 @@ impl Question {
         let cluster = connection.cluster()?;
         let mut places = Vec::new();
         if self.topics.is_empty() {
-            places.extend(cluster.topics()?.iter().flat_map(kafka::Topic::places));
+            places.extend(cluster.topics()?.iter().flat_map(kafka::Topic::topic_partitions));
         }
         for name in &self.topics {
-            places.extend(cluster.known(name)?.places());
+            places.extend(cluster.wait_for_topic(name)?.topic_partitions());
         }
         let groups = match self.groups.as_slice() {
             [] => {
                 let names = cluster.groups()?.into_iter().map(|group| group.name);
-                names.filter(|name| !name.starts_with(kafka::BATCHES)).collect()
+                names.filter(|name| !name.starts_with(kafka::BATCH_GROUP_PREFIX)).collect()
             }
             some => some.to_vec(),
         };
@@ -55,7 +55,7 @@ impl Question {
         connection: &Connection,
         cluster: &Cluster,
         group: &str,
-        places: &[Place],
+        places: &[TopicPartition],
     ) -> Result<Vec<Lag>> {
         let committed = cluster.committed(group, places)?;
         if committed.is_empty() && !self.groups.is_empty() {
@@ -67,12 +67,12 @@ impl Question {
         let places: Vec<_> =
             places.iter().filter(|place| named || read.contains(place.topic.as_str())).cloned().collect();
         // The end first: what is written in between would be lag of nobody's.
-        let ends = cluster.ends(&places)?;
-        let begins = cluster.begins(&places)?;
-        let known: BTreeMap<Place, Known> = places
+        let ends = cluster.end_offsets(&places)?;
+        let begins = cluster.start_offsets(&places)?;
+        let known: BTreeMap<TopicPartition, Known> = places
             .iter()
             .map(|place| {
-                let offset = |of: &BTreeMap<Place, i64>| of.get(place).copied().unwrap_or_default();
+                let offset = |of: &BTreeMap<TopicPartition, i64>| of.get(place).copied().unwrap_or_default();
                 let committed = committed.get(place).map(|committed| committed.offset);
                 (place.clone(), Known { committed, begin: offset(&begins), end: offset(&ends) })
             })
@@ -83,7 +83,7 @@ impl Question {
         let now = SystemTime::now();
         let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-        let record = |(place, known): (Place, Known)| {
+        let record = |(place, known): (TopicPartition, Known)| {
             let seen = seen.get(&place).copied().unwrap_or(Seen::Nothing);
             let (lag, age_ms, state) = judge(known, seen, now_ms);
             let newest = newest.get(&place).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
@@ -111,17 +111,19 @@ fn settled<T>(connection: &Connection, mut ask: impl FnMut() -> Result<T>) -> Re
     let since = Instant::now();
     loop {
         match ask() {
-            Err(Error::Network(_) | Error::Gone(_)) if since.elapsed() < connection.patience() => {
+            Err(Error::Network(_) | Error::OffsetOutOfRange(_))
+                if since.elapsed() < connection.request_timeout() =>
+            {
                 std::thread::sleep(Duration::from_millis(200));
             }
-            Err(Error::Gone(why)) => return Err(Error::Other(why)),
+            Err(Error::OffsetOutOfRange(why)) => return Err(Error::Other(why)),
             told => return told,
         }
     }
 }
 
 /// A reader that fetches no more than it has to.
-fn reader(connection: &Connection, from: &BTreeMap<Place, i64>) -> Result<Consumer> {
+fn reader(connection: &Connection, from: &BTreeMap<TopicPartition, i64>) -> Result<Consumer> {
     let connection = connection
         .clone()
         .set("max.partition.fetch.bytes", "65536")?
@@ -131,7 +133,10 @@ fn reader(connection: &Connection, from: &BTreeMap<Place, i64>) -> Result<Consum
 }
 
 /// What is seen first from these offsets on.
-fn first(connection: &Connection, from: &BTreeMap<Place, i64>) -> Result<BTreeMap<Place, Seen>> {
+fn first(
+    connection: &Connection,
+    from: &BTreeMap<TopicPartition, i64>,
+) -> Result<BTreeMap<TopicPartition, Seen>> {
     let mut seen = BTreeMap::new();
     scan(connection, from, |place, message| {
         let found = message.map_or(Seen::Empty, Seen::Message);
@@ -142,12 +147,16 @@ fn first(connection: &Connection, from: &BTreeMap<Place, i64>) -> Result<BTreeMa
 }
 
 /// The time of the newest message of each partition.
-fn newest(connection: &Connection, known: &BTreeMap<Place, Known>) -> Result<BTreeMap<Place, i64>> {
+fn newest(
+    connection: &Connection,
+    known: &BTreeMap<TopicPartition, Known>,
+) -> Result<BTreeMap<TopicPartition, i64>> {
     let mut newest = BTreeMap::new();
     for back in BACK {
         let missing =
             known.iter().filter(|(place, known)| known.end > known.begin && !newest.contains_key(*place));
-        let from = |(place, known): (&Place, &Known)| (place.clone(), known.begin.max(known.end - back));
+        let from =
+            |(place, known): (&TopicPartition, &Known)| (place.clone(), known.begin.max(known.end - back));
         let from: BTreeMap<_, _> = missing.map(from).collect();
         scan(connection, &from, |place, message| match message {
             Some(time) => {
@@ -167,22 +176,22 @@ fn newest(connection: &Connection, known: &BTreeMap<Place, Known>) -> Result<BTr
 /// come, until it has had enough of each partition, or the time is up.
 fn scan(
     connection: &Connection,
-    from: &BTreeMap<Place, i64>,
-    mut see: impl FnMut(&Place, Option<Option<i64>>) -> bool,
+    from: &BTreeMap<TopicPartition, i64>,
+    mut see: impl FnMut(&TopicPartition, Option<Option<i64>>) -> bool,
 ) -> Result<()> {
     if from.is_empty() {
         return Ok(());
     }
-    let mut open: BTreeSet<Place> = from.keys().cloned().collect();
+    let mut open: BTreeSet<TopicPartition> = from.keys().cloned().collect();
     let reader = reader(connection, from)?;
     let since = Instant::now();
     while !open.is_empty() {
         let (place, told) = match reader.poll(Duration::from_millis(100))? {
             Event::Message(message) => {
-                (Place::new(message.topic(), message.partition()), Some(message.time_ms()))
+                (TopicPartition::new(message.topic(), message.partition()), Some(message.time_ms()))
             }
-            Event::End(place, _) => (place, None),
-            _ if since.elapsed() > connection.patience() => return Err(reader.explain(Error::Timeout)),
+            Event::PartitionEof(place, _) => (place, None),
+            _ if since.elapsed() > connection.request_timeout() => return Err(reader.explain(Error::Timeout)),
             _ => continue,
         };
         if open.contains(&place) && see(&place, told) {
@@ -199,7 +208,7 @@ mod tests {
 
     #[test]
     fn messages_deleted_while_one_looks_are_asked_for_again_and_nobodys_fault() {
-        let gone = || Err(Error::Gone("V [0] at 7".to_owned()));
+        let gone = || Err(Error::OffsetOutOfRange("V [0] at 7".to_owned()));
         let mut answers = [gone(), Ok(3)].into_iter();
         let connection = Connection::new(&[]);
         assert_eq!(settled(&connection, || answers.next().unwrap()), Ok(3));

@@ -129,7 +129,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Stop::on_signals().and_then(|stop| stop.at(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
     let ended = Arc::clone(&stop);
-    let connection = connection.until(move || ended.requested());
+    let connection = connection.with_stop_check(move || ended.requested());
     let looks = Looks { question, limits, lasting, every: args.watch.map(Duration::from), stop };
     looks.run(&connection, out)
 }
@@ -172,7 +172,7 @@ impl Looks {
             let mut steps = Steps::new(out);
             let records = match self.question.ask(connection) {
                 Ok(records) => records,
-                Err(error) if self.every.is_some() && error.word() == "network" => {
+                Err(error) if self.every.is_some() && error.code() == "network" => {
                     cli::warn(format!("asking the brokers: {error}"));
                     if self.rest(out) {
                         return self.ended();
@@ -180,7 +180,7 @@ impl Looks {
                     continue;
                 }
                 Err(error) => {
-                    steps.failed("ask", error.word())?;
+                    steps.failed("ask", error.code())?;
                     return Err(error).doing("asking the brokers");
                 }
             };

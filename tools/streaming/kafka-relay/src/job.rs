@@ -118,7 +118,7 @@ impl Job {
             // From a pipe one transaction takes as long as its input: as long as brokers allow. From a
             // topic it is short, and what a killed process left open holds readers up no longer than that.
             let most_ms = if from == Place::Pipe { "900000" } else { "15000" };
-            connection = connection.or_set("transaction.timeout.ms", most_ms).doing(doing)?;
+            connection = connection.set_default("transaction.timeout.ms", most_ms).doing(doing)?;
         }
         Ok(Self {
             connection,

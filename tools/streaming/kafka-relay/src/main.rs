@@ -202,7 +202,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None => None,
     };
     let asked = Arc::clone(&stop);
-    job.connection = job.connection.until(move || asked.requested());
+    job.connection = job.connection.with_stop_check(move || asked.requested());
     let mut progress = progress::Progress::default();
     let ended = match &job.from {
         job::Place::Pipe => lines::relay(&job, &stop, &mut progress),

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cli::Batch;
-use kafka::{Consumer, GroupMetadata, Isolation, Place};
+use kafka::{Consumer, GroupMetadata, Isolation, TopicPartition};
 
 use crate::job::Job;
 use crate::progress::{Result, told};
@@ -14,17 +14,17 @@ use crate::progress::{Result, told};
 /// A batch, and where the topic's last one is noted.
 pub(crate) struct Noted {
     consumer: Consumer,
-    place: Place,
+    place: TopicPartition,
     next: i64,
 }
 
 impl Noted {
     pub(crate) fn open(job: &Job, topic: &str, batch: &Batch) -> Result<Self> {
-        let group = format!("{}{}", kafka::BATCHES, batch.stream);
+        let group = format!("{}{}", kafka::BATCH_GROUP_PREFIX, batch.stream);
         let consumer =
             Consumer::assigned(&job.connection, Some(&group), Isolation::Committed, &BTreeMap::new());
         let next = i64::try_from(batch.number).unwrap_or(i64::MAX).saturating_add(1);
-        Ok(Self { consumer: consumer.map_err(told(DOING))?, place: Place::new(topic, 0), next })
+        Ok(Self { consumer: consumer.map_err(told(DOING))?, place: TopicPartition::new(topic, 0), next })
     }
 
     /// Whether its rows are in the topic.
@@ -34,7 +34,7 @@ impl Noted {
     }
 
     /// What is committed with them.
-    pub(crate) fn offsets(&self) -> Result<(BTreeMap<Place, i64>, GroupMetadata)> {
+    pub(crate) fn offsets(&self) -> Result<(BTreeMap<TopicPartition, i64>, GroupMetadata)> {
         let group = self.consumer.group_metadata().map_err(told(DOING))?;
         Ok((BTreeMap::from([(self.place.clone(), self.next)]), group))
     }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cli::{Context, Out};
 use batch_spool::Handover;
-use kafka::Place;
+use cli::{Context, Out};
+use kafka::TopicPartition;
 use process::Stop;
 
 use crate::progress::Result;
@@ -60,7 +60,7 @@ impl Print<'_> {
     }
 
     /// Keeps where the next run begins.
-    pub(crate) fn keep(&mut self, next: BTreeMap<Place, i64>) -> Result<()> {
+    pub(crate) fn keep(&mut self, next: BTreeMap<TopicPartition, i64>) -> Result<()> {
         let Some(state) = &mut self.state else { return Ok(()) };
         state.kept.next = next.into_iter().map(|(place, next)| (place.to_string(), next)).collect();
         match &mut self.into {

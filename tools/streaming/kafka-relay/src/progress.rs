@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::Series;
 use fault::{Fault, FaultKind};
-use kafka::{Place, Run};
+use kafka::{OffsetRange, TopicPartition};
 
 use crate::job::Rate;
 
@@ -31,13 +31,13 @@ impl From<cli::Error> for Ended {
 pub(crate) fn told(doing: impl Into<String>) -> impl FnOnce(kafka::Error) -> Ended {
     move |error| {
         let doing = doing.into();
-        let why = format!("{}: {error}", error.word());
+        let why = format!("{}: {error}", error.code());
         let hint = match &error {
             kafka::Error::Fenced => return Ended::Fenced(doing),
             kafka::Error::TooLarge(_) => Some(
                 "the brokers' message.max.bytes or the topic's max.message.bytes is smaller: give it as --max-bytes",
             ),
-            kafka::Error::Gone(_) => Some(
+            kafka::Error::OffsetOutOfRange(_) => Some(
                 "messages were deleted before they were read; set the group's offset, use another --group, or remove the --state",
             ),
             _ => None,
@@ -60,9 +60,9 @@ pub(crate) struct Progress {
     pub(crate) out: u64,
     pub(crate) rejected: u64,
     /// What was read of each partition.
-    pub(crate) from: BTreeMap<Place, Run>,
+    pub(crate) from: BTreeMap<TopicPartition, OffsetRange>,
     /// What was written to each partition.
-    pub(crate) to: BTreeMap<Place, Run>,
+    pub(crate) to: BTreeMap<TopicPartition, OffsetRange>,
 }
 
 impl Progress {
@@ -77,7 +77,7 @@ impl Progress {
         }
         for (way, runs) in [("from", &self.from), ("to", &self.to)] {
             for (place, run) in runs {
-                let Run { first, last, count } = run;
+                let OffsetRange { first, last, count } = run;
                 cli::note(format!("{way} {place}: {count} messages, offsets {first} to {last}"));
             }
         }
@@ -86,8 +86,8 @@ impl Progress {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> Vec<Series<'static>> {
         let count = |name, help, value: u64| Series { name, help, values: vec![(Vec::new(), value as f64)] };
-        let last = |name, help, runs: &BTreeMap<Place, Run>| {
-            let labels = |place: &Place| {
+        let last = |name, help, runs: &BTreeMap<TopicPartition, OffsetRange>| {
+            let labels = |place: &TopicPartition| {
                 vec![("topic", place.topic.clone()), ("partition", place.partition.to_string())]
             };
             let values = runs.iter().map(|(place, run)| (labels(place), run.last as f64));

@@ -1,7 +1,7 @@
 //! Messages that could not go on.
 
 use cli::Error;
-use kafka::Outgoing;
+use kafka::OutgoingMessage;
 use records::Reject;
 
 use crate::form::Bad;
@@ -56,7 +56,7 @@ impl Rejects {
                 let mut headers: Vec<(&[u8], Option<&[u8]>)> = Vec::new();
                 headers.extend(message.iter().flat_map(|message| message.headers()));
                 headers.extend([(&b"error"[..], Some(error.as_bytes())), (b"line", Some(line.as_bytes()))]);
-                target.send_aside(&Outgoing {
+                target.send_aside(&OutgoingMessage {
                     topic: name,
                     key: message.and_then(|message| message.key()),
                     value: message.map_or(Some(row), |message| message.value()),

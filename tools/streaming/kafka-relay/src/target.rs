@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kafka::{Delivered, GroupMetadata, Outgoing, Partitioner, Place, Producer, Run};
+use kafka::{
+    DeliveredOffsets, GroupMetadata, OffsetRange, OutgoingMessage, Partitioner, Producer, TopicPartition,
+};
 
 use crate::form::{Bad, Dress, Load};
 use crate::job::{Chooser, Job, Rejected};
@@ -16,7 +18,7 @@ pub(crate) struct Target {
     dress: Dress,
     transactions: bool,
     /// What writers before this one have written.
-    earlier: BTreeMap<Place, Run>,
+    earlier: BTreeMap<TopicPartition, OffsetRange>,
 }
 
 impl Target {
@@ -30,9 +32,9 @@ impl Target {
         let id = job.txn_id.as_deref();
         let producer =
             Producer::open(&job.connection, partitioner, id, job.largest_bytes).map_err(told(&doing))?;
-        let partitions = producer.partitions(topic).map_err(told(&doing))?;
+        let partitions = producer.partition_count(topic).map_err(told(&doing))?;
         if let Some(Rejected::Topic(name)) = &job.reject {
-            producer.partitions(name).map_err(told(format!("writing topic {name}")))?;
+            producer.partition_count(name).map_err(told(format!("writing topic {name}")))?;
         }
         if id.is_some() {
             producer.init_transactions().map_err(told(&doing))?;
@@ -56,7 +58,7 @@ impl Target {
         let headers: Vec<_> =
             load.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref())).collect();
         self.producer
-            .send(&Outgoing {
+            .send(&OutgoingMessage {
                 topic: &self.topic,
                 partition: load.partition,
                 key: load.key.as_deref(),
@@ -70,15 +72,15 @@ impl Target {
 
     /// Sends something to another topic, in the same transaction; of a value no message can hold
     /// its beginning.
-    pub(crate) fn send_aside(&self, message: &Outgoing) -> Result<()> {
+    pub(crate) fn send_aside(&self, message: &OutgoingMessage) -> Result<()> {
         let value = message.value.map(|value| self.dress.kept(value));
-        let sent = self.producer.send(&Outgoing { value, ..*message });
+        let sent = self.producer.send(&OutgoingMessage { value, ..*message });
         sent.map_err(told(format!("writing topic {}", message.topic)))
     }
 
     /// Fails if something sent before is known to be lost.
     pub(crate) fn check(&self) -> Result<()> {
-        self.producer.check().map_err(told(&self.doing))
+        self.producer.check_deliveries().map_err(told(&self.doing))
     }
 
     /// Begins a transaction, if there are any and none is open.
@@ -93,7 +95,7 @@ impl Target {
     /// together with a group's offsets.
     pub(crate) fn commit(
         &mut self,
-        offsets: Option<(&BTreeMap<Place, i64>, GroupMetadata)>,
+        offsets: Option<(&BTreeMap<TopicPartition, i64>, GroupMetadata)>,
     ) -> std::result::Result<(), kafka::Error> {
         self.producer.flush()?;
         if !self.transactions {
@@ -112,9 +114,14 @@ impl Target {
     }
 
     /// Breaks the open transaction off, and asks whether a later run has this transactional id.
-    pub(crate) fn is_replaced(&mut self, job: &Job, place: &Place, group: GroupMetadata) -> Result<bool> {
+    pub(crate) fn is_replaced(
+        &mut self,
+        job: &Job,
+        place: &TopicPartition,
+        group: GroupMetadata,
+    ) -> Result<bool> {
         match self.producer.is_replaced(place, group) {
-            Err(kafka::Error::Stuck) => self.again(job).map(|()| false),
+            Err(kafka::Error::CoordinatorLost) => self.again(job).map(|()| false),
             asked => asked.map_err(told(&self.doing)),
         }
     }
@@ -131,14 +138,14 @@ impl Target {
     }
 
     /// What the topic has of ours.
-    pub(crate) fn delivered(&self) -> BTreeMap<Place, Run> {
+    pub(crate) fn delivered(&self) -> BTreeMap<TopicPartition, OffsetRange> {
         self.all(&self.producer.delivered())
     }
 
-    fn all(&self, delivered: &Delivered) -> BTreeMap<Place, Run> {
+    fn all(&self, delivered: &DeliveredOffsets) -> BTreeMap<TopicPartition, OffsetRange> {
         let mut all = self.earlier.clone();
-        for (place, run) in delivered.runs().filter(|(place, _)| place.topic == self.topic) {
-            all.entry(place).or_insert(Run { count: 0, ..run }).add(run);
+        for (place, run) in delivered.ranges().filter(|(place, _)| place.topic == self.topic) {
+            all.entry(place).or_insert(OffsetRange { count: 0, ..run }).merge(run);
         }
         all
     }

@@ -43,11 +43,11 @@ pub(crate) fn relay(
 ) -> Result<()> {
     let doing = format!("reading topic {topic}");
     let cluster = job.connection.cluster().map_err(told(&doing))?;
-    let ids = cluster.known(topic).map_err(told(&doing))?.places();
+    let ids = cluster.wait_for_topic(topic).map_err(told(&doing))?.topic_partitions();
     let end_offsets = match job.until {
         None | Some(Until::Count(_)) => None,
-        Some(Until::End) => Some(cluster.ends_by_now(&ids).map_err(told(&doing))?),
-        Some(Until::Since(time_ms)) => Some(cluster.since(&ids, time_ms).map_err(told(&doing))?),
+        Some(Until::End) => Some(cluster.settled_end_offsets(&ids).map_err(told(&doing))?),
+        Some(Until::Since(time_ms)) => Some(cluster.offsets_for_time(&ids, time_ms).map_err(told(&doing))?),
     };
     let target = match &job.to {
         Place::Pipe => None,
@@ -146,10 +146,10 @@ impl Relay<'_, '_> {
             let result = self.run();
             let (Err(Ended::Fenced(_)), Some(target)) = (&result, &mut self.target) else { return result };
             let group = self.consumer.group_metadata().map_err(told(&self.doing))?;
-            if target.is_replaced(self.job, &kafka::Place::new(topic, 0), group)? {
+            if target.is_replaced(self.job, &kafka::TopicPartition::new(topic, 0), group)? {
                 return result;
             }
-            cli::warn(format!("{}: {}", self.doing, kafka::JOINING_AGAIN));
+            cli::warn(format!("{}: {}", self.doing, kafka::REJOIN_MESSAGE));
             self.discard_pending();
             self.await_assignment();
             self.consumer = open_consumer(self.job, topic).map_err(told(&self.doing))?;

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kafka::{
-    Admin, Cluster, Connection, Consumer, Event, Isolation, NewTopic, Outgoing, Partitioner, Place, Producer,
+    Admin, Cluster, Connection, Consumer, Event, Isolation, NewTopic, OutgoingMessage, Partitioner, Producer,
+    TopicPartition,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -61,16 +62,16 @@ impl Ledger {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(Self::default()),
             other => drop(other.doing(&doing)?),
         }
-        let place = Place::new(TOPIC, 0);
-        let begin = cluster.begins(std::slice::from_ref(&place)).doing(&doing)?[&place];
-        let end = cluster.ends(std::slice::from_ref(&place)).doing(&doing)?[&place];
+        let place = TopicPartition::new(TOPIC, 0);
+        let begin = cluster.start_offsets(std::slice::from_ref(&place)).doing(&doing)?[&place];
+        let end = cluster.end_offsets(std::slice::from_ref(&place)).doing(&doing)?[&place];
         let mut ledger = Self::default();
         if begin == end {
             return Ok(ledger);
         }
         let from = BTreeMap::from([(place, begin)]);
         let reader = Consumer::assigned(connection, None, Isolation::Committed, &from).doing(&doing)?;
-        let patience = Instant::now() + connection.patience();
+        let patience = Instant::now() + connection.request_timeout();
         loop {
             match reader.poll(Duration::from_millis(500)).doing(&doing)? {
                 Event::Message(message) => {
@@ -79,7 +80,7 @@ impl Ledger {
                         return Ok(ledger);
                     }
                 }
-                Event::End(..) => return Ok(ledger),
+                Event::PartitionEof(..) => return Ok(ledger),
                 _ if Instant::now() > patience => {
                     let why = reader.explain(kafka::Error::Timeout);
                     return Err(why).doing(doing);
@@ -158,7 +159,7 @@ impl<'a> Writer<'a> {
     ) -> cli::Result<Self> {
         let doing = format!("writing {TOPIC}");
         if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(TOPIC) {
-            let brokers = cluster.brokers().doing(&doing)?;
+            let brokers = cluster.broker_count().doing(&doing)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
             let made = admin.create(&NewTopic {
                 name: TOPIC.to_owned(),
@@ -202,12 +203,12 @@ impl<'a> Writer<'a> {
     fn put<T: Serialize>(&self, key: &str, value: Option<&T>) -> cli::Result<()> {
         let doing = format!("writing {TOPIC}");
         let value = value.map(serde_json::to_vec).transpose().invalid(&doing)?;
-        let message = Outgoing {
+        let message = OutgoingMessage {
             topic: TOPIC,
             partition: Some(0),
             key: Some(key.as_bytes()),
             value: value.as_deref(),
-            ..Outgoing::default()
+            ..OutgoingMessage::default()
         };
         self.producer.send(&message).doing(doing)
     }

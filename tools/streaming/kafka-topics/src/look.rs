@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::Context;
-use kafka::{Admin, Cluster, Source};
+use kafka::{Admin, Cluster, ConfigOrigin};
 
 use crate::plan::{Found, Shape};
 
@@ -30,15 +30,15 @@ fn found(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result<Found> {
     found.shape.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
     let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
     found.shape.replicas = replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();
-    for (name, setting) in admin.settings(name)? {
+    for (name, setting) in admin.topic_config(name)? {
         let Some(value) = setting.value else { continue };
-        if setting.source == Source::Topic {
+        if setting.source == ConfigOrigin::Topic {
             found.shape.config.insert(name.clone(), value.clone());
         }
         found.effective.insert(name, value);
     }
-    let places = topic.places();
-    let (begins, ends) = (cluster.begins(&places)?, cluster.ends(&places)?);
+    let places = topic.topic_partitions();
+    let (begins, ends) = (cluster.start_offsets(&places)?, cluster.end_offsets(&places)?);
     let counts = ends.iter().map(|(place, end)| end - begins.get(place).unwrap_or(end));
     found.messages = counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();
     Ok(found)

@@ -57,7 +57,7 @@ impl Site {
 
     /// Reads the topics that are wanted or claimed, and drops the claims on those that were recreated.
     fn observe(&self, ledger: &Ledger, claims: &Claims) -> cli::Result<(Wanted, Known)> {
-        let brokers = self.cluster.brokers().doing("asking for the brokers")?;
+        let brokers = self.cluster.broker_count().doing("asking for the brokers")?;
         let mut wanted = look::wanted(&self.pipeline);
         let journaled = ledger.last.iter().flat_map(|last| &last.moves).map(|update| &update.topic);
         let names: BTreeSet<_> = wanted.keys().chain(claims.keys()).chain(journaled).collect();

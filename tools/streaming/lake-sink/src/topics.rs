@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use fault::{Fault, FaultKind};
-use kafka::{Consumer, Event, Isolation, Place};
+use kafka::{Consumer, Event, Isolation, TopicPartition};
 use process::Stop;
 
 use crate::Args;
@@ -36,15 +36,20 @@ impl Part {
 pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
     let doing = format!("reading {}", args.input);
     let ended = Arc::clone(stop);
-    let connection = args.brokers.connection(run.job.kafka.as_ref())?.until(move || ended.requested());
+    let connection =
+        args.brokers.connection(run.job.kafka.as_ref())?.with_stop_check(move || ended.requested());
     let cluster = connection.cluster().map_err(told(&doing))?;
     let mut places = Vec::new();
     for topic in topics {
-        places.extend(cluster.known(topic).map_err(told(&doing))?.places());
+        places.extend(cluster.wait_for_topic(topic).map_err(told(&doing))?.topic_partitions());
     }
     run.share(places.len());
-    let begins = cluster.begins(&places).map_err(told(&doing))?;
-    let ends = if args.until.is_some() { cluster.ends_by_now(&places) } else { cluster.ends(&places) };
+    let begins = cluster.start_offsets(&places).map_err(told(&doing))?;
+    let ends = if args.until.is_some() {
+        cluster.settled_end_offsets(&places)
+    } else {
+        cluster.end_offsets(&places)
+    };
     let ends = ends.map_err(told(&doing))?;
     let mut parts = BTreeMap::new();
     for place in places {
@@ -89,7 +94,7 @@ pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<Stop
 fn through(
     run: &mut Run,
     consumer: &Consumer,
-    parts: &mut BTreeMap<Place, Part>,
+    parts: &mut BTreeMap<TopicPartition, Part>,
     args: &Args,
     stop: &Stop,
     doing: &str,
@@ -105,7 +110,7 @@ fn through(
                 Event::Message(message) => {
                     any = true;
                     number += 1;
-                    let place = Place::new(message.topic(), message.partition());
+                    let place = TopicPartition::new(message.topic(), message.partition());
                     let Some(part) = parts.get_mut(&place) else { continue };
                     let offset = message.offset();
                     part.at_end = false;
@@ -125,14 +130,14 @@ fn through(
                     let row = Row { offset, number, whole: Whole::Message(&message), value };
                     run.row(&place.topic, &part.name, row)?;
                 }
-                Event::End(place, offset) => {
+                Event::PartitionEof(place, offset) => {
                     if let Some(part) = parts.get_mut(&place) {
                         part.at_end = true;
                         part.next = part.next.max(offset);
                     }
                     break;
                 }
-                Event::Nothing => break,
+                Event::Idle => break,
                 Event::Assigned(_) | Event::Revoked(_) => {}
             }
         }
@@ -141,7 +146,7 @@ fn through(
         if any {
             came = Instant::now();
         }
-        let waits = |(_, part): &(&Place, &Part)| !part.at_end && !part.is_done();
+        let waits = |(_, part): &(&TopicPartition, &Part)| !part.at_end && !part.is_done();
         let patience = Duration::from(args.stall_timeout);
         if came.elapsed() > patience
             && let Some((place, _)) = parts.iter().find(waits)
@@ -157,7 +162,7 @@ fn through(
 
 fn told(doing: &str) -> impl FnOnce(kafka::Error) -> Error {
     move |error| {
-        let why = format!("{}: {error}", error.word());
+        let why = format!("{}: {error}", error.code());
         match error.kind() {
             FaultKind::Invalid => Error::invalid(doing, why),
             FaultKind::Unavailable => Error::unavailable(doing, why),

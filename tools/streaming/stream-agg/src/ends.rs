@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use event_windows::{Engine, Plan, Row};
-use kafka::{Connection, Consumer, Event, Isolation, Place};
+use kafka::{Connection, Consumer, Event, Isolation, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 /// A message of the topic of parts.
@@ -107,7 +107,7 @@ pub(crate) struct End {
 const AGAIN_BYTES: usize = 64 << 20;
 
 /// A message that nobody of us wrote.
-fn foreign(place: &Place, offset: i64) -> Error {
+fn foreign(place: &TopicPartition, offset: i64) -> Error {
     Error::invalid(
         format!("reading {place}"),
         format!("the message at {offset} was not written by stream-agg"),
@@ -129,7 +129,7 @@ impl End {
         mark: Mark,
         next: i64,
         connection: &Connection,
-        place: &Place,
+        place: &TopicPartition,
     ) -> cli::Result<Self> {
         let upto = mark.upto;
         let mut end = Self::new(plan, sources, mark, upto)?;
@@ -160,7 +160,7 @@ impl End {
     /// a source that was idle through `late`.
     pub(crate) fn take(
         &mut self,
-        place: &Place,
+        place: &TopicPartition,
         offset: i64,
         bytes: &[u8],
         sink: &mut impl FnMut(&Row),
@@ -205,7 +205,7 @@ impl End {
 /// Reads a partition again, up to an offset, or until `take` has enough.
 pub(crate) fn again(
     connection: &Connection,
-    place: &Place,
+    place: &TopicPartition,
     from: i64,
     to: i64,
     take: &mut impl FnMut(i64, &[u8]) -> cli::Result<bool>,
@@ -231,8 +231,8 @@ pub(crate) fn again(
                 }
             }
             // After a crash a partition may seem shorter for a while than it was when `to` was committed.
-            Event::End(_, end) if end >= to => return Ok(()),
-            _ if heard.elapsed() > connection.patience() => {
+            Event::PartitionEof(_, end) if end >= to => return Ok(()),
+            _ if heard.elapsed() > connection.request_timeout() => {
                 return Err(reader.explain(kafka::Error::Timeout)).doing(doing());
             }
             _ => {}
@@ -250,7 +250,7 @@ mod tests {
         let connection = Connection::new(&["127.0.0.1:1".to_owned()]).timeout(Duration::from_secs(2));
         let connection = connection.set("test.mock.num.brokers", "1").unwrap();
         let connection = connection.set("allow.auto.create.topics", "true").unwrap();
-        let read = again(&connection, &Place::new("V", 0), 0, 5, &mut |_, _| Ok(false));
+        let read = again(&connection, &TopicPartition::new("V", 0), 0, 5, &mut |_, _| Ok(false));
         assert_eq!(read.unwrap_err().status(), 3);
     }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error};
 use event_windows::Row;
-use kafka::{Cluster, Committed, Connection, Consumer, Event, Isolation, Message, Place};
+use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicPartition};
 use process::Stop;
 
 use self::source::{Source, now_ms};
@@ -40,9 +40,9 @@ struct Flow<'a> {
     parts: String,
     parts_count: i32,
     /// Where they ended when we began.
-    pinned: BTreeMap<Place, i64>,
+    pinned: BTreeMap<TopicPartition, i64>,
     /// All partitions that are read by anybody, in the order of their numbers.
-    all: Vec<Place>,
+    all: Vec<TopicPartition>,
     lanes: Vec<Lane<'a>>,
     /// Where the last message came from, with its lane and source: the next one often does, too.
     last: Option<((usize, i32), (usize, usize))>,
@@ -77,7 +77,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     let stop = Stop::on_signals().and_then(|stop| stop.at(topics.deadline)).doing("catching signals")?;
     let stop = Arc::new(stop);
     let ended = Arc::clone(&stop);
-    let connection = &connection.clone().until(move || ended.requested());
+    let connection = &connection.clone().with_stop_check(move || ended.requested());
     let cluster = connection.cluster().doing("asking the brokers")?;
     let all = places::read(&cluster, job, topics)?;
     let parts = format!("{}.parts", topics.group);
@@ -85,9 +85,9 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     let mut names: Vec<_> = topics.from.iter().chain(&job.reading.joined).map(|name| &**name).collect();
     let rejects = names.iter().filter_map(|name| topics.reject.of(name));
     for name in [topics.to.clone()].into_iter().chain(topics.late.clone()).chain(rejects) {
-        cluster.known(&name).doing(format!("looking for topic {name}"))?;
+        cluster.wait_for_topic(&name).doing(format!("looking for topic {name}"))?;
     }
-    let pinned = cluster.ends(&all).doing("asking the brokers")?;
+    let pinned = cluster.end_offsets(&all).doing("asking the brokers")?;
     let sender = Sender::open(connection, job, topics)?;
     names.push(&parts);
     // Who comes back under a name gets its partitions back at once.
@@ -153,7 +153,7 @@ impl Flow<'_> {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
                 Err(Failure::Kafka(kafka::Error::Fenced)) if !self.is_replaced(reader)? => {
-                    cli::warn(format!("reading: {}", kafka::JOINING_AGAIN));
+                    cli::warn(format!("reading: {}", kafka::REJOIN_MESSAGE));
                     self.forget();
                     *reader = join()?;
                 }
@@ -164,7 +164,7 @@ impl Flow<'_> {
                     );
                     return Ok(Answer::No);
                 }
-                Err(Failure::Kafka(kafka::Error::Stuck)) => self.begin_again(reader)?,
+                Err(Failure::Kafka(kafka::Error::CoordinatorLost)) => self.begin_again(reader)?,
                 Err(Failure::Kafka(error)) => return Err(error).doing("writing"),
                 Err(Failure::Other(error)) => return Err(error),
             }
@@ -218,16 +218,16 @@ impl Flow<'_> {
     /// What is told beside messages.
     fn told(&mut self, reader: &Consumer, event: Event) -> Went<()> {
         match event {
-            Event::End(place, offset) => self.ended(&place, offset),
+            Event::PartitionEof(place, offset) => self.ended(&place, offset),
             Event::Assigned(places) => self.assigned(reader, &places)?,
             Event::Revoked(_) => {
-                if !reader.has_lost() {
+                if !reader.is_assignment_lost() {
                     self.commit(reader)?;
                 }
                 self.give_up()?;
-                reader.let_go().doing("releasing partitions")?;
+                reader.unassign().doing("releasing partitions")?;
             }
-            Event::Message(_) | Event::Nothing => {}
+            Event::Message(_) | Event::Idle => {}
         }
         Ok(())
     }
@@ -241,7 +241,7 @@ impl Flow<'_> {
 
     /// A message of a topic that is read, or of the topic of parts.
     fn message(&mut self, message: &Message) -> Went<()> {
-        let origin = message.origin();
+        let origin = message.partition_handle();
         let known = self.last.filter(|(last, _)| *last == origin).map(|(_, found)| found);
         let Some((lane, source)) = known.or_else(|| self.lane_of(message.topic(), message.partition()))
         else {
@@ -303,7 +303,7 @@ impl Flow<'_> {
         let Some(end) = self.ends.get_mut(&message.partition()) else { return Ok(()) };
         self.at_end.remove(&message.partition());
         self.messages += 1;
-        let place = Place::new(&self.parts, message.partition());
+        let place = TopicPartition::new(&self.parts, message.partition());
         let bytes = message.value().unwrap_or_default();
         let sender = std::cell::RefCell::new(&mut self.sender);
         end.take(
@@ -316,7 +316,7 @@ impl Flow<'_> {
         self.sender.check()
     }
 
-    fn ended(&mut self, place: &Place, offset: i64) {
+    fn ended(&mut self, place: &TopicPartition, offset: i64) {
         if place.topic == self.parts {
             if let Some(end) = self.ends.get_mut(&place.partition) {
                 self.at_end.insert(place.partition);
@@ -345,9 +345,9 @@ impl Flow<'_> {
 
     /// Breaks the open transaction off, and asks whether a later process has our transactional id.
     fn is_replaced(&mut self, reader: &Consumer) -> cli::Result<bool> {
-        let place = Place::new(&self.parts, 0);
+        let place = TopicPartition::new(&self.parts, 0);
         match reader.group_metadata().and_then(|group| self.sender.producer.is_replaced(&place, group)) {
-            Err(kafka::Error::Stuck) => {
+            Err(kafka::Error::CoordinatorLost) => {
                 self.sender.producer = sender::writer(self.connection, self.topics)?;
                 Ok(false)
             }
@@ -359,7 +359,7 @@ impl Flow<'_> {
     fn begin_again(&mut self, reader: &Consumer) -> cli::Result<()> {
         cli::note("committing: no group coordinator within the time limit: starting again");
         let sources = self.lanes.iter().flat_map(|lane| &lane.sources).map(|source| source.place.clone());
-        let parts = self.ends.keys().map(|partition| Place::new(&self.parts, *partition));
+        let parts = self.ends.keys().map(|partition| TopicPartition::new(&self.parts, *partition));
         let ours: Vec<_> = sources.chain(parts).collect();
         self.sender.producer = sender::writer(self.connection, self.topics)?;
         self.forget();
@@ -403,12 +403,12 @@ impl Flow<'_> {
                 source.committed = source.next;
                 let progress = source.progress(&self.plan, latest_us, stage);
                 let metadata = serde_json::to_string(&progress).unwrap_or_default();
-                next.insert(source.place.clone(), Committed { offset: source.next, metadata });
+                next.insert(source.place.clone(), CommittedOffset { offset: source.next, metadata });
             }
         }
         let mut gone = BTreeMap::new();
         for (partition, end) in &mut self.ends {
-            let place = Place::new(&self.parts, *partition);
+            let place = TopicPartition::new(&self.parts, *partition);
             if let Some(saved) = end.snapshot() {
                 for piece in Told::snapshot(end.mark.upto, &saved) {
                     self.sender.send(&self.parts, Some(*partition), None, &piece.bytes());
@@ -418,18 +418,18 @@ impl Flow<'_> {
             if end.next != end.committed {
                 end.committed = end.next;
                 let metadata = serde_json::to_string(&end.mark).unwrap_or_default();
-                next.insert(place, Committed { offset: end.next, metadata });
+                next.insert(place, CommittedOffset { offset: end.next, metadata });
             }
         }
         self.sender.check()?;
         self.counts.rows += std::mem::take(&mut self.sender.rows);
         self.counts.late_rows += std::mem::take(&mut self.sender.late_rows);
-        if next.is_empty() && !self.sender.producer.is_open() {
+        if next.is_empty() && !self.sender.producer.in_transaction() {
             return Ok(());
         }
         self.sender.producer.begin().map_err(Failure::Kafka)?;
         let group = reader.group_metadata().map_err(Failure::Kafka)?;
-        self.sender.producer.send_progress(&next, group).map_err(Failure::Kafka)?;
+        self.sender.producer.send_offsets_with_metadata(&next, group).map_err(Failure::Kafka)?;
         self.sender.producer.commit().map_err(Failure::Kafka)?;
         self.committed = self.counts;
         if !gone.is_empty() {

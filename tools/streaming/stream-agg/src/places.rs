@@ -3,17 +3,17 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::{Cluster, Connection, NewTopic, Place};
+use kafka::{Cluster, Connection, NewTopic, TopicPartition};
 
 use crate::job::Job;
 use crate::topics::Topics;
 
 /// The partitions that are read, those of the same number side by side.
-pub(crate) fn read(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result<Vec<Place>> {
+pub(crate) fn read(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result<Vec<TopicPartition>> {
     let meet = job.reading.joined.is_some();
     let mut known = Vec::new();
     for name in topics.from.iter().chain(&job.reading.joined) {
-        known.push(cluster.known(name).doing(format!("looking for topic {name}"))?);
+        known.push(cluster.wait_for_topic(name).doing(format!("looking for topic {name}"))?);
     }
     let most = known.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
     if meet && let Some(odd) = known.iter().find(|topic| topic.partitions.len() != most) {
@@ -25,7 +25,7 @@ pub(crate) fn read(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result
     let mut all = Vec::new();
     for number in 0..i32::try_from(most).unwrap_or(i32::MAX) {
         let here = known.iter().filter(|topic| topic.partitions.iter().any(|one| one.id == number));
-        all.extend(here.map(|topic| Place::new(&topic.name, number)));
+        all.extend(here.map(|topic| TopicPartition::new(&topic.name, number)));
     }
     Ok(all)
 }
@@ -35,7 +35,7 @@ pub(crate) fn own_topic(
     connection: &Connection,
     cluster: &Cluster,
     name: &str,
-    all: &[Place],
+    all: &[TopicPartition],
 ) -> cli::Result<i32> {
     // Brokers hear of a new topic, and of who leads it, one after the other.
     let count = |topic: &kafka::Topic| {
@@ -50,7 +50,7 @@ pub(crate) fn own_topic(
     if missing {
         make_own_topic(connection, cluster, name, all)?;
     }
-    let until = Instant::now() + connection.patience();
+    let until = Instant::now() + connection.request_timeout();
     loop {
         let found = cluster.topic(name);
         match found.as_ref().ok().and_then(count) {
@@ -64,8 +64,13 @@ pub(crate) fn own_topic(
     }
 }
 
-fn make_own_topic(connection: &Connection, cluster: &Cluster, name: &str, all: &[Place]) -> cli::Result<()> {
-    let model = cluster.known(&all[0].topic).doing(format!("looking for topic {}", all[0].topic))?;
+fn make_own_topic(
+    connection: &Connection,
+    cluster: &Cluster,
+    name: &str,
+    all: &[TopicPartition],
+) -> cli::Result<()> {
+    let model = cluster.wait_for_topic(&all[0].topic).doing(format!("looking for topic {}", all[0].topic))?;
     let replicas = model.partitions.first().map_or(1, |partition| partition.replicas.len());
     let config = [("cleanup.policy", "delete"), ("retention.ms", "-1"), ("retention.bytes", "-1")];
     let topic = NewTopic {

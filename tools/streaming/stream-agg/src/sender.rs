@@ -2,7 +2,7 @@
 
 use cli::{Context, Error};
 use event_windows::Row;
-use kafka::{Connection, Message, Outgoing, Partitioner, Producer};
+use kafka::{Connection, Message, OutgoingMessage, Partitioner, Producer};
 
 use crate::job::Job;
 use crate::read::LINE_BYTES;
@@ -64,11 +64,12 @@ impl<'a> Sender<'a> {
 
     /// Writes a message; what goes wrong is told by [`Sender::check`].
     pub(crate) fn send(&mut self, topic: &str, partition: Option<i32>, key: Option<&[u8]>, value: &[u8]) {
-        let message = Outgoing { topic, partition, key, value: Some(value), time_ms: None, headers: &[] };
+        let message =
+            OutgoingMessage { topic, partition, key, value: Some(value), time_ms: None, headers: &[] };
         self.put(&message);
     }
 
-    pub(crate) fn put(&mut self, message: &Outgoing) {
+    pub(crate) fn put(&mut self, message: &OutgoingMessage) {
         if self.failed.is_none() {
             let sent = self.producer.begin().and_then(|()| self.producer.send(message));
             self.failed = sent.err();
@@ -102,7 +103,7 @@ impl<'a> Sender<'a> {
         more: &[(&[u8], Option<&[u8]>)],
     ) -> Went<()> {
         let headers: Vec<_> = message.headers().chain(more.iter().copied()).collect();
-        self.put(&Outgoing {
+        self.put(&OutgoingMessage {
             topic,
             partition: None,
             key: message.key(),

@@ -140,7 +140,8 @@ impl Topics {
         };
         let connection =
             args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
-        let connection = connection.or_set("transaction.timeout.ms", "15000").doing("reading arguments")?;
+        let connection =
+            connection.set_default("transaction.timeout.ms", "15000").doing("reading arguments")?;
         let topics = Self {
             late,
             reject: match named(&args.reject)? {

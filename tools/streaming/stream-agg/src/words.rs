@@ -5,7 +5,7 @@
 
 use std::fmt::{self, Display};
 
-use kafka::Place;
+use kafka::TopicPartition;
 
 use crate::job::{Dedupe, Job, Join, Named};
 use crate::time::Unit;
@@ -62,9 +62,10 @@ impl Display for Join {
 }
 
 /// What a group is asked for, in short, if it reads these partitions.
-pub(crate) fn plan(job: &Job, all: &[Place]) -> String {
-    let place =
-        |Place { topic, partition }: &Place| format!("Place {{ topic: {topic:?}, partition: {partition} }}");
+pub(crate) fn plan(job: &Job, all: &[TopicPartition]) -> String {
+    let place = |TopicPartition { topic, partition }: &TopicPartition| {
+        format!("Place {{ topic: {topic:?}, partition: {partition} }}")
+    };
     let places: Vec<_> = all.iter().map(place).collect();
     files::sha256_hex(format!("{} {} {}", job.plan, job.fingerprint, List(&places)).as_bytes())[..16]
         .to_owned()
@@ -100,7 +101,7 @@ mod tests {
         let words = "stream-agg --from topic:V --to topic:P --group g --window hop:1m,20s --time ts --time-unit s \
                      --key c --key user=c --agg n=count,p99:n --watermark 5s --dedupe n:1h --until end";
         let job = Job::of(&Args::try_parse_from(words.split_whitespace()).unwrap()).unwrap();
-        let all: Vec<_> = (0..4).map(|number| Place::new("V", number)).collect();
+        let all: Vec<_> = (0..4).map(|number| TopicPartition::new("V", number)).collect();
         assert_eq!(plan(&job, &all), "d759adac5c07629b");
     }
 }

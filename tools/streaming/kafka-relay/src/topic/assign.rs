@@ -11,7 +11,7 @@ use crate::progress::{Result, told};
 
 impl Relay<'_, '_> {
     /// Starts reading these partitions. With a group they replace the assignment; without one they extend it.
-    pub(super) fn assign(&mut self, ids: &[kafka::Place]) -> Result<()> {
+    pub(super) fn assign(&mut self, ids: &[kafka::TopicPartition]) -> Result<()> {
         if self.assignment == Assignment::Initial {
             self.assignment = Assignment::Rebalancing;
             self.warn_if_offsets_expired(ids)?;
@@ -38,20 +38,20 @@ impl Relay<'_, '_> {
         }
         self.assignment = Assignment::Active;
         self.last_activity_at = Instant::now();
-        self.consumer.take(&offsets).map_err(told(&self.doing))
+        self.consumer.assign(&offsets).map_err(told(&self.doing))
     }
 
     /// Returns all partitions to the group. Pending messages are committed first, unless the partitions are
     /// already lost.
     pub(super) fn revoke(&mut self) -> Result<()> {
-        if self.consumer.has_lost() {
+        if self.consumer.is_assignment_lost() {
             self.abort_pending()?;
         } else {
             self.commit()?;
         }
         self.partitions.iter_mut().for_each(Partition::unassign);
         self.await_assignment();
-        self.consumer.let_go().map_err(told(&self.doing))
+        self.consumer.unassign().map_err(told(&self.doing))
     }
 
     /// Ends the current assignment, and gives the group a full `--stall-timeout` period to send the next one.
@@ -65,7 +65,7 @@ impl Relay<'_, '_> {
         // A failed metadata request is ignored: the next interval retries it.
         let topic =
             self.partitions.first().and_then(|partition| self.cluster.topic(&partition.id.topic).ok());
-        let ids = topic.map(|topic| topic.places()).unwrap_or_default();
+        let ids = topic.map(|topic| topic.topic_partitions()).unwrap_or_default();
         if ids.len() <= self.partitions.len() {
             return Ok(());
         }
@@ -75,7 +75,7 @@ impl Relay<'_, '_> {
 
     /// Warns if the group has no offsets although the destination topic has messages. The group is then
     /// either new, or was inactive for so long that Kafka has deleted its offsets.
-    fn warn_if_offsets_expired(&self, ids: &[kafka::Place]) -> Result<()> {
+    fn warn_if_offsets_expired(&self, ids: &[kafka::TopicPartition]) -> Result<()> {
         let (Some(group), Place::Topic(to)) = (&self.job.group, &self.job.to) else { return Ok(()) };
         let source_ids: Vec<_> =
             self.partitions.iter().map(|partition| &partition.id).chain(ids).cloned().collect();
@@ -84,8 +84,8 @@ impl Relay<'_, '_> {
         {
             return Ok(());
         }
-        let target_ids = self.cluster.known(to).map_err(told(&self.doing))?.places();
-        if self.cluster.ends(&target_ids).map_err(told(&self.doing))?.values().any(|end| *end > 0) {
+        let target_ids = self.cluster.wait_for_topic(to).map_err(told(&self.doing))?.topic_partitions();
+        if self.cluster.end_offsets(&target_ids).map_err(told(&self.doing))?.values().any(|end| *end > 0) {
             cli::warn_hint(
                 format!(
                     "{}: group {group} has no offsets, so it starts over, but {to} already has messages",
@@ -99,7 +99,10 @@ impl Relay<'_, '_> {
 
     /// Returns the offset at which reading each of these partitions starts: the one stored in the state file
     /// or committed by the group, and otherwise the job's start position.
-    pub(super) fn start_offsets(&self, ids: &[kafka::Place]) -> Result<BTreeMap<kafka::Place, i64>> {
+    pub(super) fn start_offsets(
+        &self,
+        ids: &[kafka::TopicPartition],
+    ) -> Result<BTreeMap<kafka::TopicPartition, i64>> {
         let context = || told(&self.doing);
         let mut offsets = BTreeMap::new();
         if self.job.group.is_some() {
@@ -107,7 +110,7 @@ impl Relay<'_, '_> {
             offsets.extend(committed.into_iter().map(|(id, committed)| (id, committed.offset)));
         }
         if let Some(state) = &self.print.state {
-            for (id, end) in self.cluster.ends(ids).map_err(context())? {
+            for (id, end) in self.cluster.end_offsets(ids).map_err(context())? {
                 // A partition that ends before the stored offset was recreated, so that offset is ignored.
                 match state.kept.next.get(&id.to_string()) {
                     Some(next) if *next <= end => drop(offsets.insert(id, *next)),
@@ -122,17 +125,17 @@ impl Relay<'_, '_> {
         let without_offset = ids.iter().filter(|id| !offsets.contains_key(id)).cloned();
         // A partition that was added during the run holds only messages newer than the latest offsets at the
         // start, so it is read from its first message.
-        let is_added = |id: &kafka::Place| {
+        let is_added = |id: &kafka::TopicPartition| {
             let number = usize::try_from(id.partition).unwrap_or_default();
             self.job.begin == Begin::Latest && number >= self.initial_partition_count
         };
         let (added, remaining): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
-        offsets.extend(self.cluster.begins(&added).map_err(context())?);
+        offsets.extend(self.cluster.start_offsets(&added).map_err(context())?);
         offsets.extend(
             match self.job.begin {
-                Begin::Earliest => self.cluster.begins(&remaining),
-                Begin::Latest => self.cluster.ends(&remaining),
-                Begin::Since(time_ms) => self.cluster.since(&remaining, time_ms),
+                Begin::Earliest => self.cluster.start_offsets(&remaining),
+                Begin::Latest => self.cluster.end_offsets(&remaining),
+                Begin::Since(time_ms) => self.cluster.offsets_for_time(&remaining, time_ms),
             }
             .map_err(context())?,
         );

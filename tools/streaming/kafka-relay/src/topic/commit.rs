@@ -64,7 +64,7 @@ impl Relay<'_, '_> {
         };
         match result {
             Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort_pending(),
-            Err(kafka::Error::Stuck) => return self.restart_producer(),
+            Err(kafka::Error::CoordinatorLost) => return self.restart_producer(),
             // Without a transaction the written messages stay, and the partitions' new owners read them again.
             Ok(()) | Err(kafka::Error::Rebalanced) => {}
             Err(error) => {
@@ -80,7 +80,7 @@ impl Relay<'_, '_> {
         self.commit().inspect_err(|_| self.try_abort())
     }
 
-    fn commit_group_offsets(&self, offsets: &BTreeMap<kafka::Place, i64>) -> kafka::Result<()> {
+    fn commit_group_offsets(&self, offsets: &BTreeMap<kafka::TopicPartition, i64>) -> kafka::Result<()> {
         if self.job.group.is_some() { self.consumer.commit(offsets) } else { Ok(()) }
     }
 
@@ -92,8 +92,8 @@ impl Relay<'_, '_> {
         self.progress.out += read - rejected;
         for partition in &mut self.partitions {
             if let Some(range) = partition.mark_committed() {
-                let empty = kafka::Run { count: 0, ..range };
-                self.progress.from.entry(partition.id.clone()).or_insert(empty).add(range);
+                let empty = kafka::OffsetRange { count: 0, ..range };
+                self.progress.from.entry(partition.id.clone()).or_insert(empty).merge(range);
             }
         }
     }

@@ -2,7 +2,7 @@
 
 /// A partition of the source topic.
 pub(super) struct Partition {
-    pub(super) id: kafka::Place,
+    pub(super) id: kafka::TopicPartition,
     /// The offset at which `--until` stops reading; `None` if it sets no end offset.
     pub(super) end_offset: Option<i64>,
     /// The offset of the next message.
@@ -29,11 +29,11 @@ enum Uncommitted {
     /// past transaction markers.
     Offset,
     /// The messages in this offset range were read.
-    Messages(kafka::Run),
+    Messages(kafka::OffsetRange),
 }
 
 impl Partition {
-    pub(super) fn new(id: kafka::Place, end_offset: Option<i64>) -> Self {
+    pub(super) fn new(id: kafka::TopicPartition, end_offset: Option<i64>) -> Self {
         Self {
             id,
             end_offset,
@@ -62,7 +62,7 @@ impl Partition {
     }
 
     /// Returns the partition with its next offset, as an entry of an offset map.
-    pub(super) fn position(&self) -> (kafka::Place, i64) {
+    pub(super) fn position(&self) -> (kafka::TopicPartition, i64) {
         (self.id.clone(), self.next_offset)
     }
 
@@ -105,7 +105,8 @@ impl Partition {
             range.last = offset;
             range.count += 1;
         } else {
-            self.uncommitted = Uncommitted::Messages(kafka::Run { first: offset, last: offset, count: 1 });
+            self.uncommitted =
+                Uncommitted::Messages(kafka::OffsetRange { first: offset, last: offset, count: 1 });
         }
     }
 
@@ -124,7 +125,7 @@ impl Partition {
     }
 
     /// Clears the uncommitted progress, and returns the offset range of its messages.
-    pub(super) fn mark_committed(&mut self) -> Option<kafka::Run> {
+    pub(super) fn mark_committed(&mut self) -> Option<kafka::OffsetRange> {
         match std::mem::replace(&mut self.uncommitted, Uncommitted::Nothing) {
             Uncommitted::Messages(range) => Some(range),
             Uncommitted::Nothing | Uncommitted::Offset => None,
@@ -139,14 +140,14 @@ pub(super) fn find(partitions: &mut [Partition], number: i32) -> Option<&mut Par
 }
 
 /// Extends `partitions` to include `ids`: the topic may have gained partitions since the run started.
-pub(super) fn grow(partitions: &mut Vec<Partition>, ids: &[kafka::Place]) {
+pub(super) fn grow(partitions: &mut Vec<Partition>, ids: &[kafka::TopicPartition]) {
     // All messages of a new partition are later than the end that `--until` fixed at the start.
     let end_offset = partitions.first().and_then(|partition| partition.end_offset).map(|_| 0);
     for id in ids {
         while let Ok(number) = i32::try_from(partitions.len())
             && number <= id.partition
         {
-            partitions.push(Partition::new(kafka::Place::new(&id.topic, number), end_offset));
+            partitions.push(Partition::new(kafka::TopicPartition::new(&id.topic, number), end_offset));
         }
     }
 }
@@ -155,8 +156,8 @@ pub(super) fn grow(partitions: &mut Vec<Partition>, ids: &[kafka::Place]) {
 mod tests {
     use super::*;
 
-    fn id(number: i32) -> kafka::Place {
-        kafka::Place::new("V", number)
+    fn id(number: i32) -> kafka::TopicPartition {
+        kafka::TopicPartition::new("V", number)
     }
 
     #[test]

@@ -18,8 +18,8 @@ const MAX_POLL_MESSAGES: u32 = 1000;
 /// assignment.
 enum Polled {
     Message { value_bytes: usize },
-    PartitionEof(kafka::Place, i64),
-    Assigned(Vec<kafka::Place>),
+    PartitionEof(kafka::TopicPartition, i64),
+    Assigned(Vec<kafka::TopicPartition>),
     Revoked,
 }
 
@@ -30,7 +30,7 @@ impl Relay<'_, '_> {
         for _ in 0..MAX_POLL_MESSAGES {
             let timeout = if has_messages { Duration::ZERO } else { timeout };
             let polled = match self.consumer.poll(timeout).map_err(told(&self.doing))? {
-                Event::Nothing => return Ok(has_messages),
+                Event::Idle => return Ok(has_messages),
                 Event::Message(message) => {
                     let Some(partition) = partition::find(&mut self.partitions, message.partition()) else {
                         continue;
@@ -67,7 +67,7 @@ impl Relay<'_, '_> {
                     has_messages = true;
                     Polled::Message { value_bytes: message.value().map_or(0, <[u8]>::len) }
                 }
-                Event::End(id, offset) => Polled::PartitionEof(id, offset),
+                Event::PartitionEof(id, offset) => Polled::PartitionEof(id, offset),
                 Event::Assigned(ids) => Polled::Assigned(ids),
                 Event::Revoked(_) => Polled::Revoked,
             };

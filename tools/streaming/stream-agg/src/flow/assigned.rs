@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use cli::{Context, Error};
 use event_windows::Engine;
-use kafka::{Committed, Consumer, Place};
+use kafka::{CommittedOffset, Consumer, TopicPartition};
 use serde::Deserialize;
 
 use super::source::{Progress, Source, now_ms};
@@ -18,16 +18,16 @@ const VERSION: u64 = 1;
 
 impl Flow<'_> {
     /// The group gives us partitions: takes them up where they were.
-    pub(super) fn assigned(&mut self, reader: &Consumer, places: &[Place]) -> cli::Result<()> {
+    pub(super) fn assigned(&mut self, reader: &Consumer, places: &[TopicPartition]) -> cli::Result<()> {
         let doing = "resuming partitions";
         let committed = reader.committed(places).doing(doing)?;
-        let begins = self.cluster.begins(places).doing(doing)?;
+        let begins = self.cluster.start_offsets(places).doing(doing)?;
         if places.iter().any(|place| place.topic != self.parts && !committed.contains_key(place)) {
             self.never_began(reader)?;
         }
         // Only a run that comes to its end has no time to find out who is silent.
         let ends = if self.topics.until_end && self.topics.idle.is_some() {
-            self.connection.cluster_uncommitted().and_then(|asks| asks.ends(places)).doing(doing)?
+            self.connection.cluster_uncommitted().and_then(|asks| asks.end_offsets(places)).doing(doing)?
         } else {
             BTreeMap::new()
         };
@@ -70,7 +70,7 @@ impl Flow<'_> {
             let group = self.cluster.group(&self.topics.group).doing(doing)?;
             group.members <= 1
         };
-        reader.take(&from).doing(doing)?;
+        reader.assign(&from).doing(doing)?;
         self.since = Instant::now();
         Ok(())
     }
@@ -82,9 +82,12 @@ impl Flow<'_> {
         if !reader.committed(&self.all).doing(&doing)?.is_empty() {
             return Ok(());
         }
-        let parts: Vec<_> = (0..self.parts_count).map(|number| Place::new(&self.parts, number)).collect();
-        let (begins, ends) =
-            (self.cluster.begins(&parts).doing(&doing)?, self.cluster.ends(&parts).doing(&doing)?);
+        let parts: Vec<_> =
+            (0..self.parts_count).map(|number| TopicPartition::new(&self.parts, number)).collect();
+        let (begins, ends) = (
+            self.cluster.start_offsets(&parts).doing(&doing)?,
+            self.cluster.end_offsets(&parts).doing(&doing)?,
+        );
         let mut has_worked = begins.values().any(|begin| *begin > 0);
         for place in &parts {
             let end = ends.get(place).copied().unwrap_or_default();
@@ -107,8 +110,8 @@ impl Flow<'_> {
     /// What was left beside an offset.
     fn mark<T: for<'b> Deserialize<'b> + Planned>(
         &self,
-        place: &Place,
-        known: Option<&Committed>,
+        place: &TopicPartition,
+        known: Option<&CommittedOffset>,
     ) -> cli::Result<Option<T>> {
         let Some(known) = known else { return Ok(None) };
         let doing = format!("resuming {place}");
@@ -127,7 +130,13 @@ impl Flow<'_> {
     }
 
     /// A source, in a lane of its own or with those of the same number.
-    fn open(&mut self, place: &Place, next: i64, known: bool, progress: &Progress) -> cli::Result<()> {
+    fn open(
+        &mut self,
+        place: &TopicPartition,
+        next: i64,
+        known: bool,
+        progress: &Progress,
+    ) -> cli::Result<()> {
         let Some(number) = self.all.iter().position(|one| one == place) else {
             return Err(Error::invalid(format!("reading {place}"), "the topic has more partitions now")
                 .hint("another --group starts over with all of them; joined topics need the same number"));

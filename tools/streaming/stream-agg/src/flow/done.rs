@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::{Consumer, Place, Run};
+use kafka::{Consumer, OffsetRange, TopicPartition};
 
 use super::source::Source;
 use super::{Flow, Lane};
@@ -18,11 +18,11 @@ impl Flow<'_> {
     /// Whether our partitions of parts were read to their ends, with all that we wrote there. Word of
     /// an end may be older than our last commit.
     fn are_parts_read(&self) -> bool {
-        let is_unread = |(place, run): (Place, Run)| {
+        let is_unread = |(place, run): (TopicPartition, OffsetRange)| {
             place.topic == self.parts
                 && self.ends.get(&place.partition).is_some_and(|end| end.next <= run.last)
         };
-        self.at_end.len() == self.ends.len() && !self.sender.producer.delivered().runs().any(is_unread)
+        self.at_end.len() == self.ends.len() && !self.sender.producer.delivered().ranges().any(is_unread)
     }
 
     /// Partitions from which nothing comes while others are far ahead: no window closes before it does.
@@ -78,7 +78,8 @@ impl Flow<'_> {
         let doing = "reading the group's offsets";
         let sources = self.all.iter().filter(|place| self.lane_of(&place.topic, place.partition).is_none());
         let mut others: Vec<_> = sources.cloned().collect();
-        let parts: Vec<_> = (0..self.parts_count).map(|number| Place::new(&self.parts, number)).collect();
+        let parts: Vec<_> =
+            (0..self.parts_count).map(|number| TopicPartition::new(&self.parts, number)).collect();
         others.extend(parts.iter().filter(|place| !self.ends.contains_key(&place.partition)).cloned());
         if others.is_empty() {
             return Ok(true);
@@ -87,13 +88,15 @@ impl Flow<'_> {
             return Ok(false);
         }
         self.asked = Instant::now();
-        let mut come = self.cluster.begins(&others).doing(doing)?;
+        let mut come = self.cluster.start_offsets(&others).doing(doing)?;
         let committed = reader.committed(&others).doing(doing)?;
         come.extend(committed.into_iter().map(|(place, committed)| (place, committed.offset)));
-        come.extend(self.ends.iter().map(|(number, end)| (Place::new(&self.parts, *number), end.next)));
+        come.extend(
+            self.ends.iter().map(|(number, end)| (TopicPartition::new(&self.parts, *number), end.next)),
+        );
         // What is about to be committed counts as well.
         let asks = self.connection.cluster_uncommitted().doing(doing)?;
-        let mut ends = asks.ends(&parts).doing(doing)?;
+        let mut ends = asks.end_offsets(&parts).doing(doing)?;
         ends.extend(self.pinned.iter().map(|(place, end)| (place.clone(), *end)));
         Ok(come.iter().all(|(place, come)| ends.get(place).is_none_or(|end| come >= end)))
     }
@@ -102,11 +105,11 @@ impl Flow<'_> {
     /// every partition knows of it.
     pub(super) fn settle(&self) -> cli::Result<()> {
         let written: BTreeMap<_, _> =
-            self.sender.producer.delivered().runs().map(|(place, run)| (place, run.last)).collect();
+            self.sender.producer.delivered().ranges().map(|(place, run)| (place, run.last)).collect();
         let places: Vec<_> = written.keys().cloned().collect();
-        let until = Instant::now() + self.connection.patience();
+        let until = Instant::now() + self.connection.request_timeout();
         loop {
-            let ends = self.cluster.ends(&places).doing("asking for what is committed")?;
+            let ends = self.cluster.end_offsets(&places).doing("asking for what is committed")?;
             if written.iter().all(|(place, last)| ends.get(place).is_some_and(|end| end > last)) {
                 return Ok(());
             }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kafka::Place;
+use kafka::TopicPartition;
 use serde::{Deserialize, Serialize};
 
 use crate::ends::Told;
@@ -28,7 +28,7 @@ pub(super) struct Progress {
 
 /// A partition that is read.
 pub(super) struct Source {
-    pub(super) place: Place,
+    pub(super) place: TopicPartition,
     /// Its number among all there are, the same for everybody.
     pub(super) number: usize,
     /// Its number in its lane's stage.
@@ -110,7 +110,7 @@ mod tests {
 
     fn source(next: i64) -> Source {
         Source {
-            place: Place::new("V", 0),
+            place: TopicPartition::new("V", 0),
             number: 0,
             at: 0,
             next,
