@@ -422,7 +422,7 @@ impl Platform {
 
     /// The virtual address of a family.
     pub fn vip(&self, family: Family) -> Option<IpAddr> {
-        self.network.vips.iter().copied().find(|vip| Family::of(*vip) == family)
+        self.network.vips.iter().copied().find(|vip| Family::from_address(*vip) == family)
     }
 }
 
@@ -439,7 +439,7 @@ impl Host {
 
     /// Its address of a family.
     pub fn address(&self, family: Family) -> Option<IpAddr> {
-        self.addresses().find(|address| Family::of(*address) == family)
+        self.addresses().find(|address| Family::from_address(*address) == family)
     }
 }
 

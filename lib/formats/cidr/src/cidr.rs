@@ -1,4 +1,4 @@
-//! One network in CIDR notation.
+//! The network type [`Cidr`], its parse errors, and IP address families.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -8,28 +8,28 @@ use fault::{Fault, FaultKind};
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Why a text is no network.
+/// An error from parsing a network in CIDR notation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// There is no prefix length.
+    /// The input is an address without a prefix length.
     #[error("{text} lacks a prefix length, such as {text}/{}", if text.contains(':') { 64 } else { 24 })]
-    NoPrefix {
-        /// The text.
+    MissingPrefix {
+        /// The rejected input.
         text: String,
     },
-    /// It is not an address and a prefix length that fits.
+    /// The input is not an address followed by a valid prefix length.
     #[error("{text:?} is not a network in CIDR notation, such as 10.0.0.0/24 or fd00::/64")]
     Syntax {
-        /// The text.
+        /// The first 64 characters of the rejected input.
         text: String,
     },
-    /// Bits behind the prefix are set.
-    #[error("{text} has host bits set: the network is {meant}")]
+    /// The address has bits set after the prefix.
+    #[error("{text} has host bits set: the network is {network}")]
     HostBits {
-        /// The text.
+        /// The rejected input.
         text: String,
-        /// The network the address lies in.
-        meant: Cidr,
+        /// The network that contains the address.
+        network: Cidr,
     },
 }
 
@@ -39,7 +39,7 @@ impl Fault for Error {
     }
 }
 
-/// The family of an address or a network.
+/// An IP address family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Family {
     /// IPv4.
@@ -49,12 +49,12 @@ pub enum Family {
 }
 
 impl Family {
-    /// The family of an address.
-    pub fn of(address: IpAddr) -> Self {
+    /// Returns the family of an address.
+    pub fn from_address(address: IpAddr) -> Self {
         if address.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 
-    /// How many bits an address has.
+    /// Returns the length of an address in bits.
     pub fn bits(self) -> u8 {
         match self {
             Self::V4 => 32,
@@ -72,9 +72,9 @@ impl fmt::Display for Family {
     }
 }
 
-/// The families among some addresses, IPv4 first, each once.
+/// Returns the distinct families of the addresses, IPv4 first.
 pub fn families(addresses: impl IntoIterator<Item = IpAddr>) -> Vec<Family> {
-    let mut families: Vec<_> = addresses.into_iter().map(Family::of).collect();
+    let mut families: Vec<_> = addresses.into_iter().map(Family::from_address).collect();
     families.sort_unstable();
     families.dedup();
     families
@@ -85,43 +85,46 @@ pub fn families(addresses: impl IntoIterator<Item = IpAddr>) -> Vec<Family> {
 pub struct Cidr(IpNet);
 
 impl Cidr {
-    /// The network of `prefix` bits an address lies in; none if there are fewer bits.
-    pub fn around(address: IpAddr, prefix: u8) -> Option<Self> {
+    /// Returns the network of length `prefix` that contains `address`, or `None` if `prefix` is too long for
+    /// the address family.
+    pub fn enclosing(address: IpAddr, prefix: u8) -> Option<Self> {
         IpNet::new(address, prefix).ok().map(|net| Self(net.trunc()))
     }
 
-    /// Its first address.
+    /// Returns the first address (the network address).
     pub fn address(&self) -> IpAddr {
         self.0.network()
     }
 
-    /// Its last address; the broadcast address of an IPv4 network.
-    pub fn last(&self) -> IpAddr {
+    /// Returns the last address, which in IPv4 is the broadcast address.
+    pub fn last_address(&self) -> IpAddr {
         self.0.broadcast()
     }
 
-    /// Its prefix length, bits.
+    /// Returns the prefix length in bits.
     pub fn prefix(&self) -> u8 {
         self.0.prefix_len()
     }
 
-    /// Its family.
+    /// Returns the address family.
     pub fn family(&self) -> Family {
-        Family::of(self.address())
+        Family::from_address(self.address())
     }
 
-    /// How many bits are left for hosts.
+    /// Returns the number of address bits after the prefix.
     pub fn host_bits(&self) -> u8 {
         self.family().bits() - self.prefix()
     }
 
-    /// How many addresses it holds, with the first and last; `u128::MAX` for `::/0`.
-    pub fn addresses(&self) -> u128 {
+    /// Returns the number of addresses, including the first and the last. Saturates at `u128::MAX` for
+    /// `::/0`.
+    pub fn address_count(&self) -> u128 {
         1_u128.checked_shl(self.host_bits().into()).unwrap_or(u128::MAX)
     }
 
-    /// How many networks of `prefix` bits it holds; 0 if such a network is larger.
-    pub fn subnets(&self, prefix: u8) -> u128 {
+    /// Returns the number of subnets of length `prefix`, or 0 if `prefix` is shorter than this network's or
+    /// too long for the family.
+    pub fn subnet_count(&self, prefix: u8) -> u128 {
         match prefix.checked_sub(self.prefix()) {
             Some(bits) if prefix <= self.family().bits() => {
                 1_u128.checked_shl(bits.into()).unwrap_or(u128::MAX)
@@ -130,22 +133,23 @@ impl Cidr {
         }
     }
 
-    /// Whether an address lies in it.
+    /// Whether the network contains `address`.
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address)
     }
 
-    /// Whether another network lies in it as a whole.
+    /// Whether the network contains all of `other`.
     pub fn covers(&self, other: &Self) -> bool {
         self.0.contains(&other.0)
     }
 
-    /// Whether they share an address. Networks nest or are disjoint; they never cross.
+    /// Whether the two networks share an address. Networks are either nested or disjoint, so one then covers
+    /// the other.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.covers(other) || other.covers(self)
     }
 
-    /// Whether it lies in the ranges nobody routes on the internet: RFC 1918 and RFC 4193.
+    /// Whether the network is entirely inside a private range (RFC 1918 or RFC 4193).
     pub fn is_private(&self) -> bool {
         ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"]
             .iter()
@@ -159,11 +163,11 @@ impl FromStr for Cidr {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         let net = text.parse::<IpNet>().map_err(|_| match text.parse::<IpAddr>() {
-            Ok(_) => Error::NoPrefix { text: text.to_owned() },
+            Ok(_) => Error::MissingPrefix { text: text.to_owned() },
             Err(_) => Error::Syntax { text: text.chars().take(64).collect() },
         })?;
-        let meant = Self(net.trunc());
-        if meant.0 == net { Ok(meant) } else { Err(Error::HostBits { text: text.to_owned(), meant }) }
+        let network = Self(net.trunc());
+        if network.0 == net { Ok(network) } else { Err(Error::HostBits { text: text.to_owned(), network }) }
     }
 }
 
@@ -195,15 +199,15 @@ mod tests {
     }
 
     #[test]
-    fn host_bits_are_refused_with_the_network_that_was_meant() {
+    fn rejects_host_bits_and_names_the_network() {
         let error = "10.0.0.1/24".parse::<Cidr>().unwrap_err();
-        assert_eq!(error, Error::HostBits { text: "10.0.0.1/24".into(), meant: cidr("10.0.0.0/24") });
+        assert_eq!(error, Error::HostBits { text: "10.0.0.1/24".into(), network: cidr("10.0.0.0/24") });
         assert!("fd00::1/64".parse::<Cidr>().is_err());
-        assert_eq!(cidr("10.0.0.1/32").addresses(), 1);
+        assert_eq!(cidr("10.0.0.1/32").address_count(), 1);
     }
 
     #[test]
-    fn an_address_alone_is_no_network() {
+    fn rejects_a_missing_prefix_and_invalid_syntax() {
         assert_eq!(
             "10.0.0.0".parse::<Cidr>().unwrap_err().to_string(),
             "10.0.0.0 lacks a prefix length, such as 10.0.0.0/24"
@@ -220,17 +224,17 @@ mod tests {
     }
 
     #[test]
-    fn sizes_hold_at_the_edges() {
-        assert_eq!(cidr("0.0.0.0/0").addresses(), 1 << 32);
-        assert_eq!(cidr("::/0").addresses(), u128::MAX);
-        assert_eq!(cidr("10.244.0.0/16").subnets(26), 1024);
-        assert_eq!(cidr("10.244.0.0/24").subnets(16), 0);
-        assert_eq!(cidr("10.244.0.0/24").subnets(33), 0);
-        assert_eq!(cidr("::/0").subnets(128), u128::MAX);
+    fn counts_addresses_and_subnets_at_the_boundaries() {
+        assert_eq!(cidr("0.0.0.0/0").address_count(), 1 << 32);
+        assert_eq!(cidr("::/0").address_count(), u128::MAX);
+        assert_eq!(cidr("10.244.0.0/16").subnet_count(26), 1024);
+        assert_eq!(cidr("10.244.0.0/24").subnet_count(16), 0);
+        assert_eq!(cidr("10.244.0.0/24").subnet_count(33), 0);
+        assert_eq!(cidr("::/0").subnet_count(128), u128::MAX);
     }
 
     #[test]
-    fn private_is_what_lies_wholly_in_a_private_range() {
+    fn is_private_only_inside_a_private_range() {
         assert!(cidr("172.31.0.0/16").is_private());
         assert!(cidr("fd00:1::/48").is_private());
         assert!(!cidr("172.0.0.0/8").is_private());
@@ -239,16 +243,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn overlap_is_what_comparing_the_ends_says(a: u32, pa in 0_u8..=32, b: u32, pb in 0_u8..=32) {
-            let a = Cidr::around(IpAddr::V4(a.into()), pa).unwrap();
-            let b = Cidr::around(IpAddr::V4(b.into()), pb).unwrap();
-            let by_ends = a.address() <= b.last() && b.address() <= a.last();
-            prop_assert_eq!(a.overlaps(&b), by_ends);
+        fn overlap_agrees_with_comparing_first_and_last_addresses(a: u32, a_prefix in 0_u8..=32, b: u32, b_prefix in 0_u8..=32) {
+            let a = Cidr::enclosing(IpAddr::V4(a.into()), a_prefix).unwrap();
+            let b = Cidr::enclosing(IpAddr::V4(b.into()), b_prefix).unwrap();
+            let ranges_intersect = a.address() <= b.last_address() && b.address() <= a.last_address();
+            prop_assert_eq!(a.overlaps(&b), ranges_intersect);
             prop_assert_eq!(a.to_string().parse::<Cidr>().unwrap(), a);
         }
 
         #[test]
-        fn no_text_panics(text in ".{0,60}") {
+        fn parsing_never_panics(text in ".{0,60}") {
             let _ = text.parse::<Cidr>();
         }
     }

@@ -1,7 +1,8 @@
-//! CIDR maths.
+//! IPv4 and IPv6 networks in CIDR notation: parsing, overlap checks and sizes.
 //!
-//! [`Cidr`] is parsed strictly: the prefix length must be there, and host
-//! bits that are set are an error which names the network that was meant.
+//! [`Cidr`] is parsed strictly: the prefix length is required, and an address with host bits set is an error
+//! that names the enclosing network. [`limits`] checks networks against the size limits of kubeadm and
+//! Calico. [`ReservedRange`] describes a special-purpose range that a cluster should avoid.
 //!
 //! ```
 //! let pods: cidr::Cidr = "10.244.0.0/16".parse().unwrap();
@@ -15,4 +16,4 @@ pub mod limits;
 mod reserved;
 
 pub use cidr::{Cidr, Error, Family, families};
-pub use reserved::{Reserved, reserved};
+pub use reserved::{ReservedRange, reserved_ranges};

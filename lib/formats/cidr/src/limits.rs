@@ -1,39 +1,41 @@
-//! What kubeadm and Calico take as networks of pods and services.
+//! Size limits that kubeadm and Calico put on pod and service networks, and encapsulation overhead.
 
 use crate::{Cidr, Family};
 
-/// A limit that a network breaks.
+/// A size limit that a network violates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Limit {
-    /// Its stable name, lower case with hyphens.
+pub struct Violation {
+    /// The stable name of the limit, in kebab case.
     pub name: &'static str,
-    /// What is wrong, in one sentence.
-    pub why: String,
-    /// What to write instead.
+    /// One sentence that describes the violation.
+    pub reason: String,
+    /// The suggested correction.
     pub fix: String,
-    /// Whose limit it is.
+    /// The upstream source of the limit.
     pub reference: &'static str,
 }
 
-const KUBEADM: &str = "kubeadm: validation of ClusterConfiguration.networking";
-const CALICO: &str = "Calico: IPPool";
+const KUBEADM_REFERENCE: &str = "kubeadm: validation of ClusterConfiguration.networking";
+const CALICO_REFERENCE: &str = "Calico: IPPool";
 
-/// kubeadm's limits on the services' network.
-pub fn services(cidr: &Cidr) -> Option<Limit> {
+/// Checks a service network against kubeadm's size limits.
+pub fn check_service_network(cidr: &Cidr) -> Option<Violation> {
     let bits = cidr.family().bits();
-    // At least 10 addresses, and no more than 20 bits: the API server keeps a bitmap of them.
-    let (why, prefix) = match cidr.host_bits() {
+    // kubeadm requires at least 10 addresses and at most 20 host bits, because the API server keeps a bitmap
+    // of the addresses.
+    let (reason, prefix) = match cidr.host_bits() {
         0..=3 => ("fewer than 10 addresses are too few for services", bits - 8),
         4..=20 => return None,
         _ => ("more than 20 bits of addresses are too many for services", bits - 20),
     };
-    let fix = format!("use a /{prefix}, such as {}", sized(cidr, prefix));
-    Some(Limit { name: "service-size", why: why.into(), fix, reference: KUBEADM })
+    let fix = format!("use a /{prefix}, such as {}", with_prefix(cidr, prefix));
+    Some(Violation { name: "service-size", reason: reason.into(), fix, reference: KUBEADM_REFERENCE })
 }
 
-/// kubeadm's limits on the pods' network, cut into one range of `node_mask` bits a node.
-pub fn pods(cidr: &Cidr, node_mask: u8) -> Option<Limit> {
-    let (why, fix) = if cidr.host_bits() < 4 {
+/// Checks a pod network against kubeadm's size limits, when each node gets a range with prefix length
+/// `node_mask`.
+pub fn check_pod_network(cidr: &Cidr, node_mask: u8) -> Option<Violation> {
+    let (reason, fix) = if cidr.host_bits() < 4 {
         (
             "fewer than 14 addresses are too few for pods".to_owned(),
             format!("take a /{}", cidr.family().bits() - 16),
@@ -51,51 +53,51 @@ pub fn pods(cidr: &Cidr, node_mask: u8) -> Option<Limit> {
             ),
         }
     };
-    Some(Limit { name: "pod-size", why, fix, reference: KUBEADM })
+    Some(Violation { name: "pod-size", reason, fix, reference: KUBEADM_REFERENCE })
 }
 
-/// Calico's limits on a pool cut into blocks of `block_size` bits.
-pub fn pool(cidr: &Cidr, block_size: u8) -> Option<Limit> {
-    (cidr.prefix() > block_size).then(|| Limit {
+/// Checks that a Calico IP pool holds at least one block with prefix length `block_size`.
+pub fn check_ip_pool(cidr: &Cidr, block_size: u8) -> Option<Violation> {
+    (cidr.prefix() > block_size).then(|| Violation {
         name: "pool-size",
-        why: format!("a block of /{block_size} is larger than the pool"),
+        reason: format!("a block of /{block_size} is larger than the pool"),
         fix: format!("use a block size of at least {}", cidr.prefix()),
-        reference: CALICO,
+        reference: CALICO_REFERENCE,
     })
 }
 
-/// The bytes an encapsulation adds to a packet between nodes.
+/// The enabled encapsulations, which determine the per-packet overhead between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Overhead {
-    /// IP in IP.
+pub struct Encapsulation {
+    /// Whether IP-in-IP is enabled.
     pub ipip: bool,
-    /// VXLAN.
+    /// Whether VXLAN is enabled.
     pub vxlan: bool,
-    /// Encryption by wireguard.
+    /// Whether `WireGuard` encryption is enabled.
     pub wireguard: bool,
 }
 
-impl Overhead {
-    /// How much less than the nodes' MTU is left for pods. The largest
-    /// counts: Calico wraps a packet one way or the other.
-    pub fn bytes(self, nodes: Family) -> u32 {
-        let ip = if nodes == Family::V6 { 20 } else { 0 };
-        let each = [(self.ipip, 20), (self.vxlan, 50 + ip), (self.wireguard, 60 + ip)];
-        each.into_iter().filter_map(|(on, bytes)| on.then_some(bytes)).max().unwrap_or(0)
+impl Encapsulation {
+    /// Returns the number of bytes by which the pod MTU is smaller than the node MTU. Only the largest
+    /// overhead counts, because Calico applies one encapsulation to a packet.
+    pub fn overhead_bytes(self, node_family: Family) -> u32 {
+        let ipv6_extra = if node_family == Family::V6 { 20 } else { 0 };
+        let overheads = [(self.ipip, 20), (self.vxlan, 50 + ipv6_extra), (self.wireguard, 60 + ipv6_extra)];
+        overheads.into_iter().filter_map(|(is_enabled, bytes)| is_enabled.then_some(bytes)).max().unwrap_or(0)
     }
 }
 
-/// The network of another size at the same place.
-fn sized(cidr: &Cidr, prefix: u8) -> String {
-    Cidr::around(cidr.address(), prefix).map(|cidr| cidr.to_string()).unwrap_or_default()
+/// Formats the network with the same address and a different prefix length.
+fn with_prefix(cidr: &Cidr, prefix: u8) -> String {
+    Cidr::enclosing(cidr.address(), prefix).map(|cidr| cidr.to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn name(limit: Option<Limit>) -> &'static str {
-        limit.map_or("", |limit| limit.name)
+    fn violation_name(violation: Option<Violation>) -> &'static str {
+        violation.map_or("", |violation| violation.name)
     }
 
     fn cidr(text: &str) -> Cidr {
@@ -103,8 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn services_have_from_4_to_20_bits() {
-        for (text, want) in [
+    fn service_network_needs_4_to_20_host_bits() {
+        for (text, expected) in [
             ("10.96.0.0/12", ""),
             ("10.0.0.0/11", "service-size"),
             ("10.96.0.0/28", ""),
@@ -112,14 +114,14 @@ mod tests {
             ("fd96::/108", ""),
             ("fd96::/107", "service-size"),
         ] {
-            assert_eq!(name(services(&cidr(text))), want, "{text}");
+            assert_eq!(violation_name(check_service_network(&cidr(text))), expected, "{text}");
         }
-        assert_eq!(services(&cidr("10.0.0.0/8")).unwrap().fix, "use a /12, such as 10.0.0.0/12");
+        assert_eq!(check_service_network(&cidr("10.0.0.0/8")).unwrap().fix, "use a /12, such as 10.0.0.0/12");
     }
 
     #[test]
-    fn a_pod_network_is_cut_into_1_to_65536_ranges() {
-        for (text, mask, want) in [
+    fn pod_network_needs_1_to_65536_node_ranges() {
+        for (text, mask, expected) in [
             ("10.244.0.0/16", 24, ""),
             ("10.244.0.0/24", 24, ""),
             ("10.244.0.0/25", 24, "pod-size"),
@@ -127,21 +129,21 @@ mod tests {
             ("fd44::/47", 64, "pod-size"),
             ("10.244.0.0/29", 30, "pod-size"),
         ] {
-            assert_eq!(name(pods(&cidr(text), mask)), want, "{text} {mask}");
+            assert_eq!(violation_name(check_pod_network(&cidr(text), mask)), expected, "{text} {mask}");
         }
     }
 
     #[test]
-    fn a_pool_holds_a_block() {
-        assert_eq!(pool(&cidr("10.244.0.0/26"), 26), None);
-        assert_eq!(name(pool(&cidr("10.244.0.0/27"), 26)), "pool-size");
+    fn ip_pool_must_hold_one_block() {
+        assert_eq!(check_ip_pool(&cidr("10.244.0.0/26"), 26), None);
+        assert_eq!(violation_name(check_ip_pool(&cidr("10.244.0.0/27"), 26)), "pool-size");
     }
 
     #[test]
-    fn the_largest_wrapping_counts() {
-        let both = Overhead { vxlan: true, wireguard: true, ..Overhead::default() };
-        assert_eq!((both.bytes(Family::V4), both.bytes(Family::V6)), (60, 80));
-        assert_eq!(Overhead { ipip: true, ..Overhead::default() }.bytes(Family::V4), 20);
-        assert_eq!(Overhead::default().bytes(Family::V6), 0);
+    fn uses_the_largest_encapsulation_overhead() {
+        let both = Encapsulation { vxlan: true, wireguard: true, ..Encapsulation::default() };
+        assert_eq!((both.overhead_bytes(Family::V4), both.overhead_bytes(Family::V6)), (60, 80));
+        assert_eq!(Encapsulation { ipip: true, ..Encapsulation::default() }.overhead_bytes(Family::V4), 20);
+        assert_eq!(Encapsulation::default().overhead_bytes(Family::V6), 0);
     }
 }

@@ -1,17 +1,17 @@
-//! Ranges with a meaning of their own.
+//! Special-purpose address ranges, such as loopback, link-local and multicast.
 
 use crate::Cidr;
 
-/// A range that is not free for a cluster's use.
+/// A special-purpose address range that a cluster network should not overlap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reserved {
-    /// The range.
+pub struct ReservedRange {
+    /// The network of the range.
     pub cidr: Cidr,
-    /// What it is, in a few words.
-    pub what: &'static str,
-    /// Whether a cluster can live with an overlap.
-    pub bearable: bool,
-    /// Who says so.
+    /// The purpose of the range, such as `loopback`.
+    pub purpose: &'static str,
+    /// Whether a cluster still works if its network overlaps the range.
+    pub is_overlap_tolerable: bool,
+    /// The RFC or documentation that reserves the range.
     pub reference: &'static str,
 }
 
@@ -20,7 +20,7 @@ const RANGES: [(&str, &str, bool, &str); 10] = [
     ("127.0.0.0/8", "loopback", false, "RFC 6890"),
     ("169.254.0.0/16", "link-local", false, "RFC 3927"),
     ("224.0.0.0/3", "multicast and reserved", false, "RFC 6890"),
-    // Docker gives this to docker0 where it is installed.
+    // Docker assigns this range to the docker0 bridge.
     ("172.17.0.0/16", "docker0", true, "dockerd: default bridge network"),
     ("192.0.2.0/24", "documentation", true, "RFC 5737"),
     ("::/127", "nobody and loopback", false, "RFC 4291"),
@@ -29,10 +29,10 @@ const RANGES: [(&str, &str, bool, &str); 10] = [
     ("2001:db8::/32", "documentation", true, "RFC 3849"),
 ];
 
-/// The ranges that are not free.
-pub fn reserved() -> impl Iterator<Item = Reserved> {
-    RANGES.into_iter().filter_map(|(range, what, bearable, reference)| {
-        Some(Reserved { cidr: range.parse().ok()?, what, bearable, reference })
+/// Returns all reserved ranges.
+pub fn reserved_ranges() -> impl Iterator<Item = ReservedRange> {
+    RANGES.into_iter().filter_map(|(range, purpose, is_overlap_tolerable, reference)| {
+        Some(ReservedRange { cidr: range.parse().ok()?, purpose, is_overlap_tolerable, reference })
     })
 }
 
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_range_is_a_network() {
-        assert_eq!(reserved().count(), RANGES.len());
+    fn every_reserved_range_parses() {
+        assert_eq!(reserved_ranges().count(), RANGES.len());
     }
 }

@@ -106,7 +106,8 @@ pub(crate) fn address(platform: &Platform, host: &Host) -> Result<IpAddr> {
 pub(crate) fn registration(platform: &Platform, host: &Host, socket: &str, api: Api) -> Result<Value> {
     let first = address(platform, host)?;
     let dual = platform.network.service_cidr.is_some() && platform.network.service_cidr6.is_some();
-    let second = host.addresses().find(|other| dual && Family::of(*other) != Family::of(first));
+    let second =
+        host.addresses().find(|other| dual && Family::from_address(*other) != Family::from_address(first));
     let node_ip =
         [Some(first), second].into_iter().flatten().map(|ip| ip.to_string()).collect::<Vec<_>>().join(",");
     let is_worker_too = host.is(platform::Role::ControlPlane) && host.is(platform::Role::Worker);

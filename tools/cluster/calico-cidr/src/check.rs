@@ -6,7 +6,7 @@ mod wrapping;
 use std::net::IpAddr;
 
 use calico::{Form, Name, Setting, State, wrappings};
-use cidr::limits::Overhead;
+use cidr::limits::Encapsulation;
 use cidr::{Cidr, Family};
 use platform::{Encap, Platform, Role};
 use records::{Finding, Severity, Status};
@@ -157,13 +157,14 @@ impl Manifest<'_, '_> {
         let mtu: u32 = setting.value.as_ref()?.parse().ok().filter(|mtu| *mtu > 0)?;
         let wrapping = wrappings(self.settings).into_iter().find_map(|wrapping| wrapping.encap);
         let wrapping = if setting.form == Form::Canal { Some(Encap::Vxlan) } else { wrapping };
-        let overhead = Overhead {
+        let overhead = Encapsulation {
             ipip: matches!(wrapping, Some(Encap::Ipip | Encap::IpipCrossSubnet)),
             vxlan: matches!(wrapping, Some(Encap::Vxlan | Encap::VxlanCrossSubnet)),
             wireguard: platform.cluster.cni.as_ref().is_some_and(|cni| cni.wireguard),
         };
         let only_v6 = platform.hosts.iter().all(|host| host.ip.is_none());
-        let left = platform.network.mtu - overhead.bytes(if only_v6 { Family::V6 } else { Family::V4 });
+        let left =
+            platform.network.mtu - overhead.overhead_bytes(if only_v6 { Family::V6 } else { Family::V4 });
         (mtu > left).then(|| Finding {
             want: Some(format!("0 (Calico detects it), or at most {left}")),
             reference: Some("projectcalico/calico#9718".into()),

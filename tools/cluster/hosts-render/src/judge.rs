@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
-use file_transaction::{Report, Wanted};
 use cidr::Family;
 use conf::hosts::{Block, Entry, Hosts};
+use file_transaction::{Report, Wanted};
 use node::Machine;
 use platform::{Host, Named, Platform, Role};
 use records::{Finding, Status};
@@ -177,7 +177,8 @@ fn others(entries: impl Iterator<Item = Entry>, platform: &Platform, host: &Host
                 Some(_) if own.contains(&lower) && entry.address.is_loopback() => Trouble::Loopback,
                 Some(_) => Trouble::Conflict,
                 None => {
-                    let first = *seen.entry((lower, Family::of(entry.address))).or_insert(entry.line);
+                    let first =
+                        *seen.entry((lower, Family::from_address(entry.address))).or_insert(entry.line);
                     if first != entry.line {
                         let finding = report.warns("hosts-duplicate", format!("line {first} names it too"));
                         finding.file(FILE).line(entry.line).current(format!("{} {name}", entry.address));

@@ -1,6 +1,6 @@
 //! The limits of kubeadm and Calico, and what encapsulation leaves.
 
-use cidr::limits::{self, Limit, Overhead};
+use cidr::limits::{self, Encapsulation, Violation};
 use cidr::{Cidr, Family};
 use platform::Encap;
 use records::Finding;
@@ -19,8 +19,8 @@ pub(crate) fn findings(plan: &Plan) -> Vec<Finding> {
     for network in &plan.networks {
         let current = network.cidr.to_string();
         let limit = match network.kind {
-            Kind::Services => limits::services(&network.cidr),
-            Kind::Pods => limits::pods(&network.cidr, node_mask(plan, network.cidr.family())),
+            Kind::Services => limits::check_service_network(&network.cidr),
+            Kind::Pods => limits::check_pod_network(&network.cidr, node_mask(plan, network.cidr.family())),
             Kind::Nodes | Kind::Bmcs => None,
         };
         found.extend(limit.map(|limit| broken(plan, &network.path, current, limit)));
@@ -32,11 +32,11 @@ pub(crate) fn findings(plan: &Plan) -> Vec<Finding> {
     found
 }
 
-fn broken(plan: &Plan, path: &str, current: String, limit: Limit) -> Finding {
+fn broken(plan: &Plan, path: &str, current: String, limit: Violation) -> Finding {
     Finding {
         fix: Some(limit.fix),
         reference: Some(limit.reference.into()),
-        ..plan.fail(path, limit.name, current, limit.why)
+        ..plan.fail(path, limit.name, current, limit.reason)
     }
 }
 
@@ -57,25 +57,26 @@ fn pool(plan: &Plan, network: &Network) -> Vec<Finding> {
     let (cidr, family) = (&network.cidr, network.cidr.family());
     let current = cidr.to_string();
     let block_size = block_size(plan, family);
-    if let Some(limit) = block_size.and_then(|block_size| limits::pool(cidr, block_size)) {
+    if let Some(limit) = block_size.and_then(|block_size| limits::check_ip_pool(cidr, block_size)) {
         return vec![broken(plan, &network.path, current, limit)];
     }
     let (nodes, pods) = (plan.nodes(), u64::from(plan.platform.cluster.max_pods));
     let mut found = Vec::new();
     // Whatever carries the pods' packets, each node takes a range of its own.
-    let ranges = cidr.subnets(node_mask(plan, family));
-    let ranges = block_size.map_or(ranges, |block_size| ranges.min(cidr.subnets(block_size)));
+    let ranges = cidr.subnet_count(node_mask(plan, family));
+    let ranges = block_size.map_or(ranges, |block_size| ranges.min(cidr.subnet_count(block_size)));
     if u128::from(nodes) > ranges {
         let why = format!("room for {ranges} nodes, but there are {nodes}");
         let fix = Some("use a larger network, or smaller ranges for each node".to_owned());
         found.push(Finding { fix, ..plan.fail(&network.path, "pool-room", current.clone(), why) });
-    } else if cidr.addresses() < u128::from(nodes) * u128::from(pods) {
-        let why = format!("{} addresses are not enough for {nodes} nodes with {pods} pods", cidr.addresses());
+    } else if cidr.address_count() < u128::from(nodes) * u128::from(pods) {
+        let why =
+            format!("{} addresses are not enough for {nodes} nodes with {pods} pods", cidr.address_count());
         let fix = Some("use a larger network, or lower cluster.max_pods".to_owned());
         found.push(Finding { fix, ..plan.warn(&network.path, "pool-room", current.clone(), why) });
     }
     let Some(block_size) = block_size else { return found };
-    let block = Cidr::around(cidr.address(), block_size).map_or(0, |block| block.addresses());
+    let block = Cidr::enclosing(cidr.address(), block_size).map_or(0, |block| block.address_count());
     if block * u128::from(BLOCKS_PER_HOST) < u128::from(pods) {
         let why =
             format!("{BLOCKS_PER_HOST} blocks of /{block_size} are not enough for {pods} pods on a node");
@@ -109,12 +110,12 @@ fn wrapping(plan: &Plan, network: &Network) -> Vec<Finding> {
 
 /// The MTU left for pods.
 pub(crate) fn pod_mtu(plan: &Plan) -> u32 {
-    let overhead = plan.platform.cluster.cni.as_ref().map_or(Overhead::default(), |cni| Overhead {
+    let overhead = plan.platform.cluster.cni.as_ref().map_or(Encapsulation::default(), |cni| Encapsulation {
         ipip: matches!(cni.encap, Encap::Ipip | Encap::IpipCrossSubnet),
         vxlan: matches!(cni.encap, Encap::Vxlan | Encap::VxlanCrossSubnet),
         wireguard: cni.wireguard,
     });
     let only_v6 = plan.platform.hosts.iter().all(|host| host.ip.is_none());
     let family = if only_v6 { Family::V6 } else { Family::V4 };
-    plan.platform.network.mtu.saturating_sub(overhead.bytes(family))
+    plan.platform.network.mtu.saturating_sub(overhead.overhead_bytes(family))
 }

@@ -45,10 +45,10 @@ fn pair(plan: &Plan, network: &Network, other: &Network) -> Finding {
 }
 
 fn reserved(plan: &Plan, network: &Network) -> Option<Finding> {
-    let range = cidr::reserved().find(|range| range.cidr.overlaps(&network.cidr))?;
-    let why = format!("it overlaps {}, which is {}", range.cidr, range.what);
+    let range = cidr::reserved_ranges().find(|range| range.cidr.overlaps(&network.cidr))?;
+    let why = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
     let current = network.cidr.to_string();
-    let finding = if range.bearable {
+    let finding = if range.is_overlap_tolerable {
         plan.warn(&network.path, "reserved", current, why)
     } else {
         plan.fail(&network.path, "reserved", current, why)

@@ -37,7 +37,7 @@ impl Route {
             return None;
         }
         let cidr = match self.dst.parse::<IpAddr>() {
-            Ok(address) => Cidr::around(address, Family::of(address).bits())?,
+            Ok(address) => Cidr::enclosing(address, Family::from_address(address).bits())?,
             Err(_) => self.dst.parse().ok()?,
         };
         // fe80::/64 and ff00::/8 are everywhere, and 0.0.0.0/1 stands for half a default.

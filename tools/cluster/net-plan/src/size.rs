@@ -13,18 +13,18 @@ pub(crate) fn sizes(plan: &Plan) -> Vec<NetworkSize> {
 fn size(plan: &Plan, network: &Network) -> NetworkSize {
     let cidr = &network.cidr;
     let pods = network.kind == Kind::Pods;
-    let blocks = block_size(plan, cidr.family()).filter(|_| pods).map(|size| cidr.subnets(size));
-    let ranges = pods.then(|| cidr.subnets(node_mask(plan, cidr.family())));
+    let blocks = block_size(plan, cidr.family()).filter(|_| pods).map(|size| cidr.subnet_count(size));
+    let ranges = pods.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
     // Both the controller manager and Calico hand out ranges: the scarcer counts.
     let nodes = ranges.map(|ranges| blocks.map_or(ranges, |blocks| ranges.min(blocks)));
     NetworkSize {
         network: network.path.clone(),
         cidr: cidr.to_string(),
-        addresses: number(cidr.addresses()),
+        addresses: number(cidr.address_count()),
         taken: taken(plan, network),
         blocks: blocks.and_then(number),
         most_nodes: nodes.and_then(number),
-        pods_per_node: nodes.and_then(|nodes| cidr.addresses().checked_div(nodes)).and_then(number),
+        pods_per_node: nodes.and_then(|nodes| cidr.address_count().checked_div(nodes)).and_then(number),
         pod_mtu_bytes: pods.then(|| pod_mtu(plan)),
     }
 }

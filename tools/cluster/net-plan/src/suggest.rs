@@ -12,7 +12,7 @@ pub(crate) fn suggestions(plan: &Plan, routes: &[Route]) -> (Vec<Difference>, Ve
     let (inner, outer): (Vec<_>, Vec<_>) = plan.networks.iter().partition(|network| network.is_inner());
     let mut taken: Vec<Cidr> = outer.iter().map(|network| network.cidr).collect();
     taken.extend(routes.iter().filter_map(Route::foreign));
-    taken.extend(cidr::reserved().map(|range| range.cidr));
+    taken.extend(cidr::reserved_ranges().map(|range| range.cidr));
     let (mut found, mut none) = (Vec::new(), Vec::new());
     for network in inner {
         let free = |cidr: &Cidr| taken.iter().all(|other| !other.overlaps(cidr));
@@ -45,7 +45,7 @@ fn candidates(network: &Network) -> impl Iterator<Item = Cidr> {
         Family::V6 => ["fd00::/16", "fd01::/16", "fd02::/16"],
     };
     let usual = usual.into_iter().filter_map(|address| address.parse().ok());
-    let usual = usual.filter_map(move |address| Cidr::around(address, prefix)).filter(Cidr::is_private);
+    let usual = usual.filter_map(move |address| Cidr::enclosing(address, prefix)).filter(Cidr::is_private);
     usual.chain(ranges.into_iter().filter_map(|range| range.parse().ok()).flat_map(move |r| parts(r, prefix)))
 }
 
@@ -59,13 +59,13 @@ fn parts(range: Cidr, prefix: u8) -> impl Iterator<Item = Cidr> {
         std::net::IpAddr::V6(v6) => u128::from(v6),
     };
     let bits = range.family().bits();
-    (0..range.subnets(prefix).min(TRIED)).filter_map(move |n| {
+    (0..range.subnet_count(prefix).min(TRIED)).filter_map(move |n| {
         let address = first + (n << (bits - prefix));
         let address = match range.family() {
             Family::V4 => std::net::IpAddr::V4(u32::try_from(address).ok()?.into()),
             Family::V6 => std::net::IpAddr::V6(address.into()),
         };
-        Cidr::around(address, prefix)
+        Cidr::enclosing(address, prefix)
     })
 }
 

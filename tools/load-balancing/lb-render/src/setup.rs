@@ -234,7 +234,7 @@ fn is_el(os: &str) -> bool {
 
 fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, Trouble> {
     let one = |vip: &IpAddr| {
-        let family = Family::of(*vip);
+        let family = Family::from_address(*vip);
         let address =
             |host: &Host| host.address(family).ok_or_else(|| Trouble::Address(host.name.clone(), family));
         let others = platform.balancers().filter(|other| other.name != host.name);

@@ -23,7 +23,7 @@ impl Checks<'_> {
         let mut families: Vec<Family> = Vec::new();
         for (n, vip) in network.vips.iter().copied().enumerate() {
             let path = format!("network.vips[{n}]");
-            let family = Family::of(vip);
+            let family = Family::from_address(vip);
             if families.contains(&family) {
                 self.wrong(&path, format!("a second {family} address; only one of each family is supported"));
             }
@@ -50,7 +50,7 @@ impl Checks<'_> {
             return;
         };
         // With 31 or 32 bits there is no network or broadcast address (RFC 3021).
-        let ends = vip == home.address() || (vip == home.last() && vip.is_ipv4());
+        let ends = vip == home.address() || (vip == home.last_address() && vip.is_ipv4());
         if ends && home.host_bits() > 1 {
             self.wrong(path, format!("{vip} is the first or last address of {home}, which no host can have"));
         }
@@ -91,7 +91,7 @@ impl Checks<'_> {
                     "set load_balancing.interface for all balancers",
                 );
             }
-            for vip in vips.iter().filter(|vip| host.address(Family::of(**vip)).is_none()) {
+            for vip in vips.iter().filter(|vip| host.address(Family::from_address(**vip)).is_none()) {
                 let (family, key) = if vip.is_ipv4() { ("IPv4", "ip") } else { ("IPv6", "ip6") };
                 self.wrong(
                     format!("hosts[{n}].{key}"),

@@ -125,7 +125,10 @@ fn calico(platform: &Platform) -> Vec<Rule> {
 /// The addresses of hosts, each a network of its own.
 fn alone<'a>(hosts: impl Iterator<Item = &'a Host>) -> Vec<Cidr> {
     let addresses: Vec<IpAddr> = hosts.flat_map(Host::addresses).collect();
-    addresses.into_iter().filter_map(|address| Cidr::around(address, Family::of(address).bits())).collect()
+    addresses
+        .into_iter()
+        .filter_map(|address| Cidr::enclosing(address, Family::from_address(address).bits()))
+        .collect()
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl Manifest<'_, '_> {
     fn unreadable(&self, setting: &Setting, error: &Error) -> Finding {
         let want = match (self.pods(setting.family), error) {
             (Some(pods), _) => Some(pods.to_string()),
-            (None, Error::HostBits { meant, .. }) => Some(meant.to_string()),
+            (None, Error::HostBits { network: meant, .. }) => Some(meant.to_string()),
             (None, _) => None,
         };
         let reference = Some("projectcalico/node#193".to_owned());
@@ -96,9 +96,9 @@ impl Manifest<'_, '_> {
                 found.push(Finding { reference: Some(IPPOOL.into()), ..self.fail(setting, "overlap", why) });
             }
         }
-        if let Some(range) = cidr::reserved().find(|range| range.cidr.overlaps(cidr)) {
-            let why = format!("it overlaps {}, which is {}", range.cidr, range.what);
-            let finding = if range.bearable {
+        if let Some(range) = cidr::reserved_ranges().find(|range| range.cidr.overlaps(cidr)) {
+            let why = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
+            let finding = if range.is_overlap_tolerable {
                 self.warn(setting, "reserved", why)
             } else {
                 self.fail(setting, "reserved", why)
@@ -111,10 +111,10 @@ impl Manifest<'_, '_> {
             let reference = Some("RFC 1918, RFC 4193".to_owned());
             found.push(Finding { want, reference, ..self.warn(setting, "private", why) });
         }
-        if let Some(limit) = limits::pool(cidr, self.size_of_blocks(setting)) {
+        if let Some(limit) = limits::check_ip_pool(cidr, self.size_of_blocks(setting)) {
             let reference = Some(limit.reference.to_owned());
             let fix = Some(limit.fix);
-            found.push(Finding { fix, reference, ..self.fail(setting, limit.name, limit.why) });
+            found.push(Finding { fix, reference, ..self.fail(setting, limit.name, limit.reason) });
         }
         found
     }
@@ -124,7 +124,7 @@ impl Manifest<'_, '_> {
         let Some(platform) = self.platform else { return Vec::new() };
         let networks =
             platform::networks(platform).into_iter().filter(|(path, _)| !path.contains("pod_cidr"));
-        let whole = |vip: &IpAddr| Cidr::around(*vip, Family::of(*vip).bits());
+        let whole = |vip: &IpAddr| Cidr::enclosing(*vip, Family::from_address(*vip).bits());
         let vips = platform.network.vips.iter().filter_map(whole).map(|vip| ("network.vips".to_owned(), vip));
         networks.chain(vips).collect()
     }
