@@ -1,17 +1,18 @@
 //! Any text is a list and a file of stanzas; a source that is switched off is off, the others stay.
 #![no_main]
 
-use conf::apt::{Form, Sources};
+use conf::apt::{Format, SourcesFile};
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     for range in conf::apt_preferences::stanzas(text) {
         assert!(text[range.clone()].lines().all(|line| !line.trim().is_empty()));
         conf::apt_preferences::field(&text[range], "Pin");
     }
-    for form in [Form::List, Form::Deb822] {
-        let mut sources = Sources::new(form, text);
+    for form in [Format::List, Format::Deb822] {
+        let mut sources = SourcesFile::new(form, text);
         assert_eq!(sources.as_str(), text);
-        let enabled = |sources: &Sources| sources.sources().into_iter().filter(|source| source.enabled).count();
+        let enabled =
+            |sources: &SourcesFile| sources.sources().into_iter().filter(|source| source.enabled).count();
         let before = enabled(&sources);
         if let Some(first) = sources.sources().into_iter().find(|source| source.enabled) {
             sources.set_uri(&first, "https://example.org/");

@@ -1,10 +1,10 @@
 //! Any text is a file of repositories; a key that is set has its value.
 #![no_main]
 
-use conf::dnf::Repos;
+use conf::dnf::RepoFile;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let mut repos = Repos::new(text);
+    let mut repos = RepoFile::new(text);
     assert_eq!(repos.as_str(), text);
     let count = repos.repos().len();
     for at in 0..count.min(4) {

@@ -9,9 +9,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = table.entries().count();
     let mut put = table.clone();
     let lines = ["10.0.0.1 cp1".to_owned()];
-    if put.put("lab", &lines).is_ok() {
+    if put.set_block("lab", &lines).is_ok() {
         let once = put.clone();
-        put.put("lab", &lines).expect("what was put is whole");
+        put.set_block("lab", &lines).expect("what was put is whole");
         assert_eq!(once, put);
     } else {
         assert_eq!(table, put);

@@ -7,22 +7,27 @@ use conf::{accounts, apt_conf, authorized_keys, sshd};
 use hardening::pod_data::PodData;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let lines = sshd::read("/etc/ssh/sshd_config", text, &mut |_| vec![("/a".to_owned(), text.chars().take(99).collect())]);
+    let lines = sshd::parse("/etc/ssh/sshd_config", text, &mut |_| {
+        vec![("/a".to_owned(), text.chars().take(99).collect())]
+    });
     assert!(lines.iter().all(|line| line.number > 0 && line.keyword != "match"));
-    apt_conf::options(text);
-    let sudoers = Sudoers::read("/etc/sudoers", text, &mut |_| vec![("/a".to_owned(), text.chars().take(99).collect())]);
+    apt_conf::parse(text);
+    let sudoers = Sudoers::parse("/etc/sudoers", text, &mut |_| {
+        vec![("/a".to_owned(), text.chars().take(99).collect())]
+    });
     sudoers.root_access(&Caller { name: "a", ..Caller::default() });
-    for key in authorized_keys::keys(text) {
+    for key in authorized_keys::parse_keys(text) {
         assert!(!key.is_well_formed() || !key.blob.is_empty());
         key.rsa_bits();
     }
-    authorized_keys::principals(text);
-    let files = ["/etc/default/kubelet", "/etc/kubernetes/manifests/a", "/etc/fstab", "/proc/self/mountinfo"].map(|path| (path, text));
+    authorized_keys::parse_principals(text);
+    let files = ["/etc/default/kubelet", "/etc/kubernetes/manifests/a", "/etc/fstab", "/proc/self/mountinfo"]
+        .map(|path| (path, text));
     assert!(!PodData::find(files.as_slice()).contains("/etc/fstab"));
-    accounts::users(text);
-    accounts::groups(text);
-    for secret in accounts::secrets(text).iter().filter(|secret| secret.is_empty()) {
-        let locked = accounts::locked(text, &secret.name);
+    accounts::parse_passwd(text);
+    accounts::parse_group(text);
+    for secret in accounts::parse_shadow(text).iter().filter(|secret| secret.has_empty_password()) {
+        let locked = accounts::lock_empty_password(text, &secret.name);
         assert!(locked.len() > text.len());
     }
 });

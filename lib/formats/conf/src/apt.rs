@@ -1,12 +1,12 @@
-//! apt's sources: one-line (`.list`) and deb822 (`.sources`), edited in place.
+//! Parser and in-place editor for apt sources in the one-line (`.list`) and deb822 (`.sources`) formats.
 //!
-//! Read as apt reads them (sources.list(5)): in a list `#` ends a line except
-//! within brackets; in deb822 lines that begin with `#` are no part of a
-//! stanza, names of fields are of any case, and a stanza may be switched off.
+//! Parsing follows sources.list(5). In the one-line format, `#` starts a comment except inside brackets. In
+//! deb822, lines that start with `#` are ignored, field names are case-insensitive, and a stanza can be
+//! disabled.
 //!
 //! ```
-//! use conf::apt::{Form, Sources};
-//! let mut list = Sources::new(Form::List, "deb https://example.org/v1/ /  # ours\n");
+//! use conf::apt::{Format, SourcesFile};
+//! let mut list = SourcesFile::new(Format::List, "deb https://example.org/v1/ /  # ours\n");
 //! let source = list.sources().remove(0);
 //! list.set_uri(&source, "https://example.org/v2/");
 //! list.set_option(&source, "signed-by", Some("/etc/apt/keyrings/a.asc"));
@@ -15,18 +15,18 @@
 
 use std::ops::Range;
 
-/// How a file lists its sources.
+/// The format of an apt sources file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// `sources.list` and `*.list`: one a line.
+pub enum Format {
+    /// `sources.list` and `*.list`: one source per line.
     List,
-    /// `*.sources`: one a stanza.
+    /// `*.sources`: one source per stanza.
     Deb822,
 }
 
-impl Form {
-    /// The form a file of this name has; none if apt does not read it.
-    pub fn of(name: &str) -> Option<Self> {
+impl Format {
+    /// Returns the format for a file name, or `None` if apt ignores such a file.
+    pub fn from_file_name(name: &str) -> Option<Self> {
         match name.rsplit_once('.')?.1 {
             "list" => Some(Self::List),
             "sources" => Some(Self::Deb822),
@@ -35,130 +35,141 @@ impl Form {
     }
 }
 
-/// A file of sources.
+/// An editable apt sources file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sources {
-    form: Form,
+pub struct SourcesFile {
+    format: Format,
     text: String,
 }
 
-/// One source, or several that share a stanza.
+/// A one-line entry or a deb822 stanza. A stanza can combine several types, URIs and suites.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Source {
-    /// Its line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// Whether apt looks at it; what is commented out in a list is no source at all.
+    /// Whether apt uses the source. Commented-out one-line entries are not parsed, so only a stanza can be
+    /// disabled.
     pub enabled: bool,
     /// `deb`, `deb-src` or both.
     pub types: Vec<String>,
-    /// Where it is.
+    /// The repository URIs.
     pub uris: Vec<String>,
-    /// Its distributions, or a path that ends in `/`.
+    /// The distribution names, or an exact path that ends in `/`.
     pub suites: Vec<String>,
-    /// Its components; none for a path.
+    /// The components; empty if the suite is an exact path.
     pub components: Vec<String>,
-    /// The rest, by names as in deb822 but in lower case: `signed-by`, `trusted`.
+    /// All other options, by lowercase deb822 name, such as `signed-by` and `trusted`.
     pub options: Vec<(String, String)>,
-    /// Which line or stanza it is, from 0.
-    at: usize,
+    /// The 0-based index of the line or stanza in the file.
+    index: usize,
 }
 
 impl Source {
-    /// The value of an option; of several the last.
+    /// Returns the value of an option. If it is repeated, the last value wins.
     pub fn option(&self, name: &str) -> Option<&str> {
-        self.options.iter().rfind(|(found, _)| found == name).map(|(_, value)| value.as_str())
+        self.options.iter().rfind(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 }
 
-impl Sources {
-    /// Takes a file as it is; what apt would not read in it is passed over.
-    pub fn new(form: Form, text: impl Into<String>) -> Self {
-        Self { form, text: text.into() }
+impl SourcesFile {
+    /// Wraps the text of a file without validating it. Malformed entries are skipped when sources are listed.
+    pub fn new(format: Format, text: impl Into<String>) -> Self {
+        Self { format, text: text.into() }
     }
 
-    /// Its text.
+    /// Returns the current text of the file.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// How it lists its sources.
-    pub fn form(&self) -> Form {
-        self.form
+    /// Returns the format of the file.
+    pub fn format(&self) -> Format {
+        self.format
     }
 
-    /// What it lists, in order. Edits do not make the places of others wrong.
+    /// Returns the sources in file order. Editing one source does not invalidate the others.
     pub fn sources(&self) -> Vec<Source> {
-        match self.form {
-            Form::List => {
-                let lines = self.lines().into_iter().enumerate();
-                lines.filter_map(|(at, range)| self.entry(at, &range).map(|entry| entry.source)).collect()
+        match self.format {
+            Format::List => {
+                let lines = self.line_ranges().into_iter().enumerate();
+                lines
+                    .filter_map(|(index, range)| self.parse_line(index, &range).map(|entry| entry.source))
+                    .collect()
             }
-            Form::Deb822 => {
+            Format::Deb822 => {
                 let stanzas = self.stanzas().into_iter().enumerate();
-                stanzas.filter_map(|(at, fields)| self.stanza(at, &fields)).collect()
+                stanzas.filter_map(|(index, fields)| self.parse_stanza(index, &fields)).collect()
             }
         }
     }
 
-    /// Lines that apt takes for no source and nothing else: it then reads no file at all.
-    pub fn malformed(&self) -> Vec<u32> {
-        match self.form {
-            Form::List => {
-                let lines = self.lines().into_iter().enumerate().filter(|(at, line)| {
-                    let said = &self.text[line.start..line.start + uncommented(&self.text[line.clone()])];
-                    let fits =
+    /// Returns the line numbers of malformed entries. One such entry makes apt reject all sources files.
+    pub fn malformed_lines(&self) -> Vec<u32> {
+        match self.format {
+            Format::List => {
+                let lines = self.line_ranges().into_iter().enumerate().filter(|(index, line)| {
+                    let content =
+                        &self.text[line.start..line.start + uncommented_len(&self.text[line.clone()])];
+                    let has_valid_components =
                         |source: &Source| source.suites[0].ends_with('/') == source.components.is_empty();
-                    !said.trim().is_empty() && !self.entry(*at, line).is_some_and(|entry| fits(&entry.source))
+                    !content.trim().is_empty()
+                        && !self
+                            .parse_line(*index, line)
+                            .is_some_and(|entry| has_valid_components(&entry.source))
                 });
-                lines.map(|(at, _)| number(at)).collect()
+                lines.map(|(index, _)| line_number(index)).collect()
             }
-            Form::Deb822 => {
+            Format::Deb822 => {
                 let stanzas = self.stanzas();
-                let lacks = |fields: &&Vec<Field>| {
+                let lacks_required_field = |fields: &&Vec<Field>| {
                     let has = |name: &str| fields.iter().any(|field| field.name == name);
                     !(has("types") && has("uris") && has("suites"))
                 };
-                stanzas.iter().filter(lacks).filter_map(|fields| Some(fields.first()?.line)).collect()
+                stanzas
+                    .iter()
+                    .filter(lacks_required_field)
+                    .filter_map(|fields| Some(fields.first()?.line))
+                    .collect()
             }
         }
     }
 
-    /// Keeps apt from looking at a source: its line becomes a comment, its stanza is switched off.
+    /// Disables a source by commenting out its line or setting `Enabled: no` in its stanza.
     pub fn disable(&mut self, source: &Source) {
-        match self.form {
-            Form::List => {
-                if let Some(line) = self.lines().get(source.at) {
+        match self.format {
+            Format::List => {
+                if let Some(line) = self.line_ranges().get(source.index) {
                     self.text.insert_str(line.start, "# ");
                 }
             }
-            Form::Deb822 => self.set_field(source.at, "Enabled", Some("no")),
+            Format::Deb822 => self.set_field(source.index, "Enabled", Some("no")),
         }
     }
 
-    /// Lets apt look at a stanza again.
+    /// Sets `Enabled: yes` in a stanza. Has no effect in the one-line format.
     pub fn enable(&mut self, source: &Source) {
-        if self.form == Form::Deb822 {
-            self.set_field(source.at, "Enabled", Some("yes"));
+        if self.format == Format::Deb822 {
+            self.set_field(source.index, "Enabled", Some("yes"));
         }
     }
 
-    /// Gives a source another place; of several there the first is meant.
+    /// Replaces the URI of a source. In a stanza, this replaces the entire `URIs` field.
     pub fn set_uri(&mut self, source: &Source, uri: &str) {
-        match self.form {
-            Form::List => {
-                if let Some(entry) = self.entry_at(source.at) {
+        match self.format {
+            Format::List => {
+                if let Some(entry) = self.entry_at(source.index) {
                     self.text.replace_range(entry.uri, uri);
                 }
             }
-            Form::Deb822 => self.set_field(source.at, "URIs", Some(uri)),
+            Format::Deb822 => self.set_field(source.index, "URIs", Some(uri)),
         }
     }
 
-    /// Gives a source other suites and components.
+    /// Replaces the suites and components of a source.
     pub fn set_suites(&mut self, source: &Source, suites: &str, components: &str) {
-        match self.form {
-            Form::List => {
-                if let Some(entry) = self.entry_at(source.at) {
+        match self.format {
+            Format::List => {
+                if let Some(entry) = self.entry_at(source.index) {
                     let text = if components.is_empty() {
                         suites.to_owned()
                     } else {
@@ -167,10 +178,10 @@ impl Sources {
                     self.text.replace_range(entry.suites, &text);
                 }
             }
-            Form::Deb822 => {
-                self.set_field(source.at, "Suites", Some(suites));
+            Format::Deb822 => {
+                self.set_field(source.index, "Suites", Some(suites));
                 self.set_field(
-                    source.at,
+                    source.index,
                     "Components",
                     Some(components).filter(|components| !components.is_empty()),
                 );
@@ -178,90 +189,90 @@ impl Sources {
         }
     }
 
-    /// Gives an option a value, or takes it away.
+    /// Sets an option, or removes it if `value` is `None`.
     pub fn set_option(&mut self, source: &Source, name: &str, value: Option<&str>) {
-        match self.form {
-            Form::List => self.set_in_brackets(source.at, name, value),
-            Form::Deb822 => self.set_field(source.at, name, value),
+        match self.format {
+            Format::List => self.set_bracket_option(source.index, name, value),
+            Format::Deb822 => self.set_field(source.index, name, value),
         }
     }
 
-    /// Adds a stanza, or a line of a single source, at the end.
+    /// Appends a stanza or a one-line entry to the file.
     pub fn push(&mut self, text: &str) {
         if !self.text.is_empty() && !self.text.ends_with('\n') {
             self.text.push('\n');
         }
-        if self.form == Form::Deb822 && !self.text.is_empty() && !self.text.ends_with("\n\n") {
+        if self.format == Format::Deb822 && !self.text.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');
         }
         self.text.push_str(text);
     }
 
-    /// Where its lines are, without their newlines.
-    fn lines(&self) -> Vec<Range<usize>> {
-        let mut at = 0;
+    /// Returns the byte range of each line, excluding the line ending.
+    fn line_ranges(&self) -> Vec<Range<usize>> {
+        let mut offset = 0;
         let lines = self.text.split_inclusive('\n').map(|line| {
-            let start = at;
-            at += line.len();
+            let start = offset;
+            offset += line.len();
             start..start + line.trim_end_matches(['\n', '\r']).len()
         });
         lines.collect()
     }
 
-    fn entry_at(&self, at: usize) -> Option<Entry> {
-        self.entry(at, self.lines().get(at)?)
+    fn entry_at(&self, index: usize) -> Option<ListEntry> {
+        self.parse_line(index, self.line_ranges().get(index)?)
     }
 
-    /// The source of a line of a list.
-    fn entry(&self, at: usize, line: &Range<usize>) -> Option<Entry> {
-        let end = line.start + uncommented(&self.text[line.clone()]);
-        let mut place = line.start;
-        let mut word = || {
-            let rest = &self.text[place..end];
-            let start = place + rest.find(|c: char| !c.is_whitespace())?;
+    /// Parses a line of the one-line format.
+    fn parse_line(&self, index: usize, line: &Range<usize>) -> Option<ListEntry> {
+        let end = line.start + uncommented_len(&self.text[line.clone()]);
+        let mut position = line.start;
+        let mut next_word = || {
+            let rest = &self.text[position..end];
+            let start = position + rest.find(|c: char| !c.is_whitespace())?;
             let rest = &self.text[start..end];
-            let length = if rest.starts_with('[') { rest.find(']')? + 1 } else { blank(rest) };
-            place = start + length;
-            Some(start..place)
+            let length = if rest.starts_with('[') { rest.find(']')? + 1 } else { word_len(rest) };
+            position = start + length;
+            Some(start..position)
         };
-        let kind = word()?;
+        let kind = next_word()?;
         if !matches!(&self.text[kind.clone()], "deb" | "deb-src") {
             return None;
         }
-        let mut uri = word()?;
+        let mut uri = next_word()?;
         let mut brackets = None;
         if self.text[uri.clone()].starts_with('[') {
             brackets = Some(uri.clone());
-            uri = word()?;
+            uri = next_word()?;
         }
-        let suite = word()?;
-        let (mut last, mut components) = (suite.end, Vec::new());
-        while let Some(component) = word() {
-            last = component.end;
+        let suite = next_word()?;
+        let (mut suites_end, mut components) = (suite.end, Vec::new());
+        while let Some(component) = next_word() {
+            suites_end = component.end;
             components.push(self.text[component].to_owned());
         }
         let source = Source {
-            line: number(at),
+            line: line_number(index),
             enabled: true,
             types: vec![self.text[kind.clone()].to_owned()],
             uris: vec![self.text[uri.clone()].to_owned()],
             suites: vec![self.text[suite.clone()].to_owned()],
             components,
-            options: brackets.clone().map(|brackets| self.options(brackets)).unwrap_or_default(),
-            at,
+            options: brackets.clone().map(|brackets| self.parse_options(brackets)).unwrap_or_default(),
+            index,
         };
-        Some(Entry { source, kind, brackets, uri, suites: suite.start..last })
+        Some(ListEntry { source, kind, brackets, uri, suites: suite.start..suites_end })
     }
 
-    /// What stands in brackets.
-    fn options(&self, brackets: Range<usize>) -> Vec<(String, String)> {
+    /// Parses the `name=value` options between brackets.
+    fn parse_options(&self, brackets: Range<usize>) -> Vec<(String, String)> {
         let inner = self.text[brackets].trim_matches(['[', ']']);
         let pairs = inner.split_whitespace().filter_map(|option| option.split_once('='));
         pairs.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect()
     }
 
-    fn set_in_brackets(&mut self, at: usize, name: &str, value: Option<&str>) {
-        let Some(entry) = self.entry_at(at) else { return };
+    fn set_bracket_option(&mut self, index: usize, name: &str, value: Option<&str>) {
+        let Some(entry) = self.entry_at(index) else { return };
         let Some(brackets) = entry.brackets else {
             if let Some(value) = value {
                 self.text.insert_str(entry.uri.start, &format!("[{name}={value}] "));
@@ -269,13 +280,13 @@ impl Sources {
             return;
         };
         let inner = self.text[brackets.clone()].trim_matches(['[', ']']).to_owned();
-        let is =
-            |option: &&str| option.split('=').next().is_some_and(|found| found.eq_ignore_ascii_case(name));
+        let has_name =
+            |option: &&str| option.split('=').next().is_some_and(|key| key.eq_ignore_ascii_case(name));
         let mut options: Vec<String> = inner.split_whitespace().map(str::to_owned).collect();
-        let found = options.iter().rposition(|option| is(&option.as_str()));
-        match (found, value) {
-            (Some(place), Some(value)) => options[place] = format!("{name}={value}"),
-            (Some(_), None) => options.retain(|option| !is(&option.as_str())),
+        let existing = options.iter().rposition(|option| has_name(&option.as_str()));
+        match (existing, value) {
+            (Some(position), Some(value)) => options[position] = format!("{name}={value}"),
+            (Some(_), None) => options.retain(|option| !has_name(&option.as_str())),
             (None, Some(value)) => options.push(format!("{name}={value}")),
             (None, None) => return,
         }
@@ -287,129 +298,133 @@ impl Sources {
         }
     }
 
-    /// The fields of every stanza.
+    /// Splits a deb822 file into stanzas and their fields.
     fn stanzas(&self) -> Vec<Vec<Field>> {
         let mut stanzas: Vec<Vec<Field>> = Vec::new();
-        let mut open = false;
-        for (at, range) in self.lines().into_iter().enumerate() {
+        let mut is_in_stanza = false;
+        for (index, range) in self.line_ranges().into_iter().enumerate() {
             let line = &self.text[range.clone()];
             if line.trim().is_empty() {
-                open = false;
+                is_in_stanza = false;
             } else if line.starts_with('#') {
-                // No part of a stanza, nor its end.
+                // A comment neither belongs to a stanza nor ends it.
             } else if line.starts_with([' ', '\t']) {
-                if let Some(field) = stanzas.last_mut().filter(|_| open).and_then(|stanza| stanza.last_mut())
+                if let Some(field) =
+                    stanzas.last_mut().filter(|_| is_in_stanza).and_then(|stanza| stanza.last_mut())
                 {
-                    field.lines.end = range.end;
+                    field.span.end = range.end;
                 }
             } else if let Some((name, _)) = line.split_once(':') {
-                let field = Field { name: name.trim().to_lowercase(), line: number(at), lines: range };
-                match stanzas.last_mut().filter(|_| open) {
+                let field = Field { name: name.trim().to_lowercase(), line: line_number(index), span: range };
+                match stanzas.last_mut().filter(|_| is_in_stanza) {
                     Some(stanza) => stanza.push(field),
                     None => stanzas.push(vec![field]),
                 }
-                open = true;
+                is_in_stanza = true;
             }
         }
         stanzas
     }
 
-    /// A field's value; its further lines follow after a newline each.
-    fn value(&self, field: &Field) -> String {
-        let text = &self.text[field.lines.clone()];
+    /// Returns the value of a field, with continuation lines joined by newlines.
+    fn field_value(&self, field: &Field) -> String {
+        let text = &self.text[field.span.clone()];
         let lines = text.lines().filter(|line| !line.starts_with('#')).map(str::trim);
         let value = lines.collect::<Vec<_>>().join("\n");
         value.split_once(':').map(|(_, value)| value.trim().to_owned()).unwrap_or_default()
     }
 
-    fn stanza(&self, at: usize, fields: &[Field]) -> Option<Source> {
-        let mut source = Source { line: fields.first()?.line, enabled: true, at, ..Source::default() };
+    fn parse_stanza(&self, index: usize, fields: &[Field]) -> Option<Source> {
+        let mut source = Source { line: fields.first()?.line, enabled: true, index, ..Source::default() };
         for field in fields {
-            let value = self.value(field);
+            let value = self.field_value(field);
             let words = || value.split_whitespace().map(str::to_owned).collect();
             match field.name.as_str() {
                 "types" => source.types = words(),
                 "uris" => source.uris = words(),
                 "suites" => source.suites = words(),
                 "components" => source.components = words(),
-                "enabled" => source.enabled = !is_no(&value),
+                "enabled" => source.enabled = !is_false(&value),
                 name => source.options.push((name.to_owned(), value)),
             }
         }
         (!source.types.is_empty()).then_some(source)
     }
 
-    fn set_field(&mut self, at: usize, name: &str, value: Option<&str>) {
+    fn set_field(&mut self, index: usize, name: &str, value: Option<&str>) {
         let stanzas = self.stanzas();
-        let Some(fields) = stanzas.get(at) else { return };
-        // Of a field that is there twice the last counts.
-        let found = fields.iter().rfind(|field| field.name.eq_ignore_ascii_case(name));
-        match (found, value) {
+        let Some(fields) = stanzas.get(index) else { return };
+        // If a field is repeated, apt uses the last one.
+        let existing = fields.iter().rfind(|field| field.name.eq_ignore_ascii_case(name));
+        match (existing, value) {
             (Some(field), Some(value)) => {
-                let written = self.text[field.lines.clone()].split(':').next().unwrap_or(name).to_owned();
-                self.text.replace_range(field.lines.clone(), &format!("{written}: {value}"));
+                let original_name =
+                    self.text[field.span.clone()].split(':').next().unwrap_or(name).to_owned();
+                self.text.replace_range(field.span.clone(), &format!("{original_name}: {value}"));
             }
             (Some(field), None) => {
-                let end = field.lines.end;
+                let end = field.span.end;
                 let end = self.text[end..].find('\n').map_or(self.text.len(), |newline| end + newline + 1);
-                self.text.replace_range(field.lines.start..end, "");
-                self.set_field(at, name, None);
+                self.text.replace_range(field.span.start..end, "");
+                self.set_field(index, name, None);
             }
             (None, Some(value)) => {
                 let Some(last) = fields.last() else { return };
-                let end = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
+                let line_ending = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
                 let name = if name == "signed-by" { "Signed-By" } else { name };
-                self.text.insert_str(last.lines.end, &format!("{end}{name}: {value}"));
+                self.text.insert_str(last.span.end, &format!("{line_ending}{name}: {value}"));
             }
             (None, None) => {}
         }
     }
 }
 
-/// A line of a list, and where its parts are.
-struct Entry {
+/// A one-line entry with the byte ranges of its parts.
+struct ListEntry {
     source: Source,
     kind: Range<usize>,
     brackets: Option<Range<usize>>,
     uri: Range<usize>,
-    /// Suite and components.
+    /// The byte range of the suite and the components.
     suites: Range<usize>,
 }
 
-/// A field of a stanza.
+/// A field of a deb822 stanza.
 struct Field {
-    /// Its name in lower case.
+    /// The field name in lowercase.
     name: String,
     line: u32,
-    /// Where its lines are, the last newline left out.
-    lines: Range<usize>,
+    /// The byte range of the field and its continuation lines, excluding the final line ending.
+    span: Range<usize>,
 }
 
-fn number(at: usize) -> u32 {
-    u32::try_from(at + 1).unwrap_or(u32::MAX)
+fn line_number(index: usize) -> u32 {
+    u32::try_from(index + 1).unwrap_or(u32::MAX)
 }
 
-/// How much of a line comes before its comment.
-fn uncommented(line: &str) -> usize {
-    let mut rest = 0;
-    while let Some(found) = line[rest..].find(['#', '[']) {
-        let at = rest + found;
-        if line[at..].starts_with('#') {
-            return at;
+/// Returns the length of a line without its comment. A `#` inside brackets does not start one.
+fn uncommented_len(line: &str) -> usize {
+    let mut search_from = 0;
+    while let Some(distance) = line[search_from..].find(['#', '[']) {
+        let position = search_from + distance;
+        if line[position..].starts_with('#') {
+            return position;
         }
-        rest = line[at..].find(']').map_or(at + 1, |close| at + close + 1);
+        search_from = line[position..].find(']').map_or(position + 1, |close| position + close + 1);
     }
     line.len()
 }
 
-/// Where a word ends.
-fn blank(text: &str) -> usize {
+/// Returns the length of the text up to the first whitespace.
+fn word_len(text: &str) -> usize {
     text.find(char::is_whitespace).unwrap_or(text.len())
 }
 
-/// What apt takes for a no.
-fn is_no(value: &str) -> bool {
-    ["no", "false", "without", "off", "disable", "0"].iter().any(|no| value.eq_ignore_ascii_case(no))
+/// Whether apt reads the value as boolean false.
+fn is_false(value: &str) -> bool {
+    ["no", "false", "without", "off", "disable", "0"]
+        .iter()
+        .any(|spelling| value.eq_ignore_ascii_case(spelling))
 }
 
 #[cfg(test)]
@@ -417,51 +432,57 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn list(text: &str) -> Sources {
-        Sources::new(Form::List, text)
+    fn list(text: &str) -> SourcesFile {
+        SourcesFile::new(Format::List, text)
     }
 
-    fn deb822(text: &str) -> Sources {
-        Sources::new(Form::Deb822, text)
+    fn deb822(text: &str) -> SourcesFile {
+        SourcesFile::new(Format::Deb822, text)
     }
 
     #[test]
-    fn a_line_is_read_as_apt_reads_it() {
+    fn parses_the_one_line_format_like_apt() {
         let text = "# deb http://a/ b c\n\tdeb [ arch=amd64 Signed-By=/k#1.gpg ]\thttp://a/x /  # why\r\ndeb-src http://a b c d\nrpm x\ndeb x\n";
-        let found = list(text).sources();
-        assert_eq!(found.len(), 2);
+        let sources = list(text).sources();
+        assert_eq!(sources.len(), 2);
         assert_eq!(
-            (found[0].line, found[0].uris[0].as_str(), found[0].suites[0].as_str()),
+            (sources[0].line, sources[0].uris[0].as_str(), sources[0].suites[0].as_str()),
             (2, "http://a/x", "/")
         );
-        assert_eq!(found[0].option("signed-by"), Some("/k#1.gpg"));
-        assert_eq!((found[1].types[0].as_str(), found[1].components.join(" ")), ("deb-src", "c d".into()));
+        assert_eq!(sources[0].option("signed-by"), Some("/k#1.gpg"));
+        assert_eq!(
+            (sources[1].types[0].as_str(), sources[1].components.join(" ")),
+            ("deb-src", "c d".into())
+        );
     }
 
     #[test]
-    fn a_stanza_is_read_as_apt_reads_it() {
+    fn parses_deb822_stanzas_like_apt() {
         let text = "# ours\nTypes: deb deb-src\nuris:\n https://a\n# not this\n https://b\nSuites: x\nSigned-By:\n -----BEGIN\n .\n x\n\n\
                     Enabled: off\nTypes: deb\nURIs: c\n\nX-Foo: bar\n";
-        let found = deb822(text).sources();
-        assert_eq!(found.len(), 2);
+        let sources = deb822(text).sources();
+        assert_eq!(sources.len(), 2);
         assert_eq!(
-            (found[0].line, found[0].uris.join(" "), found[0].enabled),
+            (sources[0].line, sources[0].uris.join(" "), sources[0].enabled),
             (2, "https://a https://b".into(), true)
         );
-        assert_eq!(found[0].option("signed-by"), Some("-----BEGIN\n.\nx"));
-        assert_eq!((found[1].line, found[1].enabled), (13, false));
+        assert_eq!(sources[0].option("signed-by"), Some("-----BEGIN\n.\nx"));
+        assert_eq!((sources[1].line, sources[1].enabled), (13, false));
     }
 
     #[test]
-    fn what_apt_stumbles_over_is_told() {
+    fn reports_malformed_lines() {
         let text = "# x\n\ndeb http://a b c\ndeb http://a b\nrpm http://a b c\ndeb http://a / c\ndeb http://a /\ndeb [a http://a b c\n";
-        assert_eq!(list(text).malformed(), [4, 5, 6, 8]);
-        assert_eq!(deb822("# x\n\nTypes: deb\nURIs: a\n\nTypes: deb\nURIs: a\nSuites: b\n").malformed(), [3]);
+        assert_eq!(list(text).malformed_lines(), [4, 5, 6, 8]);
+        assert_eq!(
+            deb822("# x\n\nTypes: deb\nURIs: a\n\nTypes: deb\nURIs: a\nSuites: b\n").malformed_lines(),
+            [3]
+        );
     }
 
     #[test]
-    fn a_line_is_edited_in_place() {
-        let edited = |text: &str, edit: &dyn Fn(&mut Sources, &Source)| {
+    fn edits_a_line_in_place() {
+        let edited = |text: &str, edit: &dyn Fn(&mut SourcesFile, &Source)| {
             let mut list = list(text);
             let source = list.sources().remove(0);
             edit(&mut list, &source);
@@ -481,16 +502,16 @@ mod tests {
     }
 
     #[test]
-    fn a_stanza_is_edited_in_place() {
+    fn edits_a_stanza_in_place() {
         let mut sources = deb822("Types: deb\nuRIs:\n a\n b\nTrusted: yes\n# end\n\nTypes: deb\nURIs: c");
-        let found = sources.sources();
-        sources.set_uri(&found[0], "z");
-        sources.set_option(&found[0], "trusted", None);
-        sources.disable(&found[1]);
-        sources.set_option(&found[1], "signed-by", Some("/k"));
+        let stanzas = sources.sources();
+        sources.set_uri(&stanzas[0], "z");
+        sources.set_option(&stanzas[0], "trusted", None);
+        sources.disable(&stanzas[1]);
+        sources.set_option(&stanzas[1], "signed-by", Some("/k"));
         let text = "Types: deb\nuRIs: z\n# end\n\nTypes: deb\nURIs: c\nEnabled: no\nSigned-By: /k";
         assert_eq!(sources.as_str(), text);
-        sources.enable(&found[1]);
+        sources.enable(&stanzas[1]);
         sources.push("Types: deb\n");
         assert_eq!(
             sources.as_str(),
@@ -499,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_field_that_is_there_twice_the_last_counts() {
+    fn last_repeated_field_wins() {
         let mut sources = deb822("Types: deb\nTrusted: no\nEnabled: no\nTrusted: yes\nEnabled: yes\n");
         let source = sources.sources().remove(0);
         assert!(source.enabled && source.option("trusted") == Some("yes"));
@@ -511,27 +532,27 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_disabled_is_gone_and_the_rest_stays(
+        fn disabling_a_source_leaves_the_others_unchanged(
             lines in proptest::collection::vec("([ \t]?(#|deb|deb-src|Types: deb|URIs: http://a|Suites: b|Enabled: no| more)([ \t]{1,2}(\\[a=b( c=d)?\\]|http://a/|/|b|#x)){0,4})?(\r\n|\n)", 0..9),
-            deb in any::<bool>(),
+            is_deb822 in any::<bool>(),
         ) {
-            let form = if deb { Form::Deb822 } else { Form::List };
-            let mut sources = Sources::new(form, lines.concat());
+            let format = if is_deb822 { Format::Deb822 } else { Format::List };
+            let mut sources = SourcesFile::new(format, lines.concat());
             let before = sources.sources();
             let Some(first) = before.iter().find(|source| source.enabled) else { return Ok(()) };
             sources.disable(first);
             let after: Vec<_> = sources.sources().into_iter().filter(|source| source.enabled).collect();
-            let kept: Vec<_> = before.iter().filter(|source| source.enabled && source.at != first.at).collect();
-            prop_assert_eq!(after.len(), kept.len());
-            for (after, kept) in after.iter().zip(kept) {
-                prop_assert_eq!((&after.uris, &after.suites, &after.options), (&kept.uris, &kept.suites, &kept.options));
+            let expected: Vec<_> = before.iter().filter(|source| source.enabled && source.index != first.index).collect();
+            prop_assert_eq!(after.len(), expected.len());
+            for (after, expected) in after.iter().zip(expected) {
+                prop_assert_eq!((&after.uris, &after.suites, &after.options), (&expected.uris, &expected.suites, &expected.options));
             }
         }
 
         #[test]
-        fn any_text_is_taken(text in "\\PC{0,200}", deb in any::<bool>()) {
-            let form = if deb { Form::Deb822 } else { Form::List };
-            let mut sources = Sources::new(form, text.clone());
+        fn editing_arbitrary_text_never_panics(text in "\\PC{0,200}", is_deb822 in any::<bool>()) {
+            let format = if is_deb822 { Format::Deb822 } else { Format::List };
+            let mut sources = SourcesFile::new(format, text.clone());
             prop_assert_eq!(sources.as_str(), &text);
             for source in sources.sources() {
                 sources.set_uri(&source, "u");

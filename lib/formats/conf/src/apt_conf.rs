@@ -1,31 +1,32 @@
-//! apt.conf(5): options in scopes, `APT::Periodic::Enable "1";` or `APT { Periodic { Enable "1"; }; };`.
+//! Parser for apt.conf(5), whose options are scoped: `APT::Periodic::Enable "1";` or `APT { Periodic { Enable
+//! "1"; }; };`.
 
-/// An option that a file sets.
+/// An option assignment in an apt.conf file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Setting {
-    /// Its line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// Its name in lower case, `::` between the scopes.
+    /// The full option name in lowercase, with `::` between scopes.
     pub name: String,
-    /// Its value.
+    /// The value, without quotes.
     pub value: String,
 }
 
-/// The options of a file, in order; the last one of a name counts.
-pub fn options(text: &str) -> Vec<Setting> {
+/// Parses the options of a file, in order. If an option is repeated, apt uses the last value.
+pub fn parse(text: &str) -> Vec<Setting> {
     let (mut options, mut scopes, mut words) = (Vec::new(), Vec::<String>::new(), Vec::<String>::new());
-    let full = |scopes: &[String], name: &str| {
+    let qualified_name = |scopes: &[String], name: &str| {
         let parts = scopes.iter().map(String::as_str).chain(Some(name));
         parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::").to_lowercase()
     };
-    for (line, token) in tokens(text) {
+    for (line, token) in tokenize(text) {
         match token {
             Token::Word(word) => words.push(word),
-            Token::Open => scopes.push(words.drain(..).next().unwrap_or_default()),
-            Token::Close => drop((scopes.pop(), words.clear())),
-            Token::End => {
+            Token::OpenBrace => scopes.push(words.drain(..).next().unwrap_or_default()),
+            Token::CloseBrace => drop((scopes.pop(), words.clear())),
+            Token::Semicolon => {
                 if let [name, value] = &words[..] {
-                    options.push(Setting { line, name: full(&scopes, name), value: value.clone() });
+                    options.push(Setting { line, name: qualified_name(&scopes, name), value: value.clone() });
                 }
                 words.clear();
             }
@@ -36,36 +37,36 @@ pub fn options(text: &str) -> Vec<Setting> {
 
 enum Token {
     Word(String),
-    Open,
-    Close,
-    End,
+    OpenBrace,
+    CloseBrace,
+    Semicolon,
 }
 
-fn tokens(text: &str) -> Vec<(u32, Token)> {
+fn tokenize(text: &str) -> Vec<(u32, Token)> {
     let mut tokens = Vec::new();
-    let mut is_comment = false;
+    let mut is_in_block_comment = false;
     for (number, line) in (1..).zip(text.lines()) {
         let mut rest = line.trim_start();
         while !rest.is_empty() {
-            if is_comment {
+            if is_in_block_comment {
                 let Some(end) = rest.find("*/") else { break };
-                is_comment = false;
+                is_in_block_comment = false;
                 rest = rest[end + 2..].trim_start();
                 continue;
             }
-            // `#clear` and `#include` are the only ones that mean something, and no option.
+            // A `#` line is a comment or a `#clear` or `#include` directive; none of them sets an option.
             if rest.starts_with("//") || rest.starts_with('#') {
                 break;
             }
             if let Some(after) = rest.strip_prefix("/*") {
-                is_comment = true;
+                is_in_block_comment = true;
                 rest = after;
                 continue;
             }
             let (token, length) = match rest.as_bytes()[0] {
-                b'{' => (Token::Open, 1),
-                b'}' => (Token::Close, 1),
-                b';' => (Token::End, 1),
+                b'{' => (Token::OpenBrace, 1),
+                b'}' => (Token::CloseBrace, 1),
+                b';' => (Token::Semicolon, 1),
                 b'"' => {
                     let inner = &rest[1..];
                     let end = inner.find('"').unwrap_or(inner.len());
@@ -90,12 +91,13 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn scopes_may_be_written_out_or_nested() {
+    fn parses_qualified_and_nested_scopes() {
         let text = "// none\nAPT::Periodic::Enable \"1\";\nAPT {\n  Get { /* a\n b */ AllowUnauthenticated \"true\"; };\n  \
                     Periodic::Verbose 2;\n};\n#clear x;\nDPkg::Post-Invoke { \"rm; x\"; };\n";
-        let found: Vec<_> = options(text).into_iter().map(|one| (one.line, one.name, one.value)).collect();
+        let settings: Vec<_> =
+            parse(text).into_iter().map(|setting| (setting.line, setting.name, setting.value)).collect();
         assert_eq!(
-            found,
+            settings,
             [
                 (2, "apt::periodic::enable".into(), "1".into()),
                 (5, "apt::get::allowunauthenticated".into(), "true".into()),
@@ -106,8 +108,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_taken(text in "([a-z:]{0,3}[{};\"/*# ]{0,3}\n?){0,12}") {
-            prop_assert!(options(&text).len() <= text.len());
+        fn accepts_arbitrary_text(text in "([a-z:]{0,3}[{};\"/*# ]{0,3}\n?){0,12}") {
+            prop_assert!(parse(&text).len() <= text.len());
         }
     }
 }

@@ -1,8 +1,8 @@
-//! apt's preferences (`apt_preferences(5)`): stanzas of fields, separated by blank lines.
+//! Parser for `apt_preferences(5)`: stanzas of fields, separated by blank lines.
 
 use std::ops::Range;
 
-/// The bytes of each stanza, with its comments and its last line end.
+/// Returns the byte range of each stanza, including its comments and its final line ending.
 pub fn stanzas(text: &str) -> Vec<Range<usize>> {
     let mut stanzas: Vec<Range<usize>> = Vec::new();
     let mut start = 0;
@@ -18,7 +18,7 @@ pub fn stanzas(text: &str) -> Vec<Range<usize>> {
     stanzas
 }
 
-/// The value of a stanza's field. Names are not case-sensitive.
+/// Returns the value of a field in a stanza. Field names are case-insensitive.
 pub fn field<'a>(stanza: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = stanza.lines().filter_map(|line| line.split_once(':'));
     fields.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())

@@ -1,8 +1,8 @@
-//! Lines of `authorized_keys` and of principals files (sshd(8), `AUTHORIZED_KEYS FILE FORMAT`).
+//! Parser for `authorized_keys` and principals files (sshd(8), `AUTHORIZED_KEYS FILE FORMAT`).
 
 use data_encoding::BASE64;
 
-const FLAGS: [&str; 15] = [
+const FLAG_OPTIONS: [&str; 15] = [
     "agent-forwarding",
     "cert-authority",
     "no-agent-forwarding",
@@ -19,10 +19,10 @@ const FLAGS: [&str; 15] = [
     "verify-required",
     "x11-forwarding",
 ];
-const VALUED: [&str; 8] =
+const VALUE_OPTIONS: [&str; 8] =
     ["command", "environment", "expiry-time", "from", "permitlisten", "permitopen", "principals", "tunnel"];
 /// Key types, and the number of fields after the type in their wire format.
-const TYPES: [(&str, usize); 8] = [
+const KEY_TYPES: [(&str, usize); 8] = [
     ("ssh-ed25519", 1),
     ("ssh-rsa", 2),
     ("ssh-dss", 4),
@@ -40,9 +40,9 @@ pub struct Options(Vec<(String, String)>);
 /// A public key with its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {
-    /// Its options.
+    /// The options that precede the key.
     pub options: Options,
-    /// Its type, such as `ssh-ed25519`.
+    /// The key type, such as `ssh-ed25519`.
     pub kind: &'static str,
     /// The key in wire format; empty if it is not base64.
     pub blob: Vec<u8>,
@@ -69,11 +69,12 @@ impl Options {
             let name = name.to_lowercase();
             let mut value = "";
             rest = after;
-            if VALUED.contains(&name.as_str()) {
+            if VALUE_OPTIONS.contains(&name.as_str()) {
                 let quoted = rest.strip_prefix("=\"")?;
-                let (end, _) = quoted.match_indices('"').find(|(at, _)| !quoted[..*at].ends_with('\\'))?;
+                let (end, _) =
+                    quoted.match_indices('"').find(|(index, _)| !quoted[..*index].ends_with('\\'))?;
                 (value, rest) = (&quoted[..end], &quoted[end + 1..]);
-            } else if !FLAGS.contains(&name.as_str()) {
+            } else if !FLAG_OPTIONS.contains(&name.as_str()) {
                 return None;
             }
             options.push((name, value.to_owned()));
@@ -86,21 +87,22 @@ impl Options {
 }
 
 impl Key {
-    /// Whether the blob is a complete key of its type, and not one that was cut off or wrapped.
+    /// Whether the blob is a complete key of the declared type. A truncated or line-wrapped key is not.
     pub fn is_well_formed(&self) -> bool {
-        self.fields().is_some_and(|fields| {
-            fields.first() == Some(&self.kind.as_bytes()) && TYPES.contains(&(self.kind, fields.len() - 1))
+        self.wire_fields().is_some_and(|fields| {
+            fields.first() == Some(&self.kind.as_bytes())
+                && KEY_TYPES.contains(&(self.kind, fields.len() - 1))
         })
     }
 
-    /// Returns the size of an RSA key's modulus.
+    /// Returns the size of the modulus in bits, or `None` if this is not a valid RSA key.
     pub fn rsa_bits(&self) -> Option<usize> {
-        let modulus = *self.fields().filter(|_| self.kind == "ssh-rsa")?.get(2)?;
+        let modulus = *self.wire_fields().filter(|_| self.kind == "ssh-rsa")?.get(2)?;
         let start = modulus.iter().position(|byte| *byte != 0)?;
         Some((modulus.len() - start) * 8 - modulus[start].leading_zeros() as usize)
     }
 
-    fn fields(&self) -> Option<Vec<&[u8]>> {
+    fn wire_fields(&self) -> Option<Vec<&[u8]>> {
         let (mut fields, mut rest) = (Vec::new(), self.blob.as_slice());
         while !rest.is_empty() {
             let (length, after) = rest.split_first_chunk()?;
@@ -112,31 +114,31 @@ impl Key {
     }
 }
 
-/// Returns the keys of a file.
-pub fn keys(text: &str) -> Vec<Key> {
-    let key = |options, text: &str| {
+/// Parses the keys of an `authorized_keys` file, skipping lines with unknown options or key types.
+pub fn parse_keys(text: &str) -> Vec<Key> {
+    let parse_key = |options, text: &str| {
         let mut words = text.split_whitespace();
         let name = words.next()?;
-        let (kind, _) = TYPES.into_iter().find(|(kind, _)| *kind == name)?;
+        let (kind, _) = KEY_TYPES.into_iter().find(|(kind, _)| *kind == name)?;
         Some(Key { options, kind, blob: BASE64.decode(words.next()?.as_bytes()).unwrap_or_default() })
     };
     let line = |line| {
-        key(Options::default(), line)
-            .or_else(|| Options::parse(line).and_then(|(options, rest)| key(options, rest)))
+        parse_key(Options::default(), line)
+            .or_else(|| Options::parse(line).and_then(|(options, rest)| parse_key(options, rest)))
     };
-    entries(text).filter_map(line).collect()
+    content_lines(text).filter_map(line).collect()
 }
 
 /// Returns the options of each principal in an `AuthorizedPrincipalsFile`.
-pub fn principals(text: &str) -> Vec<Options> {
-    let options = |line: &str| {
+pub fn parse_principals(text: &str) -> Vec<Options> {
+    let parse_options = |line: &str| {
         let line = line.split('#').next().unwrap_or(line).trim_end();
         if line.contains([' ', '\t']) { Some(Options::parse(line)?.0) } else { Some(Options::default()) }
     };
-    entries(text).filter_map(options).collect()
+    content_lines(text).filter_map(parse_options).collect()
 }
 
-fn entries(text: &str) -> impl Iterator<Item = &str> {
+fn content_lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
 }
 
@@ -147,33 +149,34 @@ mod tests {
     const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB";
 
     #[test]
-    fn quoted_values_may_hold_commas_blanks_and_quotes() {
-        let found =
-            keys(&format!("# a\nRestrict,command=\"echo \\\"a, b\\\"\",from=\"10.*\" {KEY} ann\n{KEY}\n"));
-        assert_eq!(found[0].options.get("command"), Some("echo \\\"a, b\\\""));
-        assert_eq!(found[0].options.get("from"), Some("10.*"));
-        assert_eq!(found.iter().map(|key| key.options.allows_terminal()).collect::<Vec<_>>(), [false, true]);
+    fn quoted_values_may_contain_commas_spaces_and_quotes() {
+        let keys = parse_keys(&format!(
+            "# a\nRestrict,command=\"echo \\\"a, b\\\"\",from=\"10.*\" {KEY} ann\n{KEY}\n"
+        ));
+        assert_eq!(keys[0].options.get("command"), Some("echo \\\"a, b\\\""));
+        assert_eq!(keys[0].options.get("from"), Some("10.*"));
+        assert_eq!(keys.iter().map(|key| key.options.allows_terminal()).collect::<Vec<_>>(), [false, true]);
     }
 
     #[test]
-    fn a_line_with_a_bad_option_is_no_key() {
+    fn skips_a_line_with_an_invalid_option() {
         for options in ["no-such-option", "from=10.0.0.1", "command=\"open", "pty,"] {
-            assert_eq!(keys(&format!("{options} {KEY}")), [], "{options}");
+            assert_eq!(parse_keys(&format!("{options} {KEY}")), [], "{options}");
         }
     }
 
     #[test]
-    fn a_key_that_was_cut_off_or_has_another_type_is_malformed() {
-        let is_well_formed = |line: &str| keys(line)[0].is_well_formed();
+    fn truncated_or_mistyped_key_is_malformed() {
+        let is_well_formed = |line: &str| parse_keys(line)[0].is_well_formed();
         assert!(is_well_formed(KEY));
         assert!(!is_well_formed(&KEY[..KEY.len() - 8]) && !is_well_formed(&KEY.replace("ed25519 ", "rsa ")));
     }
 
     #[test]
     fn a_principal_may_have_options() {
-        let found = principals("admins # all\ncommand=\"true\" robots\nbad option\n");
+        let principals = parse_principals("admins # all\ncommand=\"true\" robots\nbad option\n");
         assert_eq!(
-            found.iter().map(|options| options.get("command")).collect::<Vec<_>>(),
+            principals.iter().map(|options| options.get("command")).collect::<Vec<_>>(),
             [None, Some("true")]
         );
     }

@@ -1,7 +1,7 @@
-//! dnf's repositories: sections with keys, edited in place.
+//! Parser and in-place editor for dnf `.repo` files, which have one INI section per repository.
 //!
 //! ```
-//! let mut repos = conf::dnf::Repos::new("[a]\nbaseurl = https://a/v1/\n# end\n");
+//! let mut repos = conf::dnf::RepoFile::new("[a]\nbaseurl = https://a/v1/\n# end\n");
 //! repos.set(0, "baseurl", "https://a/v2/");
 //! repos.set(0, "gpgcheck", "1");
 //! assert_eq!(repos.as_str(), "[a]\nbaseurl = https://a/v2/\ngpgcheck=1\n# end\n");
@@ -9,120 +9,132 @@
 
 use std::ops::Range;
 
-/// A `.repo` file.
+/// An editable `.repo` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Repos {
+pub struct RepoFile {
     text: String,
 }
 
-/// A repository.
+/// One repository section of a `.repo` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repo {
-    /// The line of its header, from 1.
+    /// The 1-based line number of the section header.
     pub line: u32,
-    /// Its id, in brackets.
+    /// The repository ID from the section header, without the brackets.
     pub id: String,
-    keys: Vec<Pair>,
-    /// Where a first key would go.
-    end: usize,
+    settings: Vec<Setting>,
+    /// The byte offset at which to insert a key if the section has none.
+    insert_offset: usize,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Pair {
+struct Setting {
     key: String,
     value: String,
     line: u32,
-    /// Where its value is.
-    place: Range<usize>,
+    /// The byte range of the value in the file.
+    value_span: Range<usize>,
 }
 
 impl Repo {
-    /// The value of a key; of several the last.
+    /// Returns the value of a key. If it is repeated, the last value wins.
     pub fn get(&self, key: &str) -> Option<&str> {
-        self.pair(key).map(|pair| pair.value.as_str())
+        self.setting(key).map(|setting| setting.value.as_str())
     }
 
-    /// The line of a key.
+    /// Returns the line number of the last occurrence of a key.
     pub fn line_of(&self, key: &str) -> Option<u32> {
-        self.pair(key).map(|pair| pair.line)
+        self.setting(key).map(|setting| setting.line)
     }
 
-    /// Whether dnf looks at it, which it does unless told not to.
+    /// Whether dnf uses the repository. The default is true.
     pub fn is_enabled(&self) -> bool {
         let value = self.get("enabled").unwrap_or("1");
-        !["0", "no", "false", "off"].iter().any(|no| value.eq_ignore_ascii_case(no))
+        !["0", "no", "false", "off"].iter().any(|spelling| value.eq_ignore_ascii_case(spelling))
     }
 
-    fn pair(&self, key: &str) -> Option<&Pair> {
-        self.keys.iter().rfind(|pair| pair.key == key)
+    fn setting(&self, key: &str) -> Option<&Setting> {
+        self.settings.iter().rfind(|setting| setting.key == key)
     }
 }
 
-impl Repos {
-    /// Takes a file as it is; what is no section and no key is passed over.
+impl RepoFile {
+    /// Wraps the text of a file without validating it. Lines that are neither a section header nor a key are
+    /// ignored.
     pub fn new(text: impl Into<String>) -> Self {
         Self { text: text.into() }
     }
 
-    /// Its text.
+    /// Returns the current text of the file.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Its repositories, in order; edits do not change their places.
+    /// Returns the repositories in file order. Edits do not change their indices.
     pub fn repos(&self) -> Vec<Repo> {
         let mut repos: Vec<Repo> = Vec::new();
-        let mut at = 0;
+        let mut offset = 0;
         for (line, text) in (1..).zip(self.text.split_inclusive('\n')) {
-            let start = at;
-            at += text.len();
+            let start = offset;
+            offset += text.len();
             let text = text.trim_end();
             let end = start + text.len();
             if text.is_empty() || text.starts_with(['#', ';']) {
                 continue;
             }
             if let Some(id) = text.strip_prefix('[').and_then(|text| text.split_once(']')) {
-                repos.push(Repo { line, id: id.0.trim().to_owned(), keys: Vec::new(), end });
+                repos.push(Repo {
+                    line,
+                    id: id.0.trim().to_owned(),
+                    settings: Vec::new(),
+                    insert_offset: end,
+                });
                 continue;
             }
             let Some(repo) = repos.last_mut() else { continue };
             if text.starts_with([' ', '\t']) {
-                match repo.keys.last_mut() {
-                    Some(pair) => {
-                        pair.value = format!("{}\n{}", pair.value, text.trim());
-                        pair.place.end = end;
+                match repo.settings.last_mut() {
+                    Some(setting) => {
+                        setting.value = format!("{}\n{}", setting.value, text.trim());
+                        setting.value_span.end = end;
                     }
-                    // What continues nothing must not continue a key put before it.
-                    None => repo.end = end,
+                    // Insert new keys after a stray continuation line, or it would become part of their
+                    // value.
+                    None => repo.insert_offset = end,
                 }
             } else if let Some((key, value)) = text.split_once('=') {
-                let blanks = value.len() - value.trim_start().len();
-                let place = end - value.len() + blanks..end;
-                repo.keys.push(Pair {
+                let leading_whitespace = value.len() - value.trim_start().len();
+                let value_span = end - value.len() + leading_whitespace..end;
+                repo.settings.push(Setting {
                     key: key.trim().to_owned(),
                     value: value.trim().to_owned(),
                     line,
-                    place,
+                    value_span,
                 });
             }
         }
         repos
     }
 
-    /// Gives a key of a repository, counted from 0, a value.
+    /// Sets a key in the repository at the 0-based index `repo`.
     pub fn set(&mut self, repo: usize, key: &str, value: &str) {
         let repos = self.repos();
         let Some(repo) = repos.get(repo) else { return };
-        if let Some(pair) = repo.pair(key) {
-            self.text.replace_range(pair.place.clone(), value);
+        if let Some(setting) = repo.setting(key) {
+            self.text.replace_range(setting.value_span.clone(), value);
         } else {
-            let after = repo.keys.iter().map(|pair| pair.place.end).max().unwrap_or(repo.end);
-            let end = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
-            self.text.insert_str(after, &format!("{end}{key}={value}"));
+            let after = repo
+                .settings
+                .iter()
+                .map(|setting| setting.value_span.end)
+                .max()
+                .unwrap_or(repo.insert_offset);
+            let line_ending = if self.text.contains("\r\n") { "\r\n" } else { "\n" };
+            self.text.insert_str(after, &format!("{line_ending}{key}={value}"));
         }
     }
 
-    /// Adds a repository at the end.
+    /// Appends a repository section to the file.
     pub fn push(&mut self, section: &str) {
         if !self.text.is_empty() {
             self.text.push_str(if self.text.ends_with('\n') { "\n" } else { "\n\n" });
@@ -137,9 +149,9 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn sections_and_keys_are_read_as_dnf_reads_them() {
+    fn parses_sections_and_keys_like_dnf() {
         let text = "; c\nx=1\n[a] \nname = A b\nbaseurl=https://a/\n  https://b/\n# no=1\nenabled=False\nenabled=1\n[b]\nenabled = 0\n";
-        let repos = Repos::new(text).repos();
+        let repos = RepoFile::new(text).repos();
         assert_eq!((repos[0].id.as_str(), repos[0].line, repos[0].get("name")), ("a", 3, Some("A b")));
         assert_eq!(repos[0].get("baseurl"), Some("https://a/\nhttps://b/"));
         assert!(repos[0].is_enabled() && !repos[1].is_enabled());
@@ -147,8 +159,8 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_edited_in_place() {
-        let mut repos = Repos::new("[a]\r\nbaseurl = x\r\n  y\r\n\r\n[b]");
+    fn edits_a_key_in_place() {
+        let mut repos = RepoFile::new("[a]\r\nbaseurl = x\r\n  y\r\n\r\n[b]");
         repos.set(0, "baseurl", "z");
         repos.set(0, "enabled", "0");
         repos.set(1, "enabled", "1");
@@ -158,10 +170,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_set_is_so_and_the_rest_stays(
+        fn setting_a_key_leaves_the_others_unchanged(
             text in "((\\[[a-c]\\]|[a-c] ?= ?[x-z]{0,2}|#|;|  more|)(\r\n|\n)){0,10}", key in "[a-d]", value in "[a-z]{0,3}",
         ) {
-            let mut repos = Repos::new(text);
+            let mut repos = RepoFile::new(text);
             let before = repos.repos();
             if before.is_empty() {
                 return Ok(());
@@ -171,18 +183,18 @@ mod tests {
             prop_assert_eq!(after[0].get(&key), Some(value.as_str()));
             prop_assert_eq!(after.len(), before.len());
             for (before, after) in before.iter().zip(&after) {
-                for pair in before.keys.iter().filter(|pair| pair.key != key) {
-                    prop_assert_eq!(after.get(&pair.key), before.get(&pair.key));
+                for setting in before.settings.iter().filter(|setting| setting.key != key) {
+                    prop_assert_eq!(after.get(&setting.key), before.get(&setting.key));
                 }
             }
         }
 
         #[test]
-        fn any_text_is_taken(text in "\\PC{0,200}") {
-            let mut repos = Repos::new(text.clone());
+        fn editing_arbitrary_text_never_panics(text in "\\PC{0,200}") {
+            let mut repos = RepoFile::new(text.clone());
             prop_assert_eq!(repos.as_str(), text);
-            for at in 0..repos.repos().len() {
-                repos.set(at, "enabled", "0");
+            for index in 0..repos.repos().len() {
+                repos.set(index, "enabled", "0");
             }
             prop_assert!(repos.repos().iter().all(|repo| !repo.is_enabled()));
         }

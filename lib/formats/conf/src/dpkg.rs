@@ -1,20 +1,20 @@
-//! `/var/lib/dpkg/status`: which packages are installed, and which are held.
+//! Parser for `/var/lib/dpkg/status`, which records the installed and held packages.
 
-/// A package dpkg knows of.
+/// A package in the dpkg status database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Package {
-    /// Its name.
+    /// The package name.
     pub name: String,
-    /// Its version, as Debian writes it.
+    /// The version in Debian format.
     pub version: String,
-    /// Whether it is installed.
-    pub installed: bool,
-    /// Whether upgrades leave it alone (`apt-mark hold`).
-    pub held: bool,
+    /// Whether the package is installed.
+    pub is_installed: bool,
+    /// Whether the package is excluded from upgrades (`apt-mark hold`).
+    pub is_held: bool,
 }
 
-/// The packages of a status file; what is no stanza is passed over.
-pub fn packages(status: &str) -> impl Iterator<Item = Package> {
+/// Parses the packages of a status file, skipping stanzas without a package name.
+pub fn parse_packages(status: &str) -> impl Iterator<Item = Package> {
     status.split("\n\n").filter_map(|stanza| {
         let mut package = Package::default();
         for (name, value) in stanza.lines().filter_map(|line| line.split_once(':')) {
@@ -23,8 +23,8 @@ pub fn packages(status: &str) -> impl Iterator<Item = Package> {
                 "Version" => value.trim().clone_into(&mut package.version),
                 "Status" => {
                     let mut words = value.split_whitespace();
-                    package.held = words.next() == Some("hold");
-                    package.installed = words.next_back() == Some("installed");
+                    package.is_held = words.next() == Some("hold");
+                    package.is_installed = words.next_back() == Some("installed");
                 }
                 _ => {}
             }
@@ -38,13 +38,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_installed_and_what_is_held_are_two_things() {
+    fn installed_and_held_are_independent() {
         let text = "Package: containerd\nStatus: install ok installed\nVersion: 1.6.20~ds1-1+deb12u3\nDescription: x\n\
                     \x20Version: 9\n\nPackage: kubelet\nStatus: hold ok installed\nVersion: 1.36.3-1.1\n\n\
                     Package: kubectl\nStatus: hold ok config-files\nVersion: 1.35.0-1.1\n";
-        let found: Vec<_> = packages(text).map(|p| (p.name, p.version, p.installed, p.held)).collect();
+        let states: Vec<_> =
+            parse_packages(text).map(|p| (p.name, p.version, p.is_installed, p.is_held)).collect();
         assert_eq!(
-            found,
+            states,
             [
                 ("containerd".into(), "1.6.20~ds1-1+deb12u3".into(), true, false),
                 ("kubelet".into(), "1.36.3-1.1".into(), true, true),

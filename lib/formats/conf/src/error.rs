@@ -1,49 +1,49 @@
-//! What is wrong with a text.
+//! Syntax errors in configuration files.
 
 use fault::{Fault, FaultKind};
 
-/// Why a text is no configuration, and where.
+/// A syntax error and its location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
 pub struct Error {
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// What is wrong there.
+    /// The kind of syntax error.
     pub problem: Problem,
 }
 
-/// What is wrong with a line.
+/// The kind of a syntax error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// A quote is opened and not closed on its line.
+    /// A quote is not closed on the same line.
     #[error("a quote is not closed")]
-    OpenQuote,
-    /// A line ends within an escape, or an escape names no byte.
+    UnclosedQuote,
+    /// A line ends inside an escape sequence, or a hex escape is invalid.
     #[error("a backslash is followed by nothing it can escape")]
-    BadEscape,
+    InvalidEscape,
     /// A block is opened and never closed.
     #[error("a block opened here is not closed")]
-    OpenBlock,
-    /// A brace closes what was not opened.
+    UnclosedBlock,
+    /// A `}` has no matching `{`.
     #[error("a `}}` closes no block")]
-    StrayClose,
-    /// A block is opened by no keyword.
+    UnexpectedCloseBrace,
+    /// A `{` does not follow a keyword.
     #[error("a `{{` follows no keyword")]
-    StrayOpen,
-    /// A managed block begins and never ends.
+    UnexpectedOpenBrace,
+    /// A managed block has a `BEGIN` marker but no `END` marker.
     #[error("the managed block that begins here has no end")]
-    OpenMark,
-    /// A managed block ends that never began.
+    MissingEndMarker,
+    /// An `END` marker has no matching `BEGIN` marker.
     #[error("a managed block ends here without a beginning")]
-    StrayMark,
-    /// A managed block begins within another.
+    UnexpectedEndMarker,
+    /// A managed block starts inside another.
     #[error("a managed block begins here before another has ended")]
-    NestedMark,
-    /// A managed block is there already.
+    NestedManagedBlock,
+    /// Two managed blocks have the same name.
     #[error("a second managed block of this name begins here")]
-    SecondMark,
-    /// Blocks lie deeper in one another than any configuration needs.
-    #[error("blocks nested more than {} levels deep", crate::keepalived::DEPTH)]
+    DuplicateManagedBlock,
+    /// Blocks are nested deeper than [`MAX_DEPTH`](crate::keepalived::MAX_DEPTH).
+    #[error("blocks nested more than {} levels deep", crate::keepalived::MAX_DEPTH)]
     TooDeep,
 }
 

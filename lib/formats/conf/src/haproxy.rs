@@ -1,17 +1,15 @@
-//! `haproxy.cfg`: sections of lines of words.
+//! Lossless parser for `haproxy.cfg`, which consists of sections, lines and words.
 //!
-//! Words are parted by spaces and tabs. `\` escapes a character outside
-//! quotes (`\ `, `\#`, `\n`, `\xHH`), `'…'` keeps everything as it is, `"…"`
-//! knows `\"`, `\\` and `\$`; `#` outside quotes begins a comment, even within a
-//! word. Environment variables stay as they are written.
-//! (haproxy 2.6 configuration manual, section 2.2.)
+//! Words are separated by spaces and tabs. Outside quotes, `\` escapes a character (space, `#`, `xHH`, or `n`
+//! for a newline) and `#` starts a comment, even inside a word. `'…'` is literal; `"…"` supports `\"`, `\\`
+//! and `\$`. Environment variables are not expanded. See section 2.2 of the haproxy 2.6 configuration manual.
 
 use std::fmt::{self, Display};
 
 use crate::{Error, Problem};
 
-/// The keywords that begin a section.
-const SECTIONS: [&str; 20] = [
+/// The keywords that start a section.
+const SECTION_KEYWORDS: [&str; 20] = [
     "global",
     "defaults",
     "frontend",
@@ -34,41 +32,41 @@ const SECTIONS: [&str; 20] = [
     "healthcheck",
 ];
 
-/// A whole file.
+/// A parsed `haproxy.cfg`. `Display` reproduces the input exactly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// Lines before the first section: comments, as a rule.
+    /// The lines before the first section, usually comments.
     pub preamble: Vec<Line>,
-    /// The sections, in order.
+    /// The sections in file order.
     pub sections: Vec<Section>,
 }
 
-/// A section: its head line and what follows up to the next.
+/// A section header and the lines up to the next header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Section {
-    /// `frontend apiserver`
-    pub head: Line,
-    /// Its lines, blank ones and comments among them.
+    /// The header line, such as `frontend apiserver`.
+    pub header: Line,
+    /// The body, including blank lines and comments.
     pub lines: Vec<Line>,
 }
 
-/// One line, with its end.
+/// One line, including its line ending.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Its number, from 1.
+    /// The 1-based line number.
     pub number: u32,
-    /// Its words.
-    pub parts: Vec<Word>,
-    /// What follows the last word: blanks, a comment, the line's end.
-    pub tail: String,
+    /// The words, each with its original spelling and leading whitespace.
+    pub tokens: Vec<Word>,
+    /// The text after the last word: whitespace, a comment and the line ending.
+    pub trailing: String,
 }
 
-/// A word and the blanks before it.
+/// A word and the whitespace before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// The blanks before it.
-    pub gap: String,
-    /// The word as it is written.
+    /// The whitespace before the word.
+    pub leading: String,
+    /// The word as written, with quotes and escapes.
     pub raw: String,
     /// The word without quotes and escapes.
     pub text: String,
@@ -78,14 +76,14 @@ impl Config {
     /// Parses a file.
     ///
     /// # Errors
-    /// Fails at the first line whose quotes or escapes have no end.
+    /// Fails at the first line with an unclosed quote or an invalid escape.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut config = Self::default();
         for (number, line) in (1..).zip(text.split_inclusive('\n')) {
             let line = Line::parse(number, line).map_err(|problem| Error { line: number, problem })?;
             match config.sections.last_mut() {
-                _ if SECTIONS.contains(&line.keyword()) => {
-                    config.sections.push(Section { head: line, lines: Vec::new() });
+                _ if SECTION_KEYWORDS.contains(&line.keyword()) => {
+                    config.sections.push(Section { header: line, lines: Vec::new() });
                 }
                 Some(section) => section.lines.push(line),
                 None => config.preamble.push(line),
@@ -94,100 +92,100 @@ impl Config {
         Ok(config)
     }
 
-    /// The sections of a kind (`backend`), in order.
+    /// Returns the sections of one kind, such as `backend`, in file order.
     pub fn sections<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Section> {
         self.sections.iter().filter(move |section| section.kind() == kind)
     }
 }
 
 impl Section {
-    /// The kind: `global`, `frontend`.
+    /// Returns the section keyword, such as `global` or `frontend`.
     pub fn kind(&self) -> &str {
-        self.head.keyword()
+        self.header.keyword()
     }
 
-    /// The name; empty for a section that has none.
+    /// Returns the section name, which is empty for an unnamed section.
     pub fn name(&self) -> &str {
-        self.head.word(1)
+        self.header.word(1)
     }
 
-    /// The lines that begin with these words, in order.
+    /// Returns the lines that start with `words`, in file order.
     pub fn find<'a>(&'a self, words: &'a [&'a str]) -> impl Iterator<Item = &'a Line> {
-        self.lines.iter().filter(move |line| line.begins(words))
+        self.lines.iter().filter(move |line| line.starts_with(words))
     }
 
-    /// The line that counts among those that begin with these words: the last.
+    /// Returns the last line that starts with `words`, which is the one that takes effect.
     pub fn last(&self, words: &[&str]) -> Option<&Line> {
-        self.lines.iter().rfind(|line| line.begins(words))
+        self.lines.iter().rfind(|line| line.starts_with(words))
     }
 }
 
 impl Line {
-    /// Its words, unquoted.
+    /// Returns the unquoted words.
     pub fn words(&self) -> impl Iterator<Item = &str> {
-        self.parts.iter().map(|word| word.text.as_str())
+        self.tokens.iter().map(|word| word.text.as_str())
     }
 
-    /// One word, unquoted; empty beyond the last.
+    /// Returns the unquoted word at `index`, or an empty string if there is none.
     pub fn word(&self, index: usize) -> &str {
-        self.parts.get(index).map_or("", |word| &word.text)
+        self.tokens.get(index).map_or("", |word| &word.text)
     }
 
-    /// The first word; empty on a blank line.
+    /// Returns the first word, which is empty on a blank line.
     pub fn keyword(&self) -> &str {
         self.word(0)
     }
 
-    /// Whether its first words are these.
-    pub fn begins(&self, words: &[&str]) -> bool {
-        self.parts.len() >= words.len() && self.words().zip(words).all(|(a, b)| a == *b)
+    /// Whether the line starts with `words`.
+    pub fn starts_with(&self, words: &[&str]) -> bool {
+        self.tokens.len() >= words.len() && self.words().zip(words).all(|(a, b)| a == *b)
     }
 
-    /// The word after this one: the value of `inter` in `check inter 2s`.
+    /// Returns the word after `name`, such as `2s` for `inter` in `check inter 2s`.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.words().skip_while(|word| *word != name).nth(1)
     }
 
-    /// Whether one of its words is this.
-    pub fn has(&self, name: &str) -> bool {
+    /// Whether the line contains the word `name`.
+    pub fn has_word(&self, name: &str) -> bool {
         self.words().any(|word| word == name)
     }
 
-    /// Its words as written, with one space between them.
+    /// Returns the words as written, joined by single spaces.
     pub fn statement(&self) -> String {
-        self.parts.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
+        self.tokens.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
     }
 
     fn parse(number: u32, line: &str) -> Result<Self, Problem> {
-        let mut parts = Vec::new();
+        let mut tokens = Vec::new();
         let mut rest = line;
         loop {
-            let blanks = rest.len() - rest.trim_start_matches([' ', '\t']).len();
-            let (gap, after) = rest.split_at(blanks);
-            let (length, text) = word(after)?;
+            let whitespace_len = rest.len() - rest.trim_start_matches([' ', '\t']).len();
+            let (leading, after) = rest.split_at(whitespace_len);
+            let (length, text) = parse_word(after)?;
             if length == 0 {
-                return Ok(Self { number, parts, tail: rest.to_owned() });
+                return Ok(Self { number, tokens, trailing: rest.to_owned() });
             }
-            parts.push(Word { gap: gap.to_owned(), raw: after[..length].to_owned(), text });
+            tokens.push(Word { leading: leading.to_owned(), raw: after[..length].to_owned(), text });
             rest = &after[length..];
         }
     }
 }
 
-/// The word at the start of a text: its length as written, and its meaning.
-fn word(text: &str) -> Result<(usize, String), Problem> {
-    let mut meaning = String::new();
+/// Parses the word at the start of `text`. Returns its length in the input and its unquoted value.
+fn parse_word(text: &str) -> Result<(usize, String), Problem> {
+    let mut unquoted = String::new();
     let mut quote = None;
     let mut characters = text.char_indices();
-    while let Some((at, character)) = characters.next() {
+    while let Some((offset, character)) = characters.next() {
         match (quote, character) {
-            (None, ' ' | '\t' | '\r' | '\n' | '#') => return Ok((at, meaning)),
+            (None, ' ' | '\t' | '\r' | '\n' | '#') => return Ok((offset, unquoted)),
             (None, '\'' | '"') => quote = Some(character),
             (Some(open), _) if open == character => quote = None,
-            (Some(_), '\n') => return Err(Problem::OpenQuote),
+            (Some(_), '\n') => return Err(Problem::UnclosedQuote),
             (None, '\\') => {
                 let escaped = characters.next().filter(|(_, c)| !matches!(c, '\r' | '\n'));
-                meaning.push(match escaped.ok_or(Problem::BadEscape)?.1 {
+                unquoted.push(match escaped.ok_or(Problem::InvalidEscape)?.1 {
                     'n' => '\n',
                     'r' => '\r',
                     't' => '\t',
@@ -196,7 +194,7 @@ fn word(text: &str) -> Result<(usize, String), Problem> {
                         let value = digits.into_iter().try_fold(0, |value, digit| {
                             Some(value * 16 + digit.and_then(|(_, digit)| digit.to_digit(16))?)
                         });
-                        value.and_then(char::from_u32).ok_or(Problem::BadEscape)?
+                        value.and_then(char::from_u32).ok_or(Problem::InvalidEscape)?
                     }
                     other => other,
                 });
@@ -204,14 +202,14 @@ fn word(text: &str) -> Result<(usize, String), Problem> {
             (Some('"'), '\\') => match characters.clone().next() {
                 Some((_, escaped @ ('"' | '\\' | '$'))) => {
                     characters.next();
-                    meaning.push(escaped);
+                    unquoted.push(escaped);
                 }
-                _ => meaning.push('\\'),
+                _ => unquoted.push('\\'),
             },
-            (_, plain) => meaning.push(plain),
+            (_, literal) => unquoted.push(literal),
         }
     }
-    if quote.is_some() { Err(Problem::OpenQuote) } else { Ok((text.len(), meaning)) }
+    if quote.is_some() { Err(Problem::UnclosedQuote) } else { Ok((text.len(), unquoted)) }
 }
 
 impl Display for Config {
@@ -223,15 +221,15 @@ impl Display for Config {
 
 impl Display for Section {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.head)?;
+        write!(f, "{}", self.header)?;
         self.lines.iter().try_for_each(|line| write!(f, "{line}"))
     }
 }
 
 impl Display for Line {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.parts.iter().try_for_each(|word| write!(f, "{}{}", word.gap, word.raw))?;
-        f.write_str(&self.tail)
+        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading, word.raw))?;
+        f.write_str(&self.trailing)
     }
 }
 
@@ -246,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn quotes_and_escapes_mean_what_haproxy_says() {
+    fn parses_quotes_and_escapes_like_haproxy() {
         assert_eq!(words(r"a\ b c\#d"), ["a b", "c#d"]);
         assert_eq!(words(r#"x "a \"b\" \x" 'c \d'"#), ["x", r#"a "b" \x"#, r"c \d"]);
         assert_eq!(words("string \"{\\\"kind\\\":1}\"# gone"), ["string", r#"{"kind":1}"#]);
@@ -261,33 +259,36 @@ mod tests {
     }
 
     #[test]
-    fn sections_begin_where_their_keyword_does() {
+    fn section_keywords_start_sections() {
         let config =
             Config::parse("# top\nglobal\n daemon\n\nbackend b # x\n  server s 1.2.3.4:1 check\n").unwrap();
         assert_eq!(config.preamble.len(), 1);
-        let kinds: Vec<_> = config.sections.iter().map(|s| (s.kind(), s.name(), s.head.number)).collect();
+        let kinds: Vec<_> = config.sections.iter().map(|s| (s.kind(), s.name(), s.header.number)).collect();
         assert_eq!(kinds, [("global", "", 2), ("backend", "b", 5)]);
         let server = config.sections[1].last(&["server"]).unwrap();
-        assert_eq!((server.number, server.value("s"), server.has("check")), (6, Some("1.2.3.4:1"), true));
+        assert_eq!(
+            (server.number, server.value("s"), server.has_word("check")),
+            (6, Some("1.2.3.4:1"), true)
+        );
     }
 
     #[test]
-    fn an_open_quote_names_its_line() {
+    fn reports_unclosed_quotes_and_invalid_escapes() {
         let error = Config::parse("global\n log \"a\n b\"\n").unwrap_err();
-        assert_eq!(error, Error { line: 2, problem: Problem::OpenQuote });
-        assert_eq!(Config::parse("a \\").unwrap_err().problem, Problem::BadEscape);
-        assert_eq!(Config::parse("a \\xg0").unwrap_err().problem, Problem::BadEscape);
+        assert_eq!(error, Error { line: 2, problem: Problem::UnclosedQuote });
+        assert_eq!(Config::parse("a \\").unwrap_err().problem, Problem::InvalidEscape);
+        assert_eq!(Config::parse("a \\xg0").unwrap_err().problem, Problem::InvalidEscape);
     }
 
     proptest! {
         #[test]
-        fn printing_gives_the_text_back(text in "([ \t]{0,2}(global|mode|\\\\ |\\\\#|'[^'\n]{0,3}'|\"[^\"\\\\\n]{0,3}\"|[a-zé:/.]{1,4}|#[^\n]{0,4}|\r?\n)){0,40}") {
+        fn display_reproduces_the_input(text in "([ \t]{0,2}(global|mode|\\\\ |\\\\#|'[^'\n]{0,3}'|\"[^\"\\\\\n]{0,3}\"|[a-zé:/.]{1,4}|#[^\n]{0,4}|\r?\n)){0,40}") {
             let config = Config::parse(&text).unwrap();
             prop_assert_eq!(config.to_string(), text);
         }
 
         #[test]
-        fn any_text_is_parsed_whole_or_refused(text in any::<String>()) {
+        fn arbitrary_text_round_trips_or_is_rejected(text in any::<String>()) {
             if let Ok(config) = Config::parse(&text) {
                 prop_assert_eq!(config.to_string(), text);
             }

@@ -1,12 +1,12 @@
-//! hosts(5): addresses and their names, with a block that is kept for us.
+//! Parser for hosts(5), and an editor for the managed blocks between `BEGIN` and `END` markers.
 //!
-//! Read as glibc reads it: `#` ends a line anywhere, fields are parted by
-//! white space (a carriage return is some), a line whose first field is no
-//! address says nothing. Bytes, not text: outside our block every byte stays.
+//! Parsing follows glibc: `#` starts a comment anywhere, fields are separated by whitespace (including
+//! carriage returns), and a line whose first field is not an address is ignored. The file is handled as
+//! bytes, and every byte outside the edited block is preserved.
 //!
 //! ```
 //! let mut hosts = conf::hosts::Hosts::new("127.0.0.1 localhost\n");
-//! hosts.put("lab", &["10.0.0.11 cp1".into()])?;
+//! hosts.set_block("lab", &["10.0.0.11 cp1".into()])?;
 //! let text = "127.0.0.1 localhost\n# BEGIN bareplane lab\n10.0.0.11 cp1\n# END bareplane lab\n";
 //! assert_eq!(hosts.as_bytes(), text.as_bytes());
 //! # Ok::<(), conf::Error>(())
@@ -17,156 +17,159 @@ use std::ops::Range;
 
 use crate::{Error, Problem};
 
-/// A table of hosts.
+/// An editable hosts file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hosts {
     bytes: Vec<u8>,
 }
 
-/// One line that names an address.
+/// A line that maps an address to host names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// The address.
+    /// The IP address, without any zone.
     pub address: IpAddr,
-    /// The names, the canonical one first; at least one.
+    /// The canonical name, followed by the aliases. Never empty.
     pub names: Vec<String>,
 }
 
-/// A managed block, marks and all.
+/// A managed block, including its marker lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Block {
-    /// Whose it is.
+pub struct ManagedBlock {
+    /// The name in the markers, which identifies the owner of the block.
     pub name: String,
-    /// The line of its first mark, from 1.
-    pub first: u32,
-    /// The line of its last mark.
-    pub last: u32,
+    /// The 1-based line number of the `BEGIN` marker.
+    pub first_line: u32,
+    /// The 1-based line number of the `END` marker.
+    pub last_line: u32,
     range: Range<usize>,
 }
 
-/// What a line says about managed blocks.
-enum Mark {
+/// A comment line that starts or ends the managed block with the given name.
+enum Marker {
     Begin(String),
     End(String),
 }
 
 impl Hosts {
-    /// Takes a table as it is.
+    /// Wraps the content of a file. Any bytes are accepted.
     pub fn new(bytes: impl Into<Vec<u8>>) -> Self {
         Self { bytes: bytes.into() }
     }
 
-    /// Its bytes.
+    /// Returns the current content of the file.
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// What it names, in order.
+    /// Returns the entries in file order.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        (1..).zip(self.lines()).filter_map(|(line, range)| entry(&self.bytes[range], line))
+        (1..).zip(self.line_ranges()).filter_map(|(line, range)| parse_entry(&self.bytes[range], line))
     }
 
-    /// The managed blocks.
+    /// Returns the managed blocks.
     ///
     /// # Errors
-    /// Everything that is wrong with their marks: nobody can tell what lies between them then.
-    pub fn blocks(&self) -> Result<Vec<Block>, Vec<Error>> {
-        let mut blocks: Vec<Block> = Vec::new();
-        let mut wrong = Vec::new();
-        let mut open: Option<Block> = None;
-        for (line, range) in (1..).zip(self.lines()) {
-            match mark(&self.bytes[range.clone()]) {
+    /// Returns every unmatched, nested or duplicate marker, since these make the block boundaries ambiguous.
+    pub fn managed_blocks(&self) -> Result<Vec<ManagedBlock>, Vec<Error>> {
+        let mut blocks: Vec<ManagedBlock> = Vec::new();
+        let mut errors = Vec::new();
+        let mut current: Option<ManagedBlock> = None;
+        for (line, range) in (1..).zip(self.line_ranges()) {
+            match parse_marker(&self.bytes[range.clone()]) {
                 None => {}
-                Some(Mark::Begin(name)) => {
-                    if open.is_some() {
-                        wrong.push(Error { line, problem: Problem::NestedMark });
+                Some(Marker::Begin(name)) => {
+                    if current.is_some() {
+                        errors.push(Error { line, problem: Problem::NestedManagedBlock });
                     } else if blocks.iter().any(|block| block.name == name) {
-                        wrong.push(Error { line, problem: Problem::SecondMark });
+                        errors.push(Error { line, problem: Problem::DuplicateManagedBlock });
                     }
-                    open = Some(Block { name, first: line, last: line, range });
+                    current = Some(ManagedBlock { name, first_line: line, last_line: line, range });
                 }
-                Some(Mark::End(name)) => match open.take() {
+                Some(Marker::End(name)) => match current.take() {
                     Some(mut block) if block.name == name => {
-                        block.last = line;
+                        block.last_line = line;
                         block.range.end = range.end;
                         blocks.push(block);
                     }
-                    _ => wrong.push(Error { line, problem: Problem::StrayMark }),
+                    _ => errors.push(Error { line, problem: Problem::UnexpectedEndMarker }),
                 },
             }
         }
-        wrong.extend(open.map(|block| Error { line: block.first, problem: Problem::OpenMark }));
-        if wrong.is_empty() { Ok(blocks) } else { Err(wrong) }
+        errors.extend(
+            current.map(|block| Error { line: block.first_line, problem: Problem::MissingEndMarker }),
+        );
+        if errors.is_empty() { Ok(blocks) } else { Err(errors) }
     }
 
-    /// Makes these lines the block of a name: where it is, or at the end.
-    /// Line ends are those of the first line.
+    /// Replaces the content of the managed block `name`, or appends the block if it does not exist. Uses the
+    /// line ending of the file's first line.
     ///
     /// # Errors
-    /// The first thing that is wrong with the marks.
-    pub fn put(&mut self, name: &str, lines: &[String]) -> Result<(), Error> {
-        let blocks = self.blocks().map_err(|wrong| wrong[0].clone())?;
-        let crlf = self
-            .lines()
+    /// Returns the first error in the existing markers.
+    pub fn set_block(&mut self, name: &str, lines: &[String]) -> Result<(), Error> {
+        let blocks = self.managed_blocks().map_err(|errors| errors[0].clone())?;
+        let uses_crlf = self
+            .line_ranges()
             .next()
             .is_some_and(|first| matches!(&self.bytes[first], [.., b'\r'] | [.., b'\r', b'\n']));
-        let end = if crlf { "\r\n" } else { "\n" };
-        let text = block(name, lines, end);
+        let line_ending = if uses_crlf { "\r\n" } else { "\n" };
+        let text = render_block(name, lines, line_ending);
         if let Some(block) = blocks.into_iter().find(|block| block.name == name) {
             self.bytes.splice(block.range, text.into_bytes());
             return Ok(());
         }
         if !self.bytes.is_empty() && !self.bytes.ends_with(b"\n") {
-            let end = if self.bytes.ends_with(b"\r") { "\n" } else { end };
-            self.bytes.extend(end.bytes());
+            let line_ending = if self.bytes.ends_with(b"\r") { "\n" } else { line_ending };
+            self.bytes.extend(line_ending.bytes());
         }
         self.bytes.extend(text.into_bytes());
         Ok(())
     }
 
-    /// Where its lines are, with their newlines.
-    fn lines(&self) -> impl Iterator<Item = Range<usize>> {
-        let mut at = 0;
+    /// Returns the byte range of each line, including the newline.
+    fn line_ranges(&self) -> impl Iterator<Item = Range<usize>> {
+        let mut offset = 0;
         self.bytes.split_inclusive(|byte| *byte == b'\n').map(move |line| {
-            let start = at;
-            at += line.len();
-            start..at
+            let start = offset;
+            offset += line.len();
+            start..offset
         })
     }
 }
 
-/// The block of a name with these lines.
-pub fn block(name: &str, lines: &[String], end: &str) -> String {
-    let mut text = format!("# BEGIN bareplane {name}{end}");
+/// Renders the managed block `name`, with `lines` between its markers.
+pub fn render_block(name: &str, lines: &[String], line_ending: &str) -> String {
+    let mut text = format!("# BEGIN bareplane {name}{line_ending}");
     for line in lines {
         text.push_str(line);
-        text.push_str(end);
+        text.push_str(line_ending);
     }
-    text + &format!("# END bareplane {name}{end}")
+    text + &format!("# END bareplane {name}{line_ending}")
 }
 
-fn entry(line: &[u8], number: u32) -> Option<Entry> {
-    let said = line.split(|byte| *byte == b'#').next()?;
-    let said = String::from_utf8_lossy(said);
-    let mut fields = said.split(|c: char| c.is_ascii_whitespace() || c == '\x0b').filter(|f| !f.is_empty());
+fn parse_entry(line: &[u8], number: u32) -> Option<Entry> {
+    let content = line.split(|byte| *byte == b'#').next()?;
+    let content = String::from_utf8_lossy(content);
+    let mut fields =
+        content.split(|c: char| c.is_ascii_whitespace() || c == '\x0b').filter(|f| !f.is_empty());
     let address = fields.next()?;
-    // A zone (`fe80::1%eth0`) is no part of the address.
+    // Strip the IPv6 zone, as in `fe80::1%eth0`.
     let address = address.split('%').next()?.parse().ok()?;
     let names: Vec<String> = fields.map(str::to_owned).collect();
     (!names.is_empty()).then_some(Entry { line: number, address, names })
 }
 
-/// A mark is known however its blanks were edited, so that a damaged one is not passed over.
-fn mark(line: &[u8]) -> Option<Mark> {
+/// Parses a marker line. Tolerates changed whitespace, so that an edited marker is still recognized.
+fn parse_marker(line: &[u8]) -> Option<Marker> {
     let line = str::from_utf8(line).ok()?.trim().strip_prefix('#')?;
     let mut words = line.split_whitespace();
-    let (word, ours) = (words.next()?, words.next()?);
+    let (keyword, owner) = (words.next()?, words.next()?);
     let name = words.collect::<Vec<_>>().join(" ");
-    match (word, ours) {
-        ("BEGIN", "bareplane") => Some(Mark::Begin(name)),
-        ("END", "bareplane") => Some(Mark::End(name)),
+    match (keyword, owner) {
+        ("BEGIN", "bareplane") => Some(Marker::Begin(name)),
+        ("END", "bareplane") => Some(Marker::End(name)),
         _ => None,
     }
 }
@@ -176,69 +179,75 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn put(text: &str) -> String {
+    fn with_lab_block(text: &str) -> String {
         let mut hosts = Hosts::new(text);
-        hosts.put("lab", &["10.0.0.1 cp1".into()]).unwrap();
+        hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();
         String::from_utf8(hosts.bytes).unwrap()
     }
 
-    fn wrong(text: &str) -> Vec<(u32, Problem)> {
-        let wrong = Hosts::new(text).blocks().unwrap_err();
-        wrong.into_iter().map(|error| (error.line, error.problem)).collect()
+    fn marker_errors(text: &str) -> Vec<(u32, Problem)> {
+        let errors = Hosts::new(text).managed_blocks().unwrap_err();
+        errors.into_iter().map(|error| (error.line, error.problem)).collect()
     }
 
     const BLOCK: &str = "# BEGIN bareplane lab\n10.0.0.1 cp1\n# END bareplane lab\n";
 
     #[test]
-    fn entries_are_those_glibc_sees() {
+    fn parses_entries_like_glibc() {
         let text = "127.0.0.1 localhost # home\r\n#10.0.0.1 a\n10.0.0.2\n\t::1\tip6 # x\nfe80::1%eth0 link\n\
                     10.0.0.300 b\n010.0.0.1 c\n10.0.0.4 d\x0be#f";
-        let found: Vec<_> = Hosts::new(text)
+        let entries: Vec<_> = Hosts::new(text)
             .entries()
             .map(|e| format!("{} {} {}", e.line, e.address, e.names.join(",")))
             .collect();
-        assert_eq!(found, ["1 127.0.0.1 localhost", "4 ::1 ip6", "5 fe80::1 link", "8 10.0.0.4 d,e"]);
+        assert_eq!(entries, ["1 127.0.0.1 localhost", "4 ::1 ip6", "5 fe80::1 link", "8 10.0.0.4 d,e"]);
     }
 
     #[test]
-    fn a_new_block_goes_to_the_end_and_an_old_one_stays_where_it_is() {
-        assert_eq!(put("127.0.0.1 localhost\n"), format!("127.0.0.1 localhost\n{BLOCK}"));
-        assert_eq!(put("127.0.0.1 localhost"), format!("127.0.0.1 localhost\n{BLOCK}"));
-        assert_eq!(put(""), BLOCK);
+    fn appends_a_new_block_and_replaces_an_existing_one_in_place() {
+        assert_eq!(with_lab_block("127.0.0.1 localhost\n"), format!("127.0.0.1 localhost\n{BLOCK}"));
+        assert_eq!(with_lab_block("127.0.0.1 localhost"), format!("127.0.0.1 localhost\n{BLOCK}"));
+        assert_eq!(with_lab_block(""), BLOCK);
         let old = "a\n#BEGIN  bareplane lab\n10.9.9.9 old\n# END bareplane lab\nb";
-        assert_eq!(put(old), format!("a\n{BLOCK}b"));
+        assert_eq!(with_lab_block(old), format!("a\n{BLOCK}b"));
         assert_eq!(
-            put("127.0.0.1 localhost\r\n"),
+            with_lab_block("127.0.0.1 localhost\r\n"),
             format!("127.0.0.1 localhost\r\n{}", BLOCK.replace('\n', "\r\n"))
         );
     }
 
     #[test]
-    fn a_carriage_return_at_the_very_end_is_half_a_line_end() {
-        assert_eq!(put("# a\r"), format!("# a\r\n{}", BLOCK.replace('\n', "\r\n")));
-        assert_eq!(put(&put("# a\r")), put("# a\r"));
+    fn completes_a_trailing_carriage_return_to_crlf() {
+        assert_eq!(with_lab_block("# a\r"), format!("# a\r\n{}", BLOCK.replace('\n', "\r\n")));
+        assert_eq!(with_lab_block(&with_lab_block("# a\r")), with_lab_block("# a\r"));
     }
 
     #[test]
-    fn the_block_of_another_cluster_is_left_alone() {
+    fn preserves_the_block_of_another_cluster() {
         let other = BLOCK.replace("lab", "prod");
-        assert_eq!(put(&other), format!("{other}{BLOCK}"));
+        assert_eq!(with_lab_block(&other), format!("{other}{BLOCK}"));
     }
 
     #[test]
-    fn damaged_marks_are_told_with_their_lines() {
-        assert_eq!(wrong("\n# BEGIN bareplane lab\n10.0.0.1 a\n"), [(2, Problem::OpenMark)]);
-        assert_eq!(wrong("# END bareplane lab\n"), [(1, Problem::StrayMark)]);
-        assert_eq!(wrong(&format!("{BLOCK}{BLOCK}")), [(4, Problem::SecondMark)]);
+    fn reports_invalid_markers_with_line_numbers() {
+        assert_eq!(marker_errors("\n# BEGIN bareplane lab\n10.0.0.1 a\n"), [(2, Problem::MissingEndMarker)]);
+        assert_eq!(marker_errors("# END bareplane lab\n"), [(1, Problem::UnexpectedEndMarker)]);
+        assert_eq!(marker_errors(&format!("{BLOCK}{BLOCK}")), [(4, Problem::DuplicateManagedBlock)]);
         let nested =
             "# BEGIN bareplane lab\n# BEGIN bareplane prod\n# END bareplane prod\n# END bareplane lab\n";
-        assert_eq!(wrong(nested), [(2, Problem::NestedMark), (4, Problem::StrayMark)]);
-        assert_eq!(wrong("# BEGIN bareplane lab\n# END bareplane prod\n"), [(2, Problem::StrayMark)]);
+        assert_eq!(
+            marker_errors(nested),
+            [(2, Problem::NestedManagedBlock), (4, Problem::UnexpectedEndMarker)]
+        );
+        assert_eq!(
+            marker_errors("# BEGIN bareplane lab\n# END bareplane prod\n"),
+            [(2, Problem::UnexpectedEndMarker)]
+        );
     }
 
     proptest! {
         #[test]
-        fn what_is_outside_the_block_keeps_every_byte(
+        fn preserves_every_byte_outside_the_block(
             before in "([ \t]{0,2}(#|127\\.0\\.0\\.1|10\\.0\\.0\\.9|::1|\u{fc}|a)[ \ta-z#]{0,9}(\r\n|\n)){0,6}",
             old in proptest::option::of("(10\\.0\\.0\\.[0-9] [a-z]{1,4}\n){0,4}"),
             after in "([a-z#]{0,4}(\r\n|\n)){0,4}[a-z]{0,4}",
@@ -246,20 +255,20 @@ mod tests {
             let block = old.map(|old| format!("# BEGIN bareplane lab\n{old}# END bareplane lab\n")).unwrap_or_default();
             let text = format!("{before}{block}{after}");
             let mut hosts = Hosts::new(text.clone());
-            hosts.put("lab", &["10.0.0.1 cp1".into()]).unwrap();
-            let found = hosts.blocks().unwrap().remove(0).range;
-            let outside = [&hosts.bytes[..found.start], &hosts.bytes[found.end..]].concat();
+            hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();
+            let block_range = hosts.managed_blocks().unwrap().remove(0).range;
+            let outside = [&hosts.bytes[..block_range.start], &hosts.bytes[block_range.end..]].concat();
             let outside = String::from_utf8(outside).unwrap();
-            let plain = format!("{before}{after}");
-            // A block at the end needs the last line to have ended.
-            prop_assert!(outside == plain || outside.trim_end() == plain.trim_end() && block.is_empty());
-            let once = hosts.clone();
-            hosts.put("lab", &["10.0.0.1 cp1".into()]).unwrap();
-            prop_assert_eq!(once, hosts);
+            let expected = format!("{before}{after}");
+            // Appending a block may add a line ending to the last line.
+            prop_assert!(outside == expected || outside.trim_end() == expected.trim_end() && block.is_empty());
+            let after_first_edit = hosts.clone();
+            hosts.set_block("lab", &["10.0.0.1 cp1".into()]).unwrap();
+            prop_assert_eq!(after_first_edit, hosts);
         }
 
         #[test]
-        fn any_bytes_are_taken(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn accepts_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let hosts = Hosts::new(bytes.clone());
             prop_assert!(hosts.entries().count() <= bytes.len());
             prop_assert_eq!(hosts.as_bytes(), bytes);

@@ -1,254 +1,258 @@
-//! `keepalived.conf`: nested blocks of statements.
+//! Lossless parser for `keepalived.conf`, which consists of nested blocks of statements.
 //!
-//! A statement is the words of one line; `{` after it, or on a line below,
-//! opens its block, `}` closes it. `#` and `!` begin a comment anywhere outside
-//! double quotes, braces part words anywhere outside them, and `${NAME}` is a
-//! word (keepalived.conf(5); the corners tried with keepalived 2.2.7).
+//! A statement is the words of one line. A `{` on the same or a later line opens its block, and `}` closes
+//! it. Outside double quotes, `#` and `!` start a comment and braces separate words, except that `${NAME}` is
+//! one word. See keepalived.conf(5); the edge cases were tested against keepalived 2.2.7.
 
 use std::fmt::{self, Display};
 
 use crate::{Error, Problem};
 
-/// The depth of blocks within one another beyond which a text is refused.
-pub const DEPTH: usize = 32;
+/// The maximum nesting depth of blocks.
+pub const MAX_DEPTH: usize = 32;
 
-/// A whole file.
+/// A parsed `keepalived.conf`. `Display` reproduces the input exactly.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// The statements outside all blocks.
+    /// The top-level statements.
     pub nodes: Vec<Node>,
-    /// What follows the last: blanks and comments.
-    pub tail: String,
+    /// The whitespace and comments after the last statement.
+    pub trailing: String,
 }
 
 /// A statement, with its block if it has one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// The line its first word is on, from 1.
+    /// The 1-based line number of the first word.
     pub line: u32,
-    /// Its words, at least one.
-    pub parts: Vec<Word>,
-    /// Its block; `None` if it has none.
+    /// The words, each with its original spelling and leading whitespace. Never empty.
+    pub tokens: Vec<Word>,
+    /// The block that follows the statement, if any.
     pub block: Option<Block>,
 }
 
-/// A word and what lies before it.
+/// A word with the whitespace and comments before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Word {
-    /// Blanks, line ends and comments before it.
-    pub gap: String,
-    /// The word as it is written.
+    /// The whitespace, line endings and comments before the word.
+    pub leading: String,
+    /// The word as written, with quotes.
     pub raw: String,
     /// The word without quotes.
     pub text: String,
 }
 
-/// What stands between braces.
+/// The statements between a pair of braces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
-    /// What lies between the statement and its `{`.
-    pub gap: String,
-    /// Its statements.
+    /// The whitespace and comments before the `{`.
+    pub leading: String,
+    /// The statements in the block.
     pub nodes: Vec<Node>,
-    /// What lies between the last of them and the `}`.
-    pub tail: String,
+    /// The whitespace and comments before the `}`.
+    pub trailing: String,
 }
 
 impl Config {
     /// Parses a file.
     ///
     /// # Errors
-    /// Fails at the first quote or block that has no end, and at the first
-    /// brace that has no beginning.
+    /// Fails at the first unclosed quote or block, at the first unexpected brace, or if blocks are nested
+    /// deeper than [`MAX_DEPTH`].
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let mut parser = Parser { text, at: 0, line: 1 };
-        let mut open: Vec<Open> = Vec::new();
+        let mut parser = Parser { text, offset: 0, line: 1 };
+        let mut open_blocks: Vec<OpenBlock> = Vec::new();
         let mut nodes: Vec<Node> = Vec::new();
-        let mut ended = true;
+        let mut is_statement_complete = true;
         loop {
-            let gap = parser.gap();
-            ended |= gap.contains('\n');
+            let trivia = parser.consume_trivia();
+            is_statement_complete |= trivia.contains('\n');
             let line = parser.line;
             let fail = |problem| Err(Error { line, problem });
             match parser.peek() {
-                None => match open.pop() {
-                    Some(block) => return Err(Error { line: block.line, problem: Problem::OpenBlock }),
-                    None => return Ok(Self { nodes, tail: gap.to_owned() }),
+                None => match open_blocks.pop() {
+                    Some(block) => return Err(Error { line: block.line, problem: Problem::UnclosedBlock }),
+                    None => return Ok(Self { nodes, trailing: trivia.to_owned() }),
                 },
                 Some('{') => {
                     if nodes.last().is_none_or(|node| node.block.is_some()) {
-                        return fail(Problem::StrayOpen);
+                        return fail(Problem::UnexpectedOpenBrace);
                     }
-                    if open.len() == DEPTH {
+                    if open_blocks.len() == MAX_DEPTH {
                         return fail(Problem::TooDeep);
                     }
-                    parser.take(1);
-                    open.push(Open { line, gap: gap.to_owned(), around: std::mem::take(&mut nodes) });
-                    ended = true;
+                    parser.consume(1);
+                    open_blocks.push(OpenBlock {
+                        line,
+                        leading: trivia.to_owned(),
+                        outer_nodes: std::mem::take(&mut nodes),
+                    });
+                    is_statement_complete = true;
                 }
                 Some('}') => {
-                    let Some(Open { gap: before, around, .. }) = open.pop() else {
-                        return fail(Problem::StrayClose);
+                    let Some(OpenBlock { leading, outer_nodes, .. }) = open_blocks.pop() else {
+                        return fail(Problem::UnexpectedCloseBrace);
                     };
-                    parser.take(1);
+                    parser.consume(1);
                     let block = Block {
-                        gap: before,
-                        nodes: std::mem::replace(&mut nodes, around),
-                        tail: gap.to_owned(),
+                        leading,
+                        nodes: std::mem::replace(&mut nodes, outer_nodes),
+                        trailing: trivia.to_owned(),
                     };
                     if let Some(owner) = nodes.last_mut() {
                         owner.block = Some(block);
                     }
-                    ended = true;
+                    is_statement_complete = true;
                 }
                 Some(_) => {
-                    let word = parser.word(gap)?;
+                    let word = parser.consume_word(trivia)?;
                     match nodes.last_mut() {
-                        Some(node) if !ended => node.parts.push(word),
-                        _ => nodes.push(Node { line, parts: vec![word], block: None }),
+                        Some(node) if !is_statement_complete => node.tokens.push(word),
+                        _ => nodes.push(Node { line, tokens: vec![word], block: None }),
                     }
-                    ended = false;
+                    is_statement_complete = false;
                 }
             }
         }
     }
 
-    /// The statements outside all blocks that begin with this keyword.
+    /// Returns the top-level statements that start with `keyword`.
     pub fn find<'a>(&'a self, keyword: &'a str) -> impl Iterator<Item = &'a Node> {
         self.nodes.iter().filter(move |node| node.keyword() == keyword)
     }
 }
 
 impl Node {
-    /// Its words, unquoted.
+    /// Returns the unquoted words.
     pub fn words(&self) -> impl Iterator<Item = &str> {
-        self.parts.iter().map(|word| word.text.as_str())
+        self.tokens.iter().map(|word| word.text.as_str())
     }
 
-    /// One word, unquoted; empty beyond the last.
+    /// Returns the unquoted word at `index`, or an empty string if there is none.
     pub fn word(&self, index: usize) -> &str {
-        self.parts.get(index).map_or("", |word| &word.text)
+        self.tokens.get(index).map_or("", |word| &word.text)
     }
 
-    /// The first word.
+    /// Returns the first word.
     pub fn keyword(&self) -> &str {
         self.word(0)
     }
 
-    /// The statements of its block; none if it has no block.
+    /// Returns the statements in this node's block, or an empty slice if it has no block.
     pub fn nodes(&self) -> &[Node] {
         self.block.as_ref().map_or(&[], |block| &block.nodes)
     }
 
-    /// The statement of its block that counts for this keyword: the last.
+    /// Returns the last statement in the block that starts with `keyword`, which is the one that takes
+    /// effect.
     pub fn get(&self, keyword: &str) -> Option<&Node> {
         self.nodes().iter().rfind(|node| node.keyword() == keyword)
     }
 
-    /// All statements of its block with this keyword.
+    /// Returns all statements in the block that start with `keyword`.
     pub fn find<'a>(&'a self, keyword: &'a str) -> impl Iterator<Item = &'a Node> {
         self.nodes().iter().filter(move |node| node.keyword() == keyword)
     }
 
-    /// Its words as written, with one space between them.
+    /// Returns the words as written, joined by single spaces.
     pub fn statement(&self) -> String {
-        self.parts.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
+        self.tokens.iter().map(|word| word.raw.as_str()).collect::<Vec<_>>().join(" ")
     }
 }
 
-/// A block whose end has not been seen.
-struct Open {
+/// A block whose closing brace the parser has not reached yet.
+struct OpenBlock {
     line: u32,
-    gap: String,
-    around: Vec<Node>,
+    leading: String,
+    outer_nodes: Vec<Node>,
 }
 
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
     line: u32,
 }
 
 impl<'a> Parser<'a> {
     fn rest(&self) -> &'a str {
-        &self.text[self.at..]
+        &self.text[self.offset..]
     }
 
     fn peek(&self) -> Option<char> {
         self.rest().chars().next()
     }
 
-    fn take(&mut self, length: usize) -> &'a str {
-        let taken = &self.rest()[..length];
-        self.at += length;
-        self.line += u32::try_from(taken.matches('\n').count()).unwrap_or(u32::MAX);
-        taken
+    fn consume(&mut self, length: usize) -> &'a str {
+        let consumed = &self.rest()[..length];
+        self.offset += length;
+        self.line += u32::try_from(consumed.matches('\n').count()).unwrap_or(u32::MAX);
+        consumed
     }
 
-    /// Blanks and comments.
-    fn gap(&mut self) -> &'a str {
-        let mut comment = false;
+    /// Consumes whitespace and comments.
+    fn consume_trivia(&mut self) -> &'a str {
+        let mut is_in_comment = false;
         let end = self.rest().find(|character: char| {
-            comment = match character {
+            is_in_comment = match character {
                 '\n' => false,
                 '#' | '!' => true,
-                _ => comment,
+                _ => is_in_comment,
             };
-            !comment && !character.is_ascii_whitespace()
+            !is_in_comment && !character.is_ascii_whitespace()
         });
-        self.take(end.unwrap_or(self.rest().len()))
+        self.consume(end.unwrap_or(self.rest().len()))
     }
 
-    /// The word that begins here.
-    fn word(&mut self, gap: &str) -> Result<Word, Error> {
+    /// Consumes the word at the current offset.
+    fn consume_word(&mut self, leading: &str) -> Result<Word, Error> {
         let rest = self.rest();
-        let (mut text, mut quoted, mut variable, mut before) = (String::new(), false, false, ' ');
+        let (mut text, mut is_quoted, mut is_in_variable, mut previous) = (String::new(), false, false, ' ');
         let mut end = rest.len();
-        for (at, character) in rest.char_indices() {
+        for (offset, character) in rest.char_indices() {
             match character {
-                '\n' if quoted => break,
+                '\n' if is_quoted => break,
                 '"' => {
-                    quoted = !quoted;
-                    before = character;
+                    is_quoted = !is_quoted;
+                    previous = character;
                     continue;
                 }
-                _ if quoted => {}
-                '{' if before == '$' => variable = true,
-                '}' if variable => variable = false,
+                _ if is_quoted => {}
+                '{' if previous == '$' => is_in_variable = true,
+                '}' if is_in_variable => is_in_variable = false,
                 '{' | '}' | '#' | '!' => {
-                    end = at;
+                    end = offset;
                     break;
                 }
                 _ if character.is_ascii_whitespace() => {
-                    end = at;
+                    end = offset;
                     break;
                 }
                 _ => {}
             }
-            before = character;
+            previous = character;
             text.push(character);
         }
-        if quoted {
-            return Err(Error { line: self.line, problem: Problem::OpenQuote });
+        if is_quoted {
+            return Err(Error { line: self.line, problem: Problem::UnclosedQuote });
         }
-        Ok(Word { gap: gap.to_owned(), raw: self.take(end).to_owned(), text })
+        Ok(Word { leading: leading.to_owned(), raw: self.consume(end).to_owned(), text })
     }
 }
 
 impl Display for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.nodes.iter().try_for_each(|node| write!(f, "{node}"))?;
-        f.write_str(&self.tail)
+        f.write_str(&self.trailing)
     }
 }
 
 impl Display for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.parts.iter().try_for_each(|word| write!(f, "{}{}", word.gap, word.raw))?;
-        let Some(Block { gap, nodes, tail }) = &self.block else { return Ok(()) };
-        write!(f, "{gap}{{")?;
+        self.tokens.iter().try_for_each(|word| write!(f, "{}{}", word.leading, word.raw))?;
+        let Some(Block { leading, nodes, trailing }) = &self.block else { return Ok(()) };
+        write!(f, "{leading}{{")?;
         nodes.iter().try_for_each(|node| write!(f, "{node}"))?;
-        write!(f, "{tail}}}")
+        write!(f, "{trailing}}}")
     }
 }
 
@@ -258,7 +262,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn blocks_statements_and_comments_find_their_places() {
+    fn parses_blocks_statements_and_comments() {
         let text = "! top\nvrrp_instance A {\n  state BACKUP # not MASTER\n  track_script { chk }\n  virtual_ipaddress\n  {\n    10.0.0.1/32 dev eth0!x\n  }\n}\n";
         let config = Config::parse(text).unwrap();
         let instance = config.find("vrrp_instance").next().unwrap();
@@ -271,44 +275,44 @@ mod tests {
     }
 
     #[test]
-    fn braces_part_words_and_end_statements() {
+    fn braces_separate_words_and_end_statements() {
         let config = Config::parse("a{b c}d e{\nf}g").unwrap();
         let shape: Vec<_> = config.nodes.iter().map(|node| (node.statement(), node.nodes().len())).collect();
         assert_eq!(shape, [("a".into(), 1), ("d e".into(), 1), ("g".into(), 0)]);
     }
 
     #[test]
-    fn quotes_hold_blanks_and_comment_signs() {
+    fn quotes_protect_spaces_and_comment_characters() {
         let config = Config::parse("script \"/bin/check -H '#!{}'\"\n$X=${Y}").unwrap();
         assert_eq!(config.nodes[0].word(1), "/bin/check -H '#!{}'");
         assert_eq!(config.nodes[1].keyword(), "$X=${Y}");
     }
 
     #[test]
-    fn what_has_no_end_or_no_beginning_names_its_line() {
+    fn reports_syntax_errors_with_line_numbers() {
         let problem = |text: &str| Config::parse(text).map(drop).map_err(|error| (error.line, error.problem));
-        assert_eq!(problem("a\nb {\n c\n"), Err((2, Problem::OpenBlock)));
-        assert_eq!(problem("a\n}\n"), Err((2, Problem::StrayClose)));
-        assert_eq!(problem("a {\n}\n{\n}"), Err((3, Problem::StrayOpen)));
-        assert_eq!(problem("a\nb \"c\nd\""), Err((2, Problem::OpenQuote)));
-        assert_eq!(problem(&"a {".repeat(DEPTH + 1)), Err((1, Problem::TooDeep)));
+        assert_eq!(problem("a\nb {\n c\n"), Err((2, Problem::UnclosedBlock)));
+        assert_eq!(problem("a\n}\n"), Err((2, Problem::UnexpectedCloseBrace)));
+        assert_eq!(problem("a {\n}\n{\n}"), Err((3, Problem::UnexpectedOpenBrace)));
+        assert_eq!(problem("a\nb \"c\nd\""), Err((2, Problem::UnclosedQuote)));
+        assert_eq!(problem(&"a {".repeat(MAX_DEPTH + 1)), Err((1, Problem::TooDeep)));
     }
 
     proptest! {
         #[test]
-        fn printing_gives_the_text_back(text in "([ \t]{0,2}(vrrp_instance|a \\{|\\}|\"[^\"\n]{0,4}\"|\\$\\{V\\}|[a-zé:/.0-9]{1,4}|[#!][^\n]{0,4}|\r?\n)){0,40}") {
+        fn display_reproduces_the_input(text in "([ \t]{0,2}(vrrp_instance|a \\{|\\}|\"[^\"\n]{0,4}\"|\\$\\{V\\}|[a-zé:/.0-9]{1,4}|[#!][^\n]{0,4}|\r?\n)){0,40}") {
             if let Ok(config) = Config::parse(&text) {
                 prop_assert_eq!(config.to_string(), text);
             }
         }
 
         #[test]
-        fn balanced_texts_are_never_refused(text in "([ \t]{0,2}(a \\{ b \\}|c \\{\n\"d\\{\\}\"\n\\}|x{1,3}|[#!][^\n]{0,4}\n|\n)){0,30}") {
+        fn accepts_balanced_braces(text in "([ \t]{0,2}(a \\{ b \\}|c \\{\n\"d\\{\\}\"\n\\}|x{1,3}|[#!][^\n]{0,4}\n|\n)){0,30}") {
             prop_assert_eq!(Config::parse(&text).unwrap().to_string(), text);
         }
 
         #[test]
-        fn any_text_is_parsed_whole_or_refused(text in any::<String>()) {
+        fn arbitrary_text_round_trips_or_is_rejected(text in any::<String>()) {
             if let Ok(config) = Config::parse(&text) {
                 prop_assert_eq!(config.to_string(), text);
             }

@@ -1,9 +1,10 @@
-//! Reads the configurations of haproxy, keepalived and the machine itself without losing a byte.
+//! Parsers and editors for the configuration files of haproxy, keepalived and a Linux host.
 //!
-//! One module a format. Each parses a text into a tree that knows line
-//! numbers and unquoted words, and keeps the gaps, comments and line ends
-//! between them: printing the tree gives the text back, byte for byte. So a
-//! linter can point at a line, and an editor changes only what it means to.
+//! There is one module per format. [`haproxy::Config`] and [`keepalived::Config`] are lossless syntax trees:
+//! they hold line numbers and unquoted words as well as whitespace, comments and line endings, so printing a
+//! tree reproduces the input byte for byte. The editors in [`apt`], [`dnf`], [`fstab`] and [`hosts`] change
+//! only the edited bytes. The remaining modules extract settings, mostly with line numbers for linters to
+//! report.
 //!
 //! ```
 //! let text = "defaults\n  timeout client 20s # too short\n";
@@ -15,8 +16,7 @@
 //! # Ok::<(), conf::Error>(())
 //! ```
 //!
-//! The parsers know the syntax, not the keywords: whether a keyword exists
-//! is for the daemon to say.
+//! The parsers check syntax only. The daemon decides whether a keyword is valid.
 
 pub mod accounts;
 pub mod apt;

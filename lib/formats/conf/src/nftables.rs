@@ -1,35 +1,35 @@
-//! nftables(8) scripts: which chains of them can stop a packet.
+//! Finds the chains in nftables(8) scripts that can drop or reject packets.
 //!
-//! Not the whole language: tables, chains, their hooks and whether a verdict
-//! in them drops. What stands in quotes or comments is passed over, and so is
-//! whatever is not understood.
+//! The parser covers only tables, chains, hooks and verdicts. It ignores quoted strings, comments and any
+//! syntax that it does not recognize.
 
-/// A chain a packet passes on its way through a hook.
+/// An nftables chain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Chain {
-    /// Its table's family, such as `inet`.
+    /// The address family of the table, such as `inet`.
     pub family: String,
-    /// Its table.
+    /// The name of the table.
     pub table: String,
-    /// Its name.
+    /// The name of the chain.
     pub name: String,
-    /// The hook of a filter, such as `input`; none for a chain others jump to.
+    /// The hook of a base chain of type `filter`, such as `input`. `None` for any other chain.
     pub hook: Option<String>,
-    /// Whether it can end in a drop or a reject.
-    pub stops: bool,
-    jumps: bool,
+    /// Whether the chain can drop or reject a packet. A chain with a jump counts if any chain in its table
+    /// can.
+    pub can_block: bool,
+    has_jump: bool,
 }
 
-/// A script, as far as it is understood.
+/// The chains and includes of nftables scripts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Script {
-    /// Its chains, in order.
+    /// The chains in order of first appearance.
     pub chains: Vec<Chain>,
-    /// The paths of its `include` lines, which may be patterns.
+    /// The paths in `include` statements, which may be glob patterns.
     pub includes: Vec<String>,
 }
 
-/// The families of tables; `ip` where none is named.
+/// The address families of tables. The default is `ip`.
 const FAMILIES: [&str; 6] = ["ip", "ip6", "inet", "arp", "bridge", "netdev"];
 
 #[derive(Clone)]
@@ -40,86 +40,95 @@ enum Block {
 }
 
 impl Script {
-    /// Reads scripts that are run one after the other.
+    /// Parses scripts as if nft ran them in the given order.
     pub fn parse<'a>(texts: impl IntoIterator<Item = &'a str>) -> Self {
         let mut script = Self::default();
         for text in texts {
-            script.read(text);
+            script.add_script(text);
         }
-        let stopping: Vec<(String, String)> =
-            script.chains.iter().filter(|c| c.stops).map(|c| (c.family.clone(), c.table.clone())).collect();
-        for chain in script.chains.iter_mut().filter(|chain| chain.jumps) {
-            chain.stops |= stopping.iter().any(|(f, t)| *f == chain.family && *t == chain.table);
+        let blocking_tables: Vec<(String, String)> = script
+            .chains
+            .iter()
+            .filter(|c| c.can_block)
+            .map(|c| (c.family.clone(), c.table.clone()))
+            .collect();
+        for chain in script.chains.iter_mut().filter(|chain| chain.has_jump) {
+            chain.can_block |= blocking_tables
+                .iter()
+                .any(|(family, table)| *family == chain.family && *table == chain.table);
         }
         script
     }
 
-    /// The filters of a hook that can stop a packet.
-    pub fn stopping<'a>(&'a self, hook: &'a str) -> impl Iterator<Item = &'a Chain> {
-        self.chains.iter().filter(move |chain| chain.stops && chain.hook.as_deref() == Some(hook))
+    /// Returns the filter chains on `hook` that can drop or reject a packet.
+    pub fn blocking_chains<'a>(&'a self, hook: &'a str) -> impl Iterator<Item = &'a Chain> {
+        self.chains.iter().filter(move |chain| chain.can_block && chain.hook.as_deref() == Some(hook))
     }
 
-    fn read(&mut self, text: &str) {
+    fn add_script(&mut self, text: &str) {
         let mut blocks: Vec<Block> = Vec::new();
         let mut words: Vec<String> = Vec::new();
-        for word in words_of(text) {
+        for word in tokenize(text) {
             match word.as_str() {
                 "{" => {
-                    let block = self.open(&words, blocks.last());
-                    // A set within a rule: the rule goes on behind it.
+                    let block = self.open_block(&words, blocks.last());
+                    // Braces around a set are part of a rule, which continues after them.
                     if !matches!(block, Block::Other) {
                         words.clear();
                     }
                     blocks.push(block);
                 }
                 "}" => {
-                    self.statement(&words, blocks.last());
+                    self.apply_statement(&words, blocks.last());
                     if !matches!(blocks.pop(), Some(Block::Other)) {
                         words.clear();
                     }
                 }
                 ";" | "\n" if matches!(blocks.last(), Some(Block::Other)) => {}
                 ";" | "\n" => {
-                    self.statement(&words, blocks.last());
+                    self.apply_statement(&words, blocks.last());
                     words.clear();
                 }
                 _ => words.push(word),
             }
         }
-        self.statement(&words, blocks.last());
+        self.apply_statement(&words, blocks.last());
     }
 
-    fn open(&mut self, words: &[String], around: Option<&Block>) -> Block {
+    fn open_block(&mut self, words: &[String], parent: Option<&Block>) -> Block {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let words = match words.as_slice() {
             ["add" | "create", rest @ ..] => rest,
-            all => all,
+            unprefixed => unprefixed,
         };
-        match (words, around) {
+        match (words, parent) {
             (["table", family, name], None) => Block::Table((*family).into(), (*name).into()),
             (["table", name], None) => Block::Table("ip".into(), (*name).into()),
             (["chain", name], Some(Block::Table(family, table))) => {
-                Block::Chain(self.chain(family, table, name))
+                Block::Chain(self.find_or_add_chain(family, table, name))
             }
-            (["chain", family, table, name], None) => Block::Chain(self.chain(family, table, name)),
-            (["chain", table, name], None) => Block::Chain(self.chain("ip", table, name)),
+            (["chain", family, table, name], None) => {
+                Block::Chain(self.find_or_add_chain(family, table, name))
+            }
+            (["chain", table, name], None) => Block::Chain(self.find_or_add_chain("ip", table, name)),
             _ => Block::Other,
         }
     }
 
-    fn chain(&mut self, family: &str, table: &str, name: &str) -> usize {
-        let known = self.chains.iter().position(|c| c.family == family && c.table == table && c.name == name);
-        known.unwrap_or_else(|| {
+    fn find_or_add_chain(&mut self, family: &str, table: &str, name: &str) -> usize {
+        let existing =
+            self.chains.iter().position(|c| c.family == family && c.table == table && c.name == name);
+        existing.unwrap_or_else(|| {
             let (family, table, name) = (family.into(), table.into(), name.into());
             self.chains.push(Chain { family, table, name, ..Chain::default() });
             self.chains.len() - 1
         })
     }
 
-    fn statement(&mut self, words: &[String], around: Option<&Block>) {
+    fn apply_statement(&mut self, words: &[String], parent: Option<&Block>) {
         let has = |word: &str| words.iter().any(|w| w == word);
         let first = words.first().map(String::as_str);
-        let at = match (around, first) {
+        let chain_index = match (parent, first) {
             (None, Some("include")) => {
                 self.includes.extend(words.get(1).map(|path| path.trim_start_matches('"').to_owned()));
                 return;
@@ -128,66 +137,68 @@ impl Script {
                 self.chains.clear();
                 return;
             }
-            (Some(Block::Chain(at)), _) => *at,
+            (Some(Block::Chain(index)), _) => *index,
             (None, Some("add" | "insert" | "rule")) if has("rule") => {
                 let after = words.iter().skip_while(|word| *word != "rule").skip(1);
                 let names: Vec<&str> = after.take(3).map(String::as_str).collect();
                 match names[..] {
-                    [family, table, name] if FAMILIES.contains(&family) => self.chain(family, table, name),
-                    [table, name, ..] => self.chain("ip", table, name),
+                    [family, table, name] if FAMILIES.contains(&family) => {
+                        self.find_or_add_chain(family, table, name)
+                    }
+                    [table, name, ..] => self.find_or_add_chain("ip", table, name),
                     _ => return,
                 }
             }
             _ => return,
         };
-        let Some(chain) = self.chains.get_mut(at) else { return };
+        let Some(chain) = self.chains.get_mut(chain_index) else { return };
         match first {
             Some("type") if has("filter") => {
                 chain.hook = words.iter().skip_while(|word| *word != "hook").nth(1).cloned();
             }
             Some("type") => {}
             _ => {
-                chain.stops |= has("drop") || has("reject");
-                chain.jumps |= has("jump") || has("goto") || has("vmap");
+                chain.can_block |= has("drop") || has("reject");
+                chain.has_jump |= has("jump") || has("goto") || has("vmap");
             }
         }
     }
 }
 
-/// Words, braces, semicolons and ends of lines.
-fn words_of(text: &str) -> Vec<String> {
+/// Splits a script into words, braces, semicolons and newlines.
+fn tokenize(text: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut word = String::new();
-    let (mut quoted, mut comment, mut escaped) = (false, false, false);
+    let (mut is_quoted, mut is_in_comment, mut is_escaped) = (false, false, false);
     for character in text.chars() {
-        if comment && character != '\n' {
+        if is_in_comment && character != '\n' {
             continue;
         }
-        if escaped && character == '\n' {
-            escaped = false;
+        if is_escaped && character == '\n' {
+            is_escaped = false;
             continue;
         }
-        escaped = character == '\\' && !quoted;
+        is_escaped = character == '\\' && !is_quoted;
         match character {
             '"' => {
-                quoted = !quoted;
-                // A name in quotes is no verdict: it keeps its first quote.
-                if quoted {
+                is_quoted = !is_quoted;
+                // Keep the opening quote, so that a quoted string never matches a verdict.
+                if is_quoted {
                     word.push('"');
                 }
             }
-            _ if quoted && character != '\n' => word.push(character),
-            '#' => comment = true,
+            _ if is_quoted && character != '\n' => word.push(character),
+            '#' => is_in_comment = true,
             '\\' => {}
             '{' | '}' | ';' | '\n' => {
-                (quoted, comment) = (false, false);
+                (is_quoted, is_in_comment) = (false, false);
                 words.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
                 words.push(character.to_string());
             }
             _ if character.is_whitespace() => {
                 words.extend((!word.is_empty()).then(|| std::mem::take(&mut word)));
             }
-            // `{ accept, drop : …}` of verdict maps.
+            // Separators in verdict maps, as in `{ accept, drop : …}`.
             ',' | ':' => words.extend((!word.is_empty()).then(|| std::mem::take(&mut word))),
             _ => word.push(character),
         }
@@ -201,37 +212,37 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn stopping(text: &str, hook: &str) -> Vec<String> {
+    fn blocking_chains(text: &str, hook: &str) -> Vec<String> {
         let script = Script::parse([text]);
-        script.stopping(hook).map(|c| format!("{} {} {}", c.family, c.table, c.name)).collect()
+        script.blocking_chains(hook).map(|c| format!("{} {} {}", c.family, c.table, c.name)).collect()
     }
 
     #[test]
-    fn a_policy_a_verdict_and_a_jump_to_one_stop_packets() {
+    fn drop_policy_reject_verdict_and_jump_can_block() {
         let text = "#!/usr/sbin/nft -f\nflush ruleset\n\ntable inet filter {\n\tchain input {\n\t\ttype filter hook input priority filter; policy drop;\n\t\ttcp dport { 22, 80 } accept\n\t}\n\tchain forward {\n\t\ttype filter hook forward priority 0\n\t\tjump last\n\t}\n\tchain last { counter reject with icmp type admin-prohibited; }\n\tchain output { type filter hook output priority 0; }\n}\n";
-        assert_eq!(stopping(text, "input"), ["inet filter input"]);
-        assert_eq!(stopping(text, "forward"), ["inet filter forward"]);
-        assert!(stopping(text, "output").is_empty());
+        assert_eq!(blocking_chains(text, "input"), ["inet filter input"]);
+        assert_eq!(blocking_chains(text, "forward"), ["inet filter forward"]);
+        assert!(blocking_chains(text, "output").is_empty());
     }
 
     #[test]
-    fn a_script_that_lets_everything_through_stops_nothing() {
+    fn accepting_script_has_no_blocking_chains() {
         let text = "table inet filter {\n chain input {\n  type filter hook input priority 0; policy accept; # drop\n  tcp dport 1 accept comment \"drop\"\n }\n}\ntable ip nat { chain pre { type nat hook prerouting priority 0; } }\n";
-        assert!(stopping(text, "input").is_empty(), "{:?}", Script::parse([text]));
+        assert!(blocking_chains(text, "input").is_empty(), "{:?}", Script::parse([text]));
     }
 
     #[test]
-    fn commands_say_the_same_as_blocks() {
+    fn add_commands_are_equivalent_to_blocks() {
         let text = "add table inet t\nadd chain inet t in { type filter hook input priority 0; }\nadd rule inet t in tcp dport 25 drop\ninclude \"/etc/nftables.d/*.nft\"\n";
-        assert_eq!(stopping(text, "input"), ["inet t in"]);
+        assert_eq!(blocking_chains(text, "input"), ["inet t in"]);
         assert_eq!(Script::parse([text]).includes, ["/etc/nftables.d/*.nft"]);
-        assert_eq!(stopping(&text.replace("inet ", ""), "input"), ["ip t in"]);
+        assert_eq!(blocking_chains(&text.replace("inet ", ""), "input"), ["ip t in"]);
     }
 
     #[test]
-    fn a_flush_forgets_what_was_before() {
+    fn flush_ruleset_discards_earlier_chains() {
         assert!(
-            stopping(
+            blocking_chains(
                 "table ip f { chain i { type filter hook input priority 0; policy drop; } }\nflush ruleset\n",
                 "input"
             )
@@ -241,7 +252,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_read(text in "([a-z]{1,5}|table|chain|inet|type|hook|[{};\n\"#\\\\ ]){0,60}") {
+        fn accepts_arbitrary_text(text in "([a-z]{1,5}|table|chain|inet|type|hook|[{};\n\"#\\\\ ]){0,60}") {
             let script = Script::parse([text.as_str()]);
             prop_assert!(script.chains.len() <= text.len());
         }

@@ -1,41 +1,40 @@
-//! os-release(5): which operating system a tree holds.
+//! Parser for os-release(5), which identifies the operating system of a root file system.
 
-/// The fields of os-release that tell distributions apart.
+/// The os-release fields that identify a distribution.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OsRelease {
-    /// `ID`: lower case, such as `debian`; `linux` if not given.
+    /// `ID`, in lowercase, such as `debian`. The default is `linux`.
     pub id: String,
-    /// `ID_LIKE`: what it descends from, closest first.
-    pub like: Vec<String>,
-    /// `VERSION_ID`, such as `12` or `24.04`; null on rolling releases.
+    /// `ID_LIKE`: the related distributions, closest first.
+    pub id_like: Vec<String>,
+    /// `VERSION_ID`, such as `12` or `24.04`. `None` on rolling releases.
     pub version: Option<String>,
     /// `VERSION_CODENAME`, such as `bookworm`.
     pub codename: Option<String>,
 }
 
-/// A family of distributions that share a package manager and its habits.
+/// A family of distributions with the same package manager and conventions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
-    /// Debian, Ubuntu and their kin: apt, dpkg.
+    /// Debian, Ubuntu and their derivatives, which use apt and dpkg.
     Debian,
-    /// RHEL, Fedora, Rocky, Alma and their kin: dnf, rpm.
+    /// RHEL, Fedora, Rocky, Alma and their derivatives, which use dnf and rpm.
     RedHat,
-    /// Something else.
+    /// Any other distribution.
     Other,
 }
 
 impl OsRelease {
-    /// Reads the text of `/etc/os-release` (or `/usr/lib/os-release`): shell
-    /// assignments, nothing more. A later line wins; what is no assignment is
-    /// passed over, as os-release(5) asks of readers.
+    /// Parses the shell variable assignments in `/etc/os-release` or `/usr/lib/os-release`. A later
+    /// assignment wins, and other lines are ignored, as os-release(5) recommends.
     pub fn parse(text: &str) -> Self {
         let mut release = Self { id: "linux".into(), ..Self::default() };
         for line in text.lines() {
             let Some((name, value)) = line.trim().split_once('=') else { continue };
-            let value = unquoted(value);
+            let value = unquote(value);
             match name {
                 "ID" => release.id = value,
-                "ID_LIKE" => release.like = value.split_whitespace().map(str::to_owned).collect(),
+                "ID_LIKE" => release.id_like = value.split_whitespace().map(str::to_owned).collect(),
                 "VERSION_ID" => release.version = Some(value).filter(|value| !value.is_empty()),
                 "VERSION_CODENAME" => release.codename = Some(value).filter(|value| !value.is_empty()),
                 _ => {}
@@ -49,9 +48,9 @@ impl OsRelease {
         self.version.as_ref().map_or_else(|| self.id.clone(), |version| format!("{}-{version}", self.id))
     }
 
-    /// The family it belongs to.
+    /// Returns the distribution family, based on `ID` and `ID_LIKE`.
     pub fn family(&self) -> Family {
-        let names = || std::iter::once(&self.id).chain(&self.like).map(String::as_str);
+        let names = || std::iter::once(&self.id).chain(&self.id_like).map(String::as_str);
         if names().any(|name| matches!(name, "debian" | "ubuntu")) {
             Family::Debian
         } else if names().any(|name| matches!(name, "rhel" | "fedora" | "centos")) {
@@ -62,24 +61,24 @@ impl OsRelease {
     }
 }
 
-/// A value without its shell quotes and escapes.
-fn unquoted(value: &str) -> String {
+/// Removes shell quotes and escapes from a value.
+fn unquote(value: &str) -> String {
     let value = value.trim();
     for quote in ['"', '\''] {
         if let Some(inner) = value.strip_prefix(quote).and_then(|rest| rest.strip_suffix(quote)) {
-            return if quote == '"' { unescaped(inner) } else { inner.to_owned() };
+            return if quote == '"' { unescape(inner) } else { inner.to_owned() };
         }
     }
-    unescaped(value)
+    unescape(value)
 }
 
-fn unescaped(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+fn unescape(text: &str) -> String {
+    let mut unescaped = String::with_capacity(text.len());
     let mut characters = text.chars();
     while let Some(character) = characters.next() {
-        plain.extend(if character == '\\' { characters.next() } else { Some(character) });
+        unescaped.extend(if character == '\\' { characters.next() } else { Some(character) });
     }
-    plain
+    unescaped
 }
 
 #[cfg(test)]
@@ -87,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_distribution_is_known_by_its_id_and_its_kin() {
+    fn detects_the_family_from_id_and_id_like() {
         let text = "NAME=\"Rocky Linux\"\nID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\nVERSION_ID=\"9.6\"\n";
         let rocky = OsRelease::parse(text);
         assert_eq!((rocky.id.as_str(), rocky.version.as_deref()), ("rocky", Some("9.6")));
@@ -98,14 +97,17 @@ mod tests {
     }
 
     #[test]
-    fn quotes_escapes_comments_and_noise_are_read_as_a_shell_would() {
+    fn handles_quotes_escapes_comments_and_invalid_lines() {
         let text = "# comment\nID=a\\b\n\nnoise\nVERSION_ID=\"1\\\"2\"\nID_LIKE=\n";
-        let odd = OsRelease::parse(text);
-        assert_eq!((odd.id.as_str(), odd.version.as_deref(), odd.like.len()), ("ab", Some("1\"2"), 0));
+        let release = OsRelease::parse(text);
+        assert_eq!(
+            (release.id.as_str(), release.version.as_deref(), release.id_like.len()),
+            ("ab", Some("1\"2"), 0)
+        );
     }
 
     #[test]
-    fn nothing_said_means_linux() {
+    fn id_defaults_to_linux() {
         assert_eq!(OsRelease::parse("").id, "linux");
     }
 }

@@ -1,97 +1,115 @@
-//! `sshd_config`: what the daemon of OpenSSH goes by (`sshd_config(5)`).
+//! Parser for the configuration of the OpenSSH daemon (`sshd_config(5)`).
 //!
-//! The first value of a keyword counts, wherever it stands: files that an
-//! `Include` names are read in its place, sorted by name. What follows a
-//! `Match` holds for some connections alone, up to the next one or the end of
-//! its file. What nobody sets has a value compiled into the daemon.
+//! The first value of a keyword wins. An `Include` is expanded in place, with its files sorted by name. A
+//! `Match` block applies only to matching connections and extends to the next `Match` or the end of its file.
+//! An unset keyword has the daemon's built-in default.
 //!
 //! ```
 //! use conf::sshd;
 //! let text = "PermitRootLogin no\nPermitRootLogin yes\nMatch User ann\nX11Forwarding yes\n";
-//! let lines = sshd::read("/etc/ssh/sshd_config", text, &mut |_| Vec::new());
-//! assert_eq!(sshd::first(&lines, "permitrootlogin").unwrap().value, "no");
-//! assert!(sshd::first(&lines, "x11forwarding").is_none());
+//! let lines = sshd::parse("/etc/ssh/sshd_config", text, &mut |_| Vec::new());
+//! assert_eq!(sshd::effective(&lines, "permitrootlogin").unwrap().value, "no");
+//! assert!(sshd::effective(&lines, "x11forwarding").is_none());
 //! ```
 
-/// The daemon's file: that of its distribution (openSUSE, SLES) counts where nobody has written the first.
-pub const CONFIG: [&str; 2] = ["/etc/ssh/sshd_config", "/usr/etc/ssh/sshd_config"];
-/// Files may include others so deep (`SERVCONF_MAX_DEPTH`).
-const DEPTH: usize = 16;
+/// The paths of the main configuration file, in order of precedence. The second is the vendor default on
+/// openSUSE and SLES, used if the first does not exist.
+pub const CONFIG_PATHS: [&str; 2] = ["/etc/ssh/sshd_config", "/usr/etc/ssh/sshd_config"];
+/// The maximum nesting depth of `Include` (`SERVCONF_MAX_DEPTH` in OpenSSH).
+const MAX_INCLUDE_DEPTH: usize = 16;
 
-/// A line that sets something.
+/// A keyword and its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
-    /// The path of its file.
+pub struct Directive {
+    /// The path of the file that contains the directive.
     pub file: String,
-    /// Its number, from 1.
+    /// The 1-based line number.
     pub number: u32,
-    /// The keyword in lower case, by the name it has today.
+    /// The keyword in lowercase. A deprecated alias is replaced by the current name.
     pub keyword: String,
-    /// The value, quotes gone, one blank between its words.
+    /// The unquoted arguments, joined by single spaces.
     pub value: String,
-    /// The connections it is for; `None` if for all.
-    pub only: Option<String>,
+    /// The criteria of the enclosing `Match` blocks, or `None` outside any block.
+    pub match_criteria: Option<String>,
 }
 
-impl Line {
-    /// Whether it is for every connection: outside of any `Match`, or below `Match all`.
-    pub fn is_for_all(&self) -> bool {
-        self.only.as_ref().is_none_or(|only| only.split(", ").all(|one| one.eq_ignore_ascii_case("all")))
+impl Directive {
+    /// Whether the directive applies to every connection, because it is outside any `Match` block or under
+    /// `Match all`.
+    pub fn is_global(&self) -> bool {
+        self.match_criteria.as_ref().is_none_or(|criteria| {
+            criteria.split(", ").all(|criterion| criterion.eq_ignore_ascii_case("all"))
+        })
     }
 }
 
-/// Reads a configuration. `named` gives path and text of the files a pattern names, in order.
-pub fn read(path: &str, text: &str, named: &mut dyn FnMut(&str) -> Vec<(String, String)>) -> Vec<Line> {
+/// Parses a configuration and the files that it includes. `resolve_include` returns the path and text of each
+/// file that matches a pattern, in order.
+pub fn parse(
+    path: &str,
+    text: &str,
+    resolve_include: &mut dyn FnMut(&str) -> Vec<(String, String)>,
+) -> Vec<Directive> {
     let mut lines = Vec::new();
-    file(path, text, None, DEPTH, named, &mut lines);
+    parse_file(path, text, None, MAX_INCLUDE_DEPTH, resolve_include, &mut lines);
     lines
 }
 
-fn file(
+fn parse_file(
     path: &str,
     text: &str,
-    outer: Option<&str>,
-    depth: usize,
-    named: &mut dyn FnMut(&str) -> Vec<(String, String)>,
-    lines: &mut Vec<Line>,
+    outer_criteria: Option<&str>,
+    remaining_depth: usize,
+    resolve_include: &mut dyn FnMut(&str) -> Vec<(String, String)>,
+    lines: &mut Vec<Directive>,
 ) {
-    let mut only = outer.map(str::to_owned);
+    let mut match_criteria = outer_criteria.map(str::to_owned);
     for (number, line) in (1..).zip(text.lines()) {
-        let words = words(line);
+        let words = split_words(line);
         let Some((keyword, rest)) = words.split_first() else { continue };
-        let keyword = today(&keyword.to_lowercase());
+        let keyword = canonical_keyword(&keyword.to_lowercase());
         match keyword.as_str() {
             "match" => {
-                let here = rest.join(" ");
-                only = Some(outer.map_or_else(|| here.clone(), |outer| format!("{outer}, {here}")));
+                let criteria = rest.join(" ");
+                match_criteria = Some(outer_criteria.map_or_else(
+                    || criteria.clone(),
+                    |outer_criteria| format!("{outer_criteria}, {criteria}"),
+                ));
             }
             "include" => {
-                for pattern in rest.iter().filter(|_| depth > 0) {
+                for pattern in rest.iter().filter(|_| remaining_depth > 0) {
                     let pattern = if pattern.starts_with('/') {
                         pattern.clone()
                     } else {
                         format!("/etc/ssh/{pattern}")
                     };
-                    for (path, text) in named(&pattern) {
-                        file(&path, &text, only.as_deref(), depth - 1, named, lines);
+                    for (path, text) in resolve_include(&pattern) {
+                        parse_file(
+                            &path,
+                            &text,
+                            match_criteria.as_deref(),
+                            remaining_depth - 1,
+                            resolve_include,
+                            lines,
+                        );
                     }
                 }
             }
-            _ => lines.push(Line {
+            _ => lines.push(Directive {
                 file: path.to_owned(),
                 number,
                 keyword,
                 value: rest.join(" "),
-                only: only.clone(),
+                match_criteria: match_criteria.clone(),
             }),
         }
     }
 }
 
-/// The line that counts for all connections. One below `Match all` wins over the others, if its keyword
-/// is one that a `Match` can change.
-pub fn first<'a>(lines: &'a [Line], keyword: &str) -> Option<&'a Line> {
-    const FIXED: [&str; 7] = [
+/// Returns the directive that sets `keyword` for all connections. A directive under `Match all` takes
+/// precedence if `Match` can override the keyword.
+pub fn effective<'a>(lines: &'a [Directive], keyword: &str) -> Option<&'a Directive> {
+    const GLOBAL_ONLY_KEYWORDS: [&str; 7] = [
         "ciphers",
         "kexalgorithms",
         "logingracetime",
@@ -100,20 +118,22 @@ pub fn first<'a>(lines: &'a [Line], keyword: &str) -> Option<&'a Line> {
         "strictmodes",
         "usepam",
     ];
-    let keyword = today(keyword);
-    let mut all = lines.iter().filter(|line| line.is_for_all() && line.keyword == keyword);
-    let matched = all.clone().find(|line| line.only.is_some() && !FIXED.contains(&keyword.as_str()));
-    matched.or_else(|| all.next())
+    let keyword = canonical_keyword(keyword);
+    let mut candidates = lines.iter().filter(|line| line.is_global() && line.keyword == keyword);
+    let from_match_all = candidates
+        .clone()
+        .find(|line| line.match_criteria.is_some() && !GLOBAL_ONLY_KEYWORDS.contains(&keyword.as_str()));
+    from_match_all.or_else(|| candidates.next())
 }
 
-/// Whether a text matches a pattern with `*` and `?`.
-pub fn matches(pattern: &str, text: &str) -> bool {
-    crate::sysctl::part_matches(pattern.as_bytes(), text.as_bytes())
+/// Whether `text` matches a glob pattern with `*` and `?`.
+pub fn matches_pattern(pattern: &str, text: &str) -> bool {
+    crate::sysctl::matches_glob(pattern.as_bytes(), text.as_bytes())
 }
 
-/// The words of a line: keyword and value may have an `=` between them, words may be quoted, and
-/// a `#` begins a comment where a word could.
-fn words(line: &str) -> Vec<String> {
+/// Splits a line into words. An `=` may follow the keyword, words may be quoted, and a `#` at the start of a
+/// word starts a comment.
+fn split_words(line: &str) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut rest = line.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
     while !rest.is_empty() && !rest.starts_with('#') {
@@ -135,8 +155,8 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// What a keyword is called today.
-fn today(keyword: &str) -> String {
+/// Maps a deprecated keyword alias to its current name.
+fn canonical_keyword(keyword: &str) -> String {
     match keyword {
         "challengeresponseauthentication" | "skeyauthentication" => "kbdinteractiveauthentication",
         "dsaauthentication" => "pubkeyauthentication",
@@ -148,10 +168,10 @@ fn today(keyword: &str) -> String {
     .to_owned()
 }
 
-/// What a daemon of this version (such as `(9, 2)`) does where nobody sets a keyword; `None` if
-/// that is not known here. `sshd -T` of an empty configuration tells.
-pub fn default(keyword: &str, version: (u32, u32)) -> Option<&'static str> {
-    const YES: [&str; 14] = [
+/// Returns the built-in default of a keyword in the given OpenSSH version, such as `(9, 2)`, or `None` if
+/// this table lacks it. `sshd -T` with an empty configuration prints the defaults.
+pub fn default_value(keyword: &str, version: (u32, u32)) -> Option<&'static str> {
+    const ENABLED_BY_DEFAULT: [&str; 14] = [
         "allowagentforwarding",
         "allowstreamlocalforwarding",
         "allowtcpforwarding",
@@ -167,7 +187,7 @@ pub fn default(keyword: &str, version: (u32, u32)) -> Option<&'static str> {
         "tcpkeepalive",
         "x11uselocalhost",
     ];
-    const NO: [&str; 14] = [
+    const DISABLED_BY_DEFAULT: [&str; 14] = [
         "disableforwarding",
         "exposeauthinfo",
         "gatewayports",
@@ -196,21 +216,21 @@ pub fn default(keyword: &str, version: (u32, u32)) -> Option<&'static str> {
         "clientalivecountmax" => "3",
         "loglevel" => "INFO",
         "banner" => "none",
-        _ if YES.contains(&keyword) => "yes",
-        _ if NO.contains(&keyword) => "no",
+        _ if ENABLED_BY_DEFAULT.contains(&keyword) => "yes",
+        _ if DISABLED_BY_DEFAULT.contains(&keyword) => "no",
         _ => return None,
     })
 }
 
-/// Seconds of a time such as `2m` or `1h30m`; a number alone counts seconds.
-pub fn seconds(text: &str) -> Option<u64> {
+/// Parses a duration such as `2m` or `1h30m` into seconds. A number without a unit is in seconds.
+pub fn parse_seconds(text: &str) -> Option<u64> {
     let (mut total, mut number) = (0_u64, None);
-    for sign in text.chars() {
-        if let Some(digit) = sign.to_digit(10) {
+    for character in text.chars() {
+        if let Some(digit) = character.to_digit(10) {
             number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit.into())?);
             continue;
         }
-        let unit = match sign.to_ascii_lowercase() {
+        let unit = match character.to_ascii_lowercase() {
             's' => 1,
             'm' => 60,
             'h' => 3600,
@@ -233,61 +253,65 @@ mod tests {
     }
 
     #[test]
-    fn what_is_included_stands_in_place_of_the_line_that_names_it() {
+    fn expands_includes_in_place() {
         let text = "Port 1\nInclude /etc/ssh/sshd_config.d/*.conf\nPermitRootLogin no\nPort 3\n";
-        let lines = read("/c", text, &mut |_| included("permitrootlogin yes\nMatch User x\n"));
-        let first = first(&lines, "permitrootlogin").unwrap();
+        let lines = parse("/c", text, &mut |_| included("permitrootlogin yes\nMatch User x\n"));
+        let first = effective(&lines, "permitrootlogin").unwrap();
         assert_eq!((first.value.as_str(), first.number), ("yes", 1));
-        assert!(lines.iter().all(|line| line.only.is_none()), "a Match ends with its file: {lines:?}");
+        assert!(
+            lines.iter().all(|line| line.match_criteria.is_none()),
+            "a Match ends with its file: {lines:?}"
+        );
     }
 
     #[test]
-    fn what_is_included_for_some_is_for_them_alone() {
+    fn included_file_inherits_the_match_criteria() {
         let text = "Match Group ops\nInclude a.conf\n";
-        let mut asked = Vec::new();
-        let lines = read("/c", text, &mut |pattern| {
-            asked.push(pattern.to_owned());
+        let mut requested_patterns = Vec::new();
+        let lines = parse("/c", text, &mut |pattern| {
+            requested_patterns.push(pattern.to_owned());
             included("Match User ann\nX11Forwarding yes\n")
         });
-        assert_eq!(lines[0].only.as_deref(), Some("Group ops, User ann"));
-        assert_eq!(asked, ["/etc/ssh/a.conf"]);
+        assert_eq!(lines[0].match_criteria.as_deref(), Some("Group ops, User ann"));
+        assert_eq!(requested_patterns, ["/etc/ssh/a.conf"]);
     }
 
     #[test]
-    fn a_file_that_includes_itself_comes_to_an_end() {
+    fn recursive_include_stops_at_the_depth_limit() {
         assert_eq!(
-            read("/c", "Include c\nPort 1\n", &mut |_| included("Include c\nPort 2\n")).len(),
-            DEPTH + 1
+            parse("/c", "Include c\nPort 1\n", &mut |_| included("Include c\nPort 2\n")).len(),
+            MAX_INCLUDE_DEPTH + 1
         );
     }
 
     #[test]
     fn keywords_ignore_case_and_values_may_be_quoted_or_assigned() {
         for line in ["Banner /a b", "  bANNER=/a   b # why", "Banner = \"/a\" b\r", "Banner \"/a\" \"b\""] {
-            let lines = read("/c", line, &mut |_| Vec::new());
+            let lines = parse("/c", line, &mut |_| Vec::new());
             assert_eq!((lines[0].keyword.as_str(), lines[0].value.as_str()), ("banner", "/a b"), "{line}");
         }
-        assert!(read("/c", "#Banner x\n\n  # y\n", &mut |_| Vec::new()).is_empty());
+        assert!(parse("/c", "#Banner x\n\n  # y\n", &mut |_| Vec::new()).is_empty());
     }
 
     #[test]
-    fn times_have_units() {
-        let found = ["90", "2m", "1h30m", "", "1x", "m"].map(seconds);
-        assert_eq!(found, [Some(90), Some(120), Some(5400), None, None, None]);
+    fn parses_durations_with_units() {
+        let parsed = ["90", "2m", "1h30m", "", "1x", "m"].map(parse_seconds);
+        assert_eq!(parsed, [Some(90), Some(120), Some(5400), None, None, None]);
     }
 
     proptest! {
         #[test]
-        fn any_text_is_taken(text in "([A-Za-z\"=# \t]{0,12}\n?){0,9}") {
-            prop_assert!(read("/c", &text, &mut |_| Vec::new()).len() <= text.lines().count());
+        fn accepts_arbitrary_text(text in "([A-Za-z\"=# \t]{0,12}\n?){0,9}") {
+            prop_assert!(parse("/c", &text, &mut |_| Vec::new()).len() <= text.lines().count());
         }
     }
 
     #[test]
-    fn what_follows_match_all_is_for_everybody() {
+    fn match_all_applies_to_every_connection() {
         let text = "X11Forwarding no\nUsePAM no\nMatch User a\nBanner /a\nMatch All\nX11Forwarding yes\nUsePAM yes\n";
-        let lines = read("/c", text, &mut |_| Vec::new());
-        let found = ["x11forwarding", "usepam", "banner"].map(|keyword| Some(first(&lines, keyword)?.number));
-        assert_eq!(found, [Some(6), Some(2), None]);
+        let lines = parse("/c", text, &mut |_| Vec::new());
+        let line_numbers =
+            ["x11forwarding", "usepam", "banner"].map(|keyword| Some(effective(&lines, keyword)?.number));
+        assert_eq!(line_numbers, [Some(6), Some(2), None]);
     }
 }

@@ -1,4 +1,4 @@
-//! sudoers(5): whether a user can become root, and with which password.
+//! Evaluates sudoers(5) to find whether a user can become root, and with which password.
 //!
 //! The last matching entry decides, in lists as well as among rules. Malformed lines are skipped, as
 //! sudo does since 1.9.3.
@@ -6,7 +6,7 @@
 //! ```
 //! use conf::sudoers::{Caller, Password, Sudoers};
 //! let text = "ann ALL=(ALL) NOPASSWD: ALL\nbob ALL=/usr/bin/uptime\n";
-//! let sudoers = Sudoers::read("/etc/sudoers", text, &mut |_| Vec::new());
+//! let sudoers = Sudoers::parse("/etc/sudoers", text, &mut |_| Vec::new());
 //! let grant = |name| sudoers.root_access(&Caller { name, ..Caller::default() });
 //! assert_eq!(grant("ann").map(|grant| grant.password), Some(Password::None));
 //! assert_eq!(grant("bob"), None);
@@ -16,10 +16,10 @@ mod parse;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sshd::matches;
+use crate::sshd::matches_pattern;
 
-/// A user who may run one of these as root controls the machine. `env` stands for any other command,
-/// since denying shells after `ALL` restricts nothing.
+/// Commands that give full control of the host when run as root. `env` represents any other command, since
+/// denying shells after `ALL` restricts nothing.
 const ROOT_COMMANDS: [&str; 6] = ["/bin/sh", "/bin/bash", "/bin/dash", "/bin/zsh", "/bin/su", "/bin/env"];
 /// Arguments with which these commands still start a root shell.
 const SHELL_ARGUMENTS: [&str; 8] = ["", "\"\"", "*", "-", "-i", "-l", "root", "- root"];
@@ -48,13 +48,14 @@ pub struct Caller<'a> {
     pub name: &'a str,
     /// The user ID.
     pub id: u32,
-    /// Name and ID of each group.
+    /// The name and ID of each of the user's groups.
     pub groups: &'a [(String, u32)],
     /// The host name, if known.
     pub host: Option<&'a str>,
     /// The time as `YYYYMMDDHHMMSS`, in UTC.
     pub now: &'a str,
-    /// Whether to match entries that files cannot decide: netgroups, addresses, an unknown host name.
+    /// Whether to assume a match for entries that the files alone cannot resolve: netgroups, addresses, and
+    /// hosts if the host name is unknown.
     pub matches_unknown: bool,
 }
 
@@ -72,9 +73,9 @@ pub struct Grant {
 pub enum Password {
     /// `NOPASSWD`, `!authenticate` or `exempt_group`.
     None,
-    /// The caller's.
+    /// The caller's own password.
     Own,
-    /// Root's: `rootpw`, `targetpw` or `runaspw`.
+    /// The root password, because of `rootpw`, `targetpw` or `runaspw`.
     Root,
 }
 
@@ -92,12 +93,13 @@ struct Item {
     name: String,
 }
 
-/// One command of a user specification, with all that it inherits from those before it.
+/// One command of a user specification, with the run-as list, tags and options inherited from earlier
+/// commands.
 #[derive(Clone, Debug, Default)]
 struct Rule {
     users: Vec<Item>,
     hosts: Vec<Item>,
-    /// `None` stands for root.
+    /// The run-as users. `None` means root.
     runas: Option<Vec<Item>>,
     needs_password: Option<bool>,
     not_before: Option<String>,
@@ -113,10 +115,11 @@ struct Defaults {
 }
 
 impl Sudoers {
-    /// Reads a file. `include` returns path and text of the files that a directive names, in order.
-    pub fn read(path: &str, text: &str, include: &mut dyn FnMut(Include) -> Vec<(String, String)>) -> Self {
+    /// Parses a file and the files that it includes. `include` returns the path and text of each file that a
+    /// directive names, in order.
+    pub fn parse(path: &str, text: &str, include: &mut dyn FnMut(Include) -> Vec<(String, String)>) -> Self {
         let mut sudoers = Self::default();
-        parse::file(&mut sudoers, path, text, &mut vec![path.to_owned()], include);
+        parse::parse_file(&mut sudoers, path, text, &mut vec![path.to_owned()], include);
         sudoers
     }
 
@@ -131,19 +134,22 @@ impl Sudoers {
     /// Returns the easiest way for the caller to get a root shell, if there is one.
     pub fn root_access(&self, caller: &Caller) -> Option<Grant> {
         let applies = |rule: &&Rule| {
-            self.includes(ListKind::User, &rule.users, caller)
-                && self.includes(ListKind::Host, &rule.hosts, caller)
-                && rule.runas.as_ref().is_none_or(|runas| self.includes(ListKind::Runas, runas, caller))
+            self.list_matches(ListKind::User, &rule.users, caller)
+                && self.list_matches(ListKind::Host, &rule.hosts, caller)
+                && rule.runas.as_ref().is_none_or(|runas| self.list_matches(ListKind::Runas, runas, caller))
                 && rule.not_before.as_deref().is_none_or(|time| time <= caller.now)
                 && rule.not_after.as_deref().is_none_or(|time| time >= caller.now)
         };
         let rules: Vec<_> = self.rules.iter().filter(applies).collect();
         let passwords = ROOT_COMMANDS.iter().filter_map(|command| {
-            let is_match = |name: &str| is_command(name, command);
+            let is_match = |name: &str| matches_command(name, command);
             let (rule, is_allowed) = rules.iter().rev().find_map(|rule| {
-                Some((rule, self.decide(ListKind::Command, &rule.command, &is_match, &mut BTreeSet::new())?))
+                Some((
+                    rule,
+                    self.evaluate_list(ListKind::Command, &rule.command, &is_match, &mut BTreeSet::new())?,
+                ))
             })?;
-            is_allowed.then(|| self.password(rule, caller))
+            is_allowed.then(|| self.required_password(rule, caller))
         });
         Some(Grant {
             password: passwords.min()?,
@@ -151,7 +157,7 @@ impl Sudoers {
         })
     }
 
-    fn password(&self, rule: &Rule, caller: &Caller) -> Password {
+    fn required_password(&self, rule: &Rule, caller: &Caller) -> Password {
         let exempt = self.settings(caller).filter_map(|item| item.name.strip_prefix("exempt_group=")).last();
         let is_exempt = caller.groups.iter().any(|(name, _)| Some(name.as_str()) == exempt);
         if is_exempt || rule.needs_password.or_else(|| self.flag("authenticate", caller)) == Some(false) {
@@ -165,7 +171,7 @@ impl Sudoers {
 
     fn settings(&self, caller: &Caller) -> impl Iterator<Item = &Item> {
         let applies = |defaults: &&Defaults| {
-            defaults.scope.as_ref().is_none_or(|(kind, items)| self.includes(*kind, items, caller))
+            defaults.scope.as_ref().is_none_or(|(kind, items)| self.list_matches(*kind, items, caller))
         };
         self.defaults.iter().filter(applies).flat_map(|defaults| &defaults.settings)
     }
@@ -174,19 +180,19 @@ impl Sudoers {
         self.settings(caller).filter(|item| item.name == name).last().map(|item| !item.is_negated)
     }
 
-    fn includes(&self, kind: ListKind, items: &[Item], caller: &Caller) -> bool {
+    fn list_matches(&self, kind: ListKind, items: &[Item], caller: &Caller) -> bool {
         let is_match = |name: &str| match kind {
-            ListKind::User => is_user(name, caller),
-            ListKind::Host => is_host(name, caller),
+            ListKind::User => matches_user(name, caller),
+            ListKind::Host => matches_host(name, caller),
             ListKind::Runas => ["root", "#0", "%root", "%#0"].contains(&name),
             ListKind::Command => false,
         };
-        self.decide(kind, items, &is_match, &mut BTreeSet::new()) == Some(true)
+        self.evaluate_list(kind, items, &is_match, &mut BTreeSet::new()) == Some(true)
     }
 
     /// Returns whether the last matching item allows or denies. `visited` holds the aliases that did not
     /// match or are being expanded.
-    fn decide<'a>(
+    fn evaluate_list<'a>(
         &'a self,
         kind: ListKind,
         items: &'a [Item],
@@ -196,7 +202,7 @@ impl Sudoers {
         items.iter().rev().find_map(|item| {
             let is_allowed = match self.aliases.get(&(kind, item.name.clone())) {
                 Some(_) if !visited.insert(&item.name) => None,
-                Some(members) => self.decide(kind, members, is_match, visited),
+                Some(members) => self.evaluate_list(kind, members, is_match, visited),
                 None => (item.name == "ALL" || is_match(&item.name)).then_some(true),
             };
             Some(is_allowed? != item.is_negated)
@@ -204,36 +210,37 @@ impl Sudoers {
     }
 }
 
-fn is_user(name: &str, caller: &Caller) -> bool {
-    let is = |pattern: &str, name: &str, id: u32| match pattern.strip_prefix('#') {
+fn matches_user(name: &str, caller: &Caller) -> bool {
+    let matches_name_or_id = |pattern: &str, name: &str, id: u32| match pattern.strip_prefix('#') {
         Some(number) => number.parse() == Ok(id),
         None => pattern.eq_ignore_ascii_case(name),
     };
     match name.strip_prefix('%') {
         _ if name.starts_with('+') || name.starts_with("%:") => caller.matches_unknown,
-        Some(group) => caller.groups.iter().any(|(name, id)| is(group, name, *id)),
-        None => is(name, caller.name, caller.id),
+        Some(group) => caller.groups.iter().any(|(name, id)| matches_name_or_id(group, name, *id)),
+        None => matches_name_or_id(name, caller.name, caller.id),
     }
 }
 
-fn is_host(name: &str, caller: &Caller) -> bool {
-    let is_address = name.chars().all(|sign| sign.is_ascii_digit() || "./".contains(sign));
+fn matches_host(name: &str, caller: &Caller) -> bool {
+    let is_address = name.chars().all(|c| c.is_ascii_digit() || "./".contains(c));
     match caller.host.filter(|_| !is_address && !name.starts_with('+')) {
         Some(host) => {
             let host = if name.contains('.') { host } else { host.split('.').next().unwrap_or(host) };
-            matches(&name.to_lowercase(), &host.to_lowercase())
+            matches_pattern(&name.to_lowercase(), &host.to_lowercase())
         }
         None => caller.matches_unknown,
     }
 }
 
-/// `/usr/bin` and `/bin` count as the same directory.
-fn is_command(entry: &str, command: &str) -> bool {
+/// Whether a command entry allows `command` to start a shell. `/usr/bin` and `/bin` count as the same
+/// directory.
+fn matches_command(entry: &str, command: &str) -> bool {
     let (path, arguments) = entry.split_once(char::is_whitespace).unwrap_or((entry, ""));
     let path = path.strip_prefix("/usr").unwrap_or(path);
     let is_in_directory =
         path.ends_with('/') && command.strip_prefix(path).is_some_and(|name| !name.contains('/'));
-    (is_in_directory || matches(path, command)) && SHELL_ARGUMENTS.contains(&arguments.trim())
+    (is_in_directory || matches_pattern(path, command)) && SHELL_ARGUMENTS.contains(&arguments.trim())
 }
 
 #[cfg(test)]
@@ -257,11 +264,11 @@ mod tests {
             }
             _ => Vec::new(),
         };
-        Sudoers::read("/etc/sudoers", text, &mut include).root_access(&caller).map(|grant| grant.password)
+        Sudoers::parse("/etc/sudoers", text, &mut include).root_access(&caller).map(|grant| grant.password)
     }
 
     #[test]
-    fn these_give_root_without_a_password() {
+    fn grants_root_without_a_password() {
         for text in [
             "ann ALL=(ALL)NOPASSWD:ALL",
             "#1000 web* = (root) SETENV: NOPASSWD : /usr/bin/uptime, \\\n /usr/bin/bash # why",
@@ -278,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_rule_decides_about_the_password() {
+    fn last_matching_rule_determines_the_password() {
         assert_eq!(password("ann ALL=NOPASSWD:ALL\n%ann ALL=(ALL) ALL"), Some(Password::Own));
         assert_eq!(password("ann ALL=NOPASSWD: /bin/ls, PASSWD: ALL"), Some(Password::Own));
         assert_eq!(password("Defaults:bob !authenticate\nann ALL=ALL"), Some(Password::Own));
@@ -286,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn these_do_not_give_root() {
+    fn restricted_and_malformed_rules_do_not_grant_root() {
         for text in [
             "# ann ALL=ALL",
             "ann ALL=(root) NOPASSWD: /usr/bin/systemctl restart shop",

@@ -1,46 +1,46 @@
-//! sysctl.d(5): kernel parameters in files, and which of them wins.
+//! Parser for sysctl.d(5) files, and the precedence rules for kernel parameters.
 //!
-//! Two programs read them, not quite alike. systemd-sysctl, at boot: the files
-//! of four directories sorted by name, a name in an earlier directory hiding
-//! the same name in a later one, the last assignment winning, except that a
-//! pattern never overrides a plain key. procps `sysctl --system`, by hand: the
-//! same, and then `/etc/sysctl.conf`.
+//! Two programs apply these files, with slightly different rules:
+//!
+//! - systemd-sysctl runs at boot. It reads the files of four directories, sorted by name; a file hides one
+//!   with the same name in a later directory. The last assignment wins, but a glob pattern never overrides an
+//!   explicit key.
+//! - procps `sysctl --system` is run manually. It reads the same files and then `/etc/sysctl.conf`.
 
 use std::collections::BTreeMap;
 
-/// The directories of systemd-sysctl and procps, the most important first.
+/// The directories that systemd-sysctl and procps read, highest precedence first.
 pub const DIRECTORIES: [&str; 5] =
     ["/etc/sysctl.d", "/run/sysctl.d", "/usr/local/lib/sysctl.d", "/usr/lib/sysctl.d", "/lib/sysctl.d"];
 
-/// What procps reads last, and systemd only through a link in `/etc/sysctl.d`.
-pub const LAST: &str = "/etc/sysctl.conf";
+/// The file that procps reads last. systemd reads it only through a symlink in `/etc/sysctl.d`.
+pub const SYSCTL_CONF: &str = "/etc/sysctl.conf";
 
-/// One line that sets a parameter.
+/// A line that sets a kernel parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// The path of its file.
+    /// The path of the file that contains the assignment.
     pub file: String,
-    /// Its line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// The parameter below `/proc/sys`, such as `net/ipv4/ip_forward`; may be a pattern.
+    /// The parameter path under `/proc/sys`, such as `net/ipv4/ip_forward`. May be a glob pattern.
     pub key: String,
-    /// The value; none for a bare `-key`, which takes away what earlier lines
-    /// and patterns say of it.
+    /// The value, or `None` for a bare `-key`, which cancels earlier assignments and patterns for that key.
     pub value: Option<String>,
 }
 
-/// Which program reads the files.
+/// The program that applies the sysctl files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reader {
-    /// systemd-sysctl, at boot.
+pub enum Loader {
+    /// systemd-sysctl, which runs at boot.
     Systemd,
-    /// `sysctl --system`, by hand.
+    /// `sysctl --system`, which is run manually.
     Procps,
 }
 
-/// The files in the order they are read: given what the directories hold (path
-/// and name of each file), those that are hidden left out.
-pub fn order(files: impl IntoIterator<Item = (usize, String)>) -> Vec<String> {
+/// Returns the paths of the `.conf` files in load order, without the hidden ones. Each input is an index into
+/// [`DIRECTORIES`] and a file name.
+pub fn load_order(files: impl IntoIterator<Item = (usize, String)>) -> Vec<String> {
     let mut by_name: BTreeMap<String, usize> = BTreeMap::new();
     for (directory, name) in files {
         if name.strip_suffix(".conf").is_some() {
@@ -51,29 +51,29 @@ pub fn order(files: impl IntoIterator<Item = (usize, String)>) -> Vec<String> {
     by_name.into_iter().map(|(name, directory)| format!("{}/{name}", DIRECTORIES[directory])).collect()
 }
 
-/// The assignments of one file.
+/// Parses the assignments of one file.
 pub fn parse(file: &str, text: &str) -> Vec<Assignment> {
-    (1..).zip(text.lines()).filter_map(|(line, written)| assignment(file, line, written)).collect()
+    (1..).zip(text.lines()).filter_map(|(line, content)| parse_assignment(file, line, content)).collect()
 }
 
-fn assignment(file: &str, line: u32, written: &str) -> Option<Assignment> {
-    let written = written.trim();
-    if written.is_empty() || written.starts_with(['#', ';']) {
+fn parse_assignment(file: &str, line: u32, content: &str) -> Option<Assignment> {
+    let content = content.trim();
+    if content.is_empty() || content.starts_with(['#', ';']) {
         return None;
     }
-    let (key, value) = match written.split_once('=') {
+    let (key, value) = match content.split_once('=') {
         Some((key, value)) => (key.trim(), Some(value.trim().to_owned())),
-        // Only `-key` means something without a value.
-        None => (written.starts_with('-').then_some(written)?, None),
+        // Only `-key` is valid without a value.
+        None => (content.starts_with('-').then_some(content)?, None),
     };
-    let key = normal(key.strip_prefix('-').unwrap_or(key).trim());
+    let key = normalize_key(key.strip_prefix('-').unwrap_or(key).trim());
     (!key.is_empty()).then(|| Assignment { file: file.to_owned(), line, key, value })
 }
 
-/// `net.ipv4.conf.eth0/1.x` and `net/ipv4/conf/eth0.1/x` are the same: whichever
-/// separator comes first is one, the other stands for itself (sysctl.d(5)).
-pub fn normal(key: &str) -> String {
-    match key.find(['.', '/']).map(|at| key.as_bytes()[at]) {
+/// Converts a key to its slash-separated form. The first `.` or `/` determines the separator, and the other
+/// character is literal, so `net.ipv4.conf.eth0/1.x` equals `net/ipv4/conf/eth0.1/x` (sysctl.d(5)).
+pub fn normalize_key(key: &str) -> String {
+    match key.find(['.', '/']).map(|index| key.as_bytes()[index]) {
         Some(b'.') => key
             .chars()
             .map(|c| {
@@ -90,62 +90,72 @@ pub fn normal(key: &str) -> String {
     }
 }
 
-/// What one switch of the kernel is also called (ip-sysctl: `conf/all/forwarding` is `ip_forward`).
+/// Pairs of names for the same kernel parameter (ip-sysctl: `conf/all/forwarding` is `ip_forward`).
 const ALIASES: [(&str, &str); 1] = [("net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding")];
 
-/// The line that counts for a parameter, whichever of its names it says, given all in the order
-/// they are read; none if none speaks of it. One without a value leaves it as the kernel has it.
-pub fn winner<'a>(assignments: &'a [Assignment], key: &str, reader: Reader) -> Option<&'a Assignment> {
-    let alias = ALIASES.iter().find_map(|&(one, other)| match key {
-        _ if key == one => Some(other),
-        _ if key == other => Some(one),
+/// Returns the assignment that takes effect for `key` or its alias, or `None` if no assignment matches.
+/// `assignments` must be in load order. A result without a value leaves the kernel's value unchanged.
+pub fn effective_assignment<'a>(
+    assignments: &'a [Assignment],
+    key: &str,
+    loader: Loader,
+) -> Option<&'a Assignment> {
+    let alias = ALIASES.iter().find_map(|&(first, second)| match key {
+        _ if key == first => Some(second),
+        _ if key == second => Some(first),
         _ => None,
     });
     let names = [Some(key), alias];
-    let is = |one: &Assignment| names.contains(&Some(one.key.as_str()));
-    let last_to_set = || {
-        let fits = |one: &Assignment| names.iter().flatten().any(|name| matches(&one.key, name));
-        assignments.iter().rfind(|one| one.value.is_some() && (is(one) || fits(one)))
+    let is_exact = |assignment: &Assignment| names.contains(&Some(assignment.key.as_str()));
+    let last_with_value = || {
+        let is_glob_match =
+            |assignment: &Assignment| names.iter().flatten().any(|name| matches_key(&assignment.key, name));
+        assignments.iter().rfind(|assignment| {
+            assignment.value.is_some() && (is_exact(assignment) || is_glob_match(assignment))
+        })
     };
-    match reader {
-        // Of the lines with one key it keeps the last, which also keeps patterns off.
-        Reader::Systemd => assignments.iter().rfind(|one| is(one)).or_else(last_to_set),
-        // procps goes through the lines, patterns or not, and the last one stays.
-        Reader::Procps => last_to_set(),
+    match loader {
+        // systemd keeps the last line with the explicit key, which also overrides any pattern.
+        Loader::Systemd => {
+            assignments.iter().rfind(|assignment| is_exact(assignment)).or_else(last_with_value)
+        }
+        // procps applies keys and patterns in order, so the last value wins.
+        Loader::Procps => last_with_value(),
     }
 }
 
-/// A shell pattern against a key; `*` and `?` do not match a slash. Classes
-/// (`[…]`), which nobody writes there, match any one character.
-fn matches(pattern: &str, key: &str) -> bool {
+/// Whether a glob pattern matches a key. `*` and `?` do not match a slash. Character classes (`[…]`) are rare
+/// in these files and are treated as matching any one character.
+fn matches_key(pattern: &str, key: &str) -> bool {
     let (mut pattern_parts, mut key_parts) = (pattern.split('/'), key.split('/'));
     loop {
         match (pattern_parts.next(), key_parts.next()) {
             (None, None) => return true,
-            (Some(pattern), Some(part)) if part_matches(pattern.as_bytes(), part.as_bytes()) => {}
+            (Some(pattern), Some(part)) if matches_glob(pattern.as_bytes(), part.as_bytes()) => {}
             _ => return false,
         }
     }
 }
 
-/// Greedy with one step back, so linear in practice and never exponential.
-pub(crate) fn part_matches(pattern: &[u8], text: &[u8]) -> bool {
+/// Matches a glob pattern against one path segment. Backtracks only to the last `*`, so it is linear in
+/// practice and never exponential.
+pub(crate) fn matches_glob(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t, mut star) = (0, 0, None);
     while t < text.len() {
-        let class = pattern[p.min(pattern.len())..].first().and_then(|first| match first {
+        let matched_token_len = pattern[p.min(pattern.len())..].first().and_then(|first| match first {
             b'[' => pattern[p..].iter().position(|byte| *byte == b']').map(|end| end + 1),
             b'?' => Some(1),
             byte if *byte == text[t] && *byte != b'*' => Some(1),
             _ => None,
         });
-        if let Some(length) = class {
+        if let Some(length) = matched_token_len {
             (p, t) = (p + length, t + 1);
         } else if pattern.get(p) == Some(&b'*') {
             star = Some((p, t));
             p += 1;
-        } else if let Some((at, from)) = star {
-            (p, t) = (at + 1, from + 1);
-            star = Some((at, from + 1));
+        } else if let Some((star_index, text_index)) = star {
+            (p, t) = (star_index + 1, text_index + 1);
+            star = Some((star_index, text_index + 1));
         } else {
             return false;
         }
@@ -161,21 +171,21 @@ mod tests {
     const FORWARD: &str = "net/ipv4/ip_forward";
 
     #[test]
-    fn forwarding_has_two_names_and_the_last_line_counts_whichever_it_says() {
-        let all = parse("a", "net.ipv4.ip_forward = 1\nnet.ipv4.conf.all.forwarding = 0\n");
+    fn last_assignment_wins_across_aliases() {
+        let assignments = parse("a", "net.ipv4.ip_forward = 1\nnet.ipv4.conf.all.forwarding = 0\n");
         for key in ["net/ipv4/ip_forward", "net/ipv4/conf/all/forwarding"] {
-            for reader in [Reader::Systemd, Reader::Procps] {
-                assert_eq!(winner(&all, key, reader).unwrap().line, 2, "{key}");
+            for loader in [Loader::Systemd, Loader::Procps] {
+                assert_eq!(effective_assignment(&assignments, key, loader).unwrap().line, 2, "{key}");
             }
         }
         let pattern = parse("a", "net.ipv4.conf.*.forwarding = 0\n");
-        assert!(winner(&pattern, "net/ipv4/ip_forward", Reader::Procps).is_some());
+        assert!(effective_assignment(&pattern, "net/ipv4/ip_forward", Loader::Procps).is_some());
     }
 
     #[test]
-    fn a_name_in_an_earlier_directory_hides_the_same_name_in_a_later_one() {
+    fn earlier_directory_hides_a_file_with_the_same_name() {
         let files = [(3, "50-a.conf"), (0, "99-b.conf"), (1, "50-a.conf"), (3, "10-c.conf"), (0, "README")];
-        let order = order(files.map(|(directory, name)| (directory, name.to_owned())));
+        let order = load_order(files.map(|(directory, name)| (directory, name.to_owned())));
         assert_eq!(
             order,
             ["/usr/lib/sysctl.d/10-c.conf", "/run/sysctl.d/50-a.conf", "/etc/sysctl.d/99-b.conf"]
@@ -183,9 +193,12 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_read_as_sysctl_d_says() {
+    fn parses_lines_as_sysctl_d_specifies() {
         let text = "# a\n; b\nnet.ipv4.ip_forward=0\n-kernel.panic = 10 \n-net.ipv4.conf.eth0.rp_filter\nnoise\n=1\nkernel/domainname=a.b\n";
-        let keys: Vec<_> = parse("f", text).into_iter().map(|one| (one.line, one.key, one.value)).collect();
+        let keys: Vec<_> = parse("f", text)
+            .into_iter()
+            .map(|assignment| (assignment.line, assignment.key, assignment.value))
+            .collect();
         let expected = [
             (3, FORWARD.to_owned(), Some("0".to_owned())),
             (4, "kernel/panic".into(), Some("10".into())),
@@ -193,53 +206,55 @@ mod tests {
             (8, "kernel/domainname".into(), Some("a.b".into())),
         ];
         assert_eq!(keys, expected);
-        assert_eq!(normal("net.ipv4.conf.eth0/1.x"), normal("net/ipv4/conf/eth0.1/x"));
+        assert_eq!(normalize_key("net.ipv4.conf.eth0/1.x"), normalize_key("net/ipv4/conf/eth0.1/x"));
     }
 
     #[test]
-    fn the_last_assignment_wins_but_a_pattern_never_beats_a_plain_key_at_boot() {
+    fn pattern_overrides_an_explicit_key_only_with_procps() {
         let key = "net/ipv4/conf/eth0/rp_filter";
-        let all = parse("f", "net.ipv4.conf.eth0.rp_filter=1\nnet.ipv4.conf.*.rp_filter=2\n");
-        let value = |reader| winner(&all, key, reader).unwrap().value.clone().unwrap();
-        assert_eq!((value(Reader::Systemd), value(Reader::Procps)), ("1".into(), "2".into()));
-        let other = winner(&all, "net/ipv4/conf/eth1/rp_filter", Reader::Systemd).unwrap();
+        let assignments = parse("f", "net.ipv4.conf.eth0.rp_filter=1\nnet.ipv4.conf.*.rp_filter=2\n");
+        let value = |loader| effective_assignment(&assignments, key, loader).unwrap().value.clone().unwrap();
+        assert_eq!((value(Loader::Systemd), value(Loader::Procps)), ("1".into(), "2".into()));
+        let other =
+            effective_assignment(&assignments, "net/ipv4/conf/eth1/rp_filter", Loader::Systemd).unwrap();
         assert_eq!(other.line, 2);
     }
 
     #[test]
-    fn a_bare_key_takes_a_value_away_at_boot_and_a_later_line_gives_it_back() {
+    fn bare_key_cancels_earlier_values_only_with_systemd() {
         let key = "net/ipv4/conf/eth0/rp_filter";
-        let value = |text: &str, reader| winner(&parse("f", text), key, reader).unwrap().value.clone();
+        let value =
+            |text: &str, loader| effective_assignment(&parse("f", text), key, loader).unwrap().value.clone();
         let bare = "-net.ipv4.conf.eth0.rp_filter\n";
-        for set in ["net.ipv4.conf.*.rp_filter=2\n", "net.ipv4.conf.eth0.rp_filter=2\n"] {
-            assert_eq!(value(&format!("{set}{bare}"), Reader::Systemd), None);
-            assert_eq!(value(&format!("{set}{bare}"), Reader::Procps), Some("2".into()));
+        for assignment in ["net.ipv4.conf.*.rp_filter=2\n", "net.ipv4.conf.eth0.rp_filter=2\n"] {
+            assert_eq!(value(&format!("{assignment}{bare}"), Loader::Systemd), None);
+            assert_eq!(value(&format!("{assignment}{bare}"), Loader::Procps), Some("2".into()));
         }
-        let again = format!("{bare}net.ipv4.conf.eth0.rp_filter=1\n");
-        assert_eq!(value(&again, Reader::Systemd), Some("1".into()));
+        let reassigned = format!("{bare}net.ipv4.conf.eth0.rp_filter=1\n");
+        assert_eq!(value(&reassigned, Loader::Systemd), Some("1".into()));
     }
 
     #[test]
-    fn patterns_stay_within_their_level() {
-        assert!(matches("net/*/conf/e*0/x", "net/ipv4/conf/eth0/x"));
-        assert!(!matches("net/*", "net/ipv4/ip_forward"));
-        assert!(matches("a?[bc]", "axb") && !matches("a?", "a") && matches("*a*b", "xaybxb"));
+    fn wildcards_do_not_match_slashes() {
+        assert!(matches_key("net/*/conf/e*0/x", "net/ipv4/conf/eth0/x"));
+        assert!(!matches_key("net/*", "net/ipv4/ip_forward"));
+        assert!(matches_key("a?[bc]", "axb") && !matches_key("a?", "a") && matches_key("*a*b", "xaybxb"));
     }
 
     proptest! {
         #[test]
-        fn any_text_is_read(text in any::<String>(), pattern in "[ab*?\\[\\]/]{0,12}", key in "[ab/]{0,12}") {
-            for one in parse("f", &text) {
-                prop_assert!(!one.key.is_empty());
+        fn accepts_arbitrary_text(text in any::<String>(), pattern in "[ab*?\\[\\]/]{0,12}", key in "[ab/]{0,12}") {
+            for assignment in parse("f", &text) {
+                prop_assert!(!assignment.key.is_empty());
             }
-            let _ = matches(&pattern, &key);
+            let _ = matches_key(&pattern, &key);
         }
 
         #[test]
         fn a_key_matches_itself_and_a_star_at_each_level(key in "[a-z]{1,4}(/[a-z]{1,4}){0,3}") {
-            prop_assert!(matches(&key, &key));
+            prop_assert!(matches_key(&key, &key));
             let stars = key.split('/').map(|_| "*").collect::<Vec<_>>().join("/");
-            prop_assert!(matches(&stars, &key));
+            prop_assert!(matches_key(&stars, &key));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Kernel parameters and disabled modules, as the files configure them.
 
-use conf::sysctl::{self, Assignment, Reader};
+use conf::sysctl::{self, Assignment, Loader};
 
 use crate::Files;
 
@@ -28,7 +28,7 @@ impl Parameters {
         for path in system.layered(&sysctl::DIRECTORIES, ".conf") {
             systemd.extend(read(&path)?);
         }
-        let procps = [systemd.clone(), read(sysctl::LAST)?].concat();
+        let procps = [systemd.clone(), read(sysctl::SYSCTL_CONF)?].concat();
         let ufw = system.text("/etc/ufw/ufw.conf")?.unwrap_or_default();
         let has_ufw = ufw.lines().any(|line| line.trim() == "ENABLED=yes");
         Ok(Self { systemd, procps, ufw: if has_ufw { read("/etc/ufw/sysctl.conf")? } else { Vec::new() } })
@@ -36,10 +36,13 @@ impl Parameters {
 
     /// Returns the line that wins at boot, after `sysctl --system` and after a start of ufw, where one does.
     pub fn winners(&self, key: &str) -> Vec<&Assignment> {
-        let name = sysctl::normal(key);
+        let name = sysctl::normalize_key(key);
         let readers =
-            [(&self.systemd, Reader::Systemd), (&self.procps, Reader::Procps), (&self.ufw, Reader::Procps)];
-        readers.into_iter().filter_map(|(lines, reader)| sysctl::winner(lines, &name, reader)).collect()
+            [(&self.systemd, Loader::Systemd), (&self.procps, Loader::Procps), (&self.ufw, Loader::Procps)];
+        readers
+            .into_iter()
+            .filter_map(|(lines, reader)| sysctl::effective_assignment(lines, &name, reader))
+            .collect()
     }
 }
 

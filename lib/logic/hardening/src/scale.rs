@@ -42,7 +42,7 @@ impl Scale {
         let number = match value {
             // apt's shortest interval.
             "always" => Some(1),
-            _ => value.parse().ok().or_else(|| i64::try_from(sshd::seconds(value)?).ok()),
+            _ => value.parse().ok().or_else(|| i64::try_from(sshd::parse_seconds(value)?).ok()),
         };
         let is_in_range = accepted.min.is_none_or(|min| number.is_some_and(|number| number >= min))
             && accepted.max.is_none_or(|max| number.is_some_and(|number| number <= max));

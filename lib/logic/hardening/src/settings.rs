@@ -120,9 +120,8 @@ impl Key<'_> {
 
     fn last_assignment(&self, text: &str) -> Option<(u32, String)> {
         if self.form == SettingForm::Apt {
-            let found = apt_conf::options(text)
-                .into_iter()
-                .rfind(|option| option.name == self.name.to_lowercase())?;
+            let found =
+                apt_conf::parse(text).into_iter().rfind(|option| option.name == self.name.to_lowercase())?;
             return Some((found.line, found.value));
         }
         let (mut section, mut found) = (None, None);

@@ -1,20 +1,20 @@
 //! The configuration of the SSH daemon.
 
-use conf::sshd::{self, Line};
+use conf::sshd::{self, Directive};
 
 use crate::Files;
 
 /// Returns the path of the file that the daemon reads.
 pub fn config_path<F: Files + ?Sized>(system: &F) -> &'static str {
-    let [own, shipped] = sshd::CONFIG;
+    let [own, shipped] = sshd::CONFIG_PATHS;
     if system.has(own) { own } else { shipped }
 }
 
 /// Reads that file and those that it includes.
-pub fn read<F: Files + ?Sized>(system: &F) -> Result<Vec<Line>, F::Error> {
+pub fn read<F: Files + ?Sized>(system: &F) -> Result<Vec<Directive>, F::Error> {
     let path = config_path(system);
     let mut failure = None;
-    let lines = sshd::read(path, &system.text(path)?.unwrap_or_default(), &mut |pattern| {
+    let lines = sshd::parse(path, &system.text(path)?.unwrap_or_default(), &mut |pattern| {
         let mut files = Vec::new();
         for path in system.named(pattern) {
             match system.text(&path) {

@@ -34,8 +34,8 @@ impl Site {
         let reported = if is_live { version(Path::new("kubelet"), &["--version"]) } else { None };
         let kubelet = match reported {
             Some(version) => Some(version),
-            None => conf::dpkg::packages(&self.read("/var/lib/dpkg/status")?.unwrap_or_default())
-                .find(|package| package.name == "kubelet" && package.installed)
+            None => conf::dpkg::parse_packages(&self.read("/var/lib/dpkg/status")?.unwrap_or_default())
+                .find(|package| package.name == "kubelet" && package.is_installed)
                 .map(|package| {
                     package.version.rsplit_once('-').map_or(&*package.version, |parts| parts.0).to_owned()
                 }),

@@ -5,8 +5,8 @@
 //! first boot. Each source is taken out of use where it lies, nothing is
 //! deleted, and swap.target is masked, through which systemd starts all of it.
 
-use file_transaction::Wanted;
 use conf::fstab::{Entry, Fstab};
+use file_transaction::Wanted;
 use platform::Swap;
 
 use crate::machine::{UNIT_DIRECTORIES, UNITS, mask};
@@ -113,7 +113,7 @@ fn fstab(machine: &Machine, report: &mut Report) -> Result<()> {
         report.mends("swap-fstab", "it comes back at every boot").file(PATH).line(entry.line).current(source);
     }
     if !swaps.is_empty() {
-        table.comment(&swaps, MARK);
+        table.comment_out(&swaps, MARK);
         report.wanted.push(machine.edited(PATH, table.as_bytes()));
     }
     Ok(())

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use file_transaction::Wanted;
 use cidr::Family;
-use conf::sysctl::{self, Assignment, DIRECTORIES, LAST, Reader};
+use conf::sysctl::{self, Assignment, DIRECTORIES, Loader, SYSCTL_CONF};
+use file_transaction::Wanted;
 
 use crate::firewall::ufw;
 use crate::{Machine, Result, Want, modules};
@@ -195,7 +195,7 @@ impl Files {
         // Ours has its place in the order before it is there.
         names.push((0, NAME.to_owned()));
         let mut assignments = Vec::new();
-        for path in sysctl::order(names) {
+        for path in sysctl::load_order(names) {
             let text = machine.text(&path)?.unwrap_or_default();
             let mut found = sysctl::parse(&path, &text);
             if path == FILE && found.is_empty() {
@@ -208,7 +208,7 @@ impl Files {
             Ok(sysctl::parse(path, &machine.text(path)?.unwrap_or_default()))
         };
         let ufw = ufw::settings(machine)?.map_or(Ok(Vec::new()), |path| parsed(&path))?;
-        Ok(Self { assignments, last: parsed(LAST)?, ufw })
+        Ok(Self { assignments, last: parsed(SYSCTL_CONF)?, ufw })
     }
 
     fn ours(&self) -> impl Iterator<Item = &Assignment> {
@@ -233,9 +233,9 @@ impl Files {
     /// What each reader would end with, and when it reads.
     fn winners(&self, key: &str) -> [(&'static str, Option<Assignment>); 3] {
         let procps: Vec<_> = self.assignments.iter().chain(&self.last).cloned().collect();
-        let boot = sysctl::winner(&self.assignments, key, Reader::Systemd).cloned();
-        let ufw = sysctl::winner(&self.ufw, key, Reader::Procps).cloned();
-        let when_run = sysctl::winner(&procps, key, Reader::Procps).cloned();
+        let boot = sysctl::effective_assignment(&self.assignments, key, Loader::Systemd).cloned();
+        let ufw = sysctl::effective_assignment(&self.ufw, key, Loader::Procps).cloned();
+        let when_run = sysctl::effective_assignment(&procps, key, Loader::Procps).cloned();
         let by_ufw = ufw.or_else(|| boot.clone());
         [("at boot", boot), ("at every `sysctl --system`", when_run), ("whenever ufw starts", by_ufw)]
     }

@@ -4,9 +4,9 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use conf::accounts::{self, Group, Secret, User};
+use conf::accounts::{self, Group, ShadowEntry, User};
 use conf::os_release::OsRelease;
-use conf::sshd::Line;
+use conf::sshd::Directive;
 use hardening::Files;
 use hardening::kernel::Parameters;
 
@@ -34,12 +34,12 @@ pub(crate) struct Known {
     pub(crate) users: Vec<User>,
     pub(crate) groups: Vec<Group>,
     /// Their passwords; `None` if there is no `/etc/shadow`.
-    pub(crate) secrets: Option<Vec<Secret>>,
+    pub(crate) secrets: Option<Vec<ShadowEntry>>,
 }
 
 /// The SSH daemon.
 pub(crate) struct Sshd {
-    pub(crate) lines: Vec<Line>,
+    pub(crate) lines: Vec<Directive>,
     pub(crate) version: Option<(u32, u32)>,
 }
 
@@ -80,9 +80,9 @@ impl<'a> Facts<'a> {
         let known = self.accounts.get_or_init(|| {
             let text = |path| Ok::<_, String>(self.system.text(path)?.unwrap_or_default());
             Ok(Known {
-                users: accounts::users(&text("/etc/passwd")?),
-                groups: accounts::groups(&text("/etc/group")?),
-                secrets: self.system.text("/etc/shadow")?.map(|text| accounts::secrets(&text)),
+                users: accounts::parse_passwd(&text("/etc/passwd")?),
+                groups: accounts::parse_group(&text("/etc/group")?),
+                secrets: self.system.text("/etc/shadow")?.map(|text| accounts::parse_shadow(&text)),
             })
         });
         known.as_ref().map_err(Clone::clone)

@@ -114,7 +114,10 @@ pub(crate) fn without(text: &str, word: &str, with: Option<&str>) -> String {
 pub(crate) fn mount(text: &str, path: &str, options: &[String]) -> String {
     let lines = text.split_inclusive('\n').map(|line| {
         let fields: Vec<&str> = line.split_whitespace().collect();
-        if line.trim_start().starts_with('#') || fields.len() < 3 || !fstab::is_same_place(fields[1], path) {
+        if line.trim_start().starts_with('#')
+            || fields.len() < 3
+            || !fstab::is_same_mount_point(fields[1], path)
+        {
             return line.to_owned();
         }
         let has = |option: &&String| fields.get(3).is_some_and(|present| fstab::has_option(present, option));

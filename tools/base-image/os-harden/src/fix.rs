@@ -107,7 +107,9 @@ fn change(tree: &mut Staged, remedy: &Remedy) -> Result<()> {
         Remedy::Mount { path, options } => {
             tree.edit("/etc/fstab", 0o644, |text| edit::mount(text, path, options))?;
         }
-        Remedy::Lock { name } => tree.edit("/etc/shadow", 0o640, |text| accounts::locked(text, name))?,
+        Remedy::Lock { name } => {
+            tree.edit("/etc/shadow", 0o640, |text| accounts::lock_empty_password(text, name))?
+        }
     }
     Ok(())
 }
@@ -140,20 +142,23 @@ fn set_keyword(tree: &mut Staged, keyword: &str, value: &str, requirement: &Requ
     // The lines of these lists add up, so another one would admit more users.
     let lower = keyword.to_lowercase();
     let is_extension = ["allowusers", "allowgroups"].contains(&lower.as_str())
-        && sshd::first(&hardening::sshd::read(tree)?, &lower).is_some();
+        && sshd::effective(&hardening::sshd::read(tree)?, &lower).is_some();
     if is_extension || !requirement.accepts(value) {
         return Ok(());
     }
     let mut with_drop_in = tree.clone();
     with_drop_in.edit(SSHD, 0o600, |text| edit::line(&with_header(text), keyword, " ", value))?;
-    if hardening::sshd::read(&with_drop_in)?.iter().any(|line| line.file == SSHD && line.only.is_none()) {
+    if hardening::sshd::read(&with_drop_in)?
+        .iter()
+        .any(|line| line.file == SSHD && line.match_criteria.is_none())
+    {
         *tree = with_drop_in;
     } else {
         let shipped = tree.text(hardening::sshd::config_path(tree))?.unwrap_or_default();
-        tree.edit(sshd::CONFIG[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
+        tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
     }
     loop {
-        match sshd::first(&hardening::sshd::read(tree)?, &lower) {
+        match sshd::effective(&hardening::sshd::read(tree)?, &lower) {
             Some(line) if !requirement.accepts(&line.value) => {
                 tree.edit(&line.file, 0o600, |text| edit::comment(text, line.number))?;
             }

@@ -64,7 +64,7 @@ pub(crate) fn check(before: &Staged, after: &Staged, now: SystemTime) -> Verdict
     // Any user can run su. Where administrators use sudo, the others are unlikely to know root's password.
     let counts_su = !before
         .accounts()
-        .any(|account| account.user.id != 0 && privilege::delegated(&before, &account).is_some());
+        .any(|account| account.user.uid != 0 && privilege::delegated(&before, &account).is_some());
     let (old, new) = (Logins::find(&before, counts_su), Logins::find(&after, counts_su));
     let is_lost = |(login, confidence): &(&(String, String), &Confidence)| {
         new.confidence.get(*login) < Some(*confidence)
@@ -75,7 +75,7 @@ pub(crate) fn check(before: &Staged, after: &Staged, now: SystemTime) -> Verdict
     }
     let best = new.confidence.values().max();
     if best < Some(&Confidence::Unverified) {
-        let with_pam = sshd::read("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
+        let with_pam = sshd::parse("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
         after.config.splice(..0, with_pam);
         let advice =
             if Logins::find(&after, counts_su).confidence.values().any(|one| *one == Confidence::Certain) {
@@ -136,14 +136,14 @@ impl Logins {
     /// Adds the methods, or the required sequences of methods, that succeed in a session.
     fn authenticate(&mut self, host: &Host, account: &Account, session: &Session, privilege: Privilege) {
         let root_login =
-            if account.user.id == 0 { session.value("permitrootlogin") } else { "yes" }.to_lowercase();
+            if account.user.uid == 0 { session.value("permitrootlogin") } else { "yes" }.to_lowercase();
         if !["yes", "prohibit-password", "without-password"].contains(&root_login.as_str()) {
             return;
         }
         let keys = keys::find(host, account, session, privilege.needs_terminal, &mut self.obstacles);
         let password = match account.secret {
             _ if root_login != "yes" => None,
-            Some(secret) if secret.is_empty() => {
+            Some(secret) if secret.has_empty_password() => {
                 session.is_on("permitemptypasswords").then_some(Confidence::Doubtful)
             }
             _ if account.expiry == Expiry::Password => account.has_password().then_some(Confidence::Doubtful),

@@ -176,10 +176,10 @@ fn command(tree: &Staged, remedy: &Remedy) -> (Task, String) {
 /// Closing a home or `.ssh` shuts its user out on a machine where another account owns it.
 fn closed_directory_owner(tree: &Staged, path: &str, forbidden: u32) -> Option<String> {
     let stat = tree.stat(path).filter(|stat| stat.is_directory && forbidden & 0o001 != 0)?;
-    let users = accounts::users(&tree.text("/etc/passwd").ok()??);
+    let users = accounts::parse_passwd(&tree.text("/etc/passwd").ok()??);
     users
         .into_iter()
-        .find(|user| user.id == stat.user && hardening::is_within(path, &user.home))
+        .find(|user| user.uid == stat.user && hardening::is_within(path, &user.home))
         .map(|user| user.name)
 }
 

@@ -5,12 +5,12 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use file_transaction::{Live, Wanted};
-use plan_apply::Place;
 use cli::Context;
 use conf::sysctl;
+use file_transaction::{Live, Wanted};
 use hardening::Files;
 use node::{Kernel, Machine};
+use plan_apply::Place;
 
 use crate::access;
 use crate::error::{Error, Result};
@@ -98,7 +98,7 @@ impl Staged {
 
     /// Returns a parameter's value in the running kernel.
     pub(crate) fn running_parameter(&self, key: &str) -> Option<String> {
-        let name = sysctl::normal(key);
+        let name = sysctl::normalize_key(key);
         // In a container all but the network's belong to the machine it runs on.
         if !self.is_running() || (!name.starts_with("net/") && self.machine.is_container()) {
             return None;
@@ -150,7 +150,7 @@ impl Staged {
     }
 
     pub(crate) fn set_running_parameter(&mut self, key: &str, value: &str) {
-        self.parameters.insert(format!("/proc/sys/{}", sysctl::normal(key)), value.to_owned());
+        self.parameters.insert(format!("/proc/sys/{}", sysctl::normalize_key(key)), value.to_owned());
     }
 
     /// Returns the changes, for the change engine.

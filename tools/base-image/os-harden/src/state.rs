@@ -65,9 +65,9 @@ pub(crate) fn passes(tree: &Staged, remedy: &Remedy) -> Result<bool> {
         }
         Remedy::Mount { options, .. } => current(tree, remedy)?
             .is_none_or(|present| options.iter().all(|option| fstab::has_option(&present, option))),
-        Remedy::Lock { name } => !accounts::secrets(&text("/etc/shadow")?)
+        Remedy::Lock { name } => !accounts::parse_shadow(&text("/etc/shadow")?)
             .iter()
-            .any(|secret| secret.name == *name && secret.is_empty()),
+            .any(|secret| secret.name == *name && secret.has_empty_password()),
     })
 }
 
@@ -81,7 +81,8 @@ pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> 
             values.find(|value| !requirement.accepts(value))
         }
         Remedy::Sshd { keyword, .. } => {
-            sshd::first(&hardening::sshd::read(tree)?, &keyword.to_lowercase()).map(|line| line.value.clone())
+            sshd::effective(&hardening::sshd::read(tree)?, &keyword.to_lowercase())
+                .map(|line| line.value.clone())
         }
         Remedy::Setting { path, form, section, key, .. } => {
             let key =
@@ -92,7 +93,7 @@ pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> 
             let table = Fstab::new(tree.bytes("/etc/fstab")?.unwrap_or_default());
             let entries = table
                 .entries()
-                .filter(|entry| fstab::is_same_place(&String::from_utf8_lossy(&entry.target), path));
+                .filter(|entry| fstab::is_same_mount_point(&String::from_utf8_lossy(&entry.target), path));
             entries.last().map(|entry| String::from_utf8_lossy(&entry.options).into_owned())
         }
         _ => None,

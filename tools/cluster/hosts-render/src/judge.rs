@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use cidr::Family;
-use conf::hosts::{Block, Entry, Hosts};
+use conf::hosts::{Entry, Hosts, ManagedBlock};
 use file_transaction::{Report, Wanted};
 use node::Machine;
 use platform::{Host, Named, Platform, Role};
@@ -100,7 +100,7 @@ pub(crate) fn damage(report: &Report) -> impl Iterator<Item = String> {
 /// The table as it ought to be; none if it is, or if its marks are damaged.
 fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> Option<Hosts> {
     let cluster = &platform.cluster.name;
-    let blocks = match now.blocks() {
+    let blocks = match now.managed_blocks() {
         Ok(blocks) => blocks,
         Err(wrong) => {
             for error in wrong {
@@ -116,8 +116,9 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
         wanted = Hosts::new(LOCALHOST);
     }
     // The marks were just found whole.
-    let _ = wanted.put(cluster, &lines(platform));
-    let outside = |entry: &Entry| ours.is_none_or(|ours| !(ours.first..=ours.last).contains(&entry.line));
+    let _ = wanted.set_block(cluster, &lines(platform));
+    let outside =
+        |entry: &Entry| ours.is_none_or(|ours| !(ours.first_line..=ours.last_line).contains(&entry.line));
     // Somebody may have written the names down before us.
     let theirs: Vec<_> = now.entries().filter(outside).collect();
     let is_known = |line: Named| {
@@ -126,13 +127,13 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
     };
     if wanted == *now {
         report.pass("hosts-block", "the block matches the platform").file(FILE).line =
-            ours.map(|block| block.first);
+            ours.map(|block| block.first_line);
     } else if ours.is_none() && nodes(platform).all(is_known) {
         let why = "the names are there, but not in the managed block";
         report.advises("hosts-block", why).file(FILE);
     } else {
         let why = "hosts that do not know each other's names cannot join the cluster";
-        report.mends("hosts-block", why).file(FILE).line = ours.map(|block| block.first);
+        report.mends("hosts-block", why).file(FILE).line = ours.map(|block| block.first_line);
     }
     for block in blocks.iter().filter(|block| block.name != *cluster) {
         former_name(block, &theirs, platform, report);
@@ -143,18 +144,22 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
 }
 
 /// Reports another block that has a control plane node of this cluster: the cluster was renamed.
-fn former_name(block: &Block, entries: &[Entry], platform: &Platform, report: &mut Report) {
+fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, report: &mut Report) {
     let is_listed = |line: Named| {
-        let mut inside = entries.iter().filter(|entry| (block.first..=block.last).contains(&entry.line));
+        let mut inside =
+            entries.iter().filter(|entry| (block.first_line..=block.last_line).contains(&entry.line));
         inside.any(|entry| {
             entry.address == line.address && entry.names.iter().any(|name| line.names.contains(name))
         })
     };
     if platform.with_role(Role::ControlPlane).flat_map(|host| platform.names_of(host)).any(is_listed) {
         let why = "this block lists the cluster's nodes under another cluster name, and is no longer updated";
-        let finding = report.fails("hosts-renamed", why).file(FILE).line(block.first);
+        let finding = report.fails("hosts-renamed", why).file(FILE).line(block.first_line);
         finding.current(&block.name).want(&platform.cluster.name);
-        finding.fix(format!("if the cluster was renamed, delete lines {} to {}", block.first, block.last));
+        finding.fix(format!(
+            "if the cluster was renamed, delete lines {} to {}",
+            block.first_line, block.last_line
+        ));
     }
 }
 

@@ -78,11 +78,11 @@ mod judge;
 
 use std::process::ExitCode;
 
-use file_transaction::{Report, Tree};
-use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
+use file_transaction::{Report, Tree};
 use node::Machine;
+use plan_apply::{Keep, Place, Undo};
 use platform::Platform;
 
 #[derive(Parser)]
@@ -149,7 +149,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn render(platform: &Platform, out: &mut Out) -> cli::Result {
-    let block = conf::hosts::block(&platform.cluster.name, &judge::lines(platform), "\n");
+    let block = conf::hosts::render_block(&platform.cluster.name, &judge::lines(platform), "\n");
     out.write(block.as_bytes())?;
     Ok(Answer::Yes)
 }

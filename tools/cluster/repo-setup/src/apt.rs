@@ -1,7 +1,7 @@
 //! apt: sources, keyrings, pins.
 
+use conf::apt::{Format, Source, SourcesFile};
 use file_transaction::Report;
-use conf::apt::{Form, Source, Sources};
 use node::Machine;
 
 use crate::repository::{Repository, is_dead, is_garbled, minor_of, same};
@@ -20,7 +20,7 @@ pub(crate) struct Files {
 struct File {
     path: String,
     before: String,
-    sources: Sources,
+    sources: SourcesFile,
 }
 
 /// A source, and which file it is in.
@@ -31,8 +31,8 @@ impl Files {
         let parts = machine.list(PARTS).into_iter().map(|name| format!("{PARTS}/{name}"));
         let mut files = Vec::new();
         for path in [LIST.to_owned()].into_iter().chain(parts) {
-            if let (Some(form), Some(text)) = (Form::of(&path), machine.text(&path)?) {
-                files.push(File { path, before: text.clone(), sources: Sources::new(form, text) });
+            if let (Some(form), Some(text)) = (Format::from_file_name(&path), machine.text(&path)?) {
+                files.push(File { path, before: text.clone(), sources: SourcesFile::new(form, text) });
             }
         }
         Ok(Self { files })
@@ -41,7 +41,7 @@ impl Files {
     /// One line apt does not understand, and it reads no source at all.
     pub(crate) fn judge(&self, report: &mut Report) {
         for file in &self.files {
-            for line in file.sources.malformed() {
+            for line in file.sources.malformed_lines() {
                 let text = file.sources.as_str().lines().nth(line as usize - 1).unwrap_or_default();
                 let finding = report
                     .fails("sources-malformed", "apt cannot parse it, and then reads no sources at all");
@@ -221,7 +221,7 @@ impl Files {
         if let Some(file) = self.files.iter_mut().find(|file| file.path == path) {
             file.sources.push(&stanza);
         } else {
-            let sources = Sources::new(Form::Deb822, stanza);
+            let sources = SourcesFile::new(Format::Deb822, stanza);
             self.files.push(File { path, before: String::new(), sources });
         }
     }

@@ -1,6 +1,6 @@
 //! dnf: repositories, keys, exclusions.
 
-use conf::dnf::{Repo, Repos};
+use conf::dnf::{Repo, RepoFile};
 use file_transaction::Report;
 use node::Machine;
 
@@ -21,7 +21,7 @@ pub(crate) struct Files {
 struct File {
     path: String,
     before: String,
-    repos: Repos,
+    repos: RepoFile,
 }
 
 /// Which file, which repository in it, and what it says.
@@ -32,7 +32,7 @@ impl Files {
         let mut files = Vec::new();
         for path in machine.files(PARTS, "repo").into_iter().map(|name| format!("{PARTS}/{name}")) {
             if let Some(text) = machine.text(&path)? {
-                files.push(File { path, before: text.clone(), repos: Repos::new(text) });
+                files.push(File { path, before: text.clone(), repos: RepoFile::new(text) });
             }
         }
         Ok(Self { files })
@@ -218,7 +218,7 @@ impl Files {
         report.mends("repository", "dnf knows no packages of it").file(&path).want(url);
         match self.files.iter_mut().find(|file| file.path == path) {
             Some(file) => file.repos.push(&section),
-            None => self.files.push(File { path, before: String::new(), repos: Repos::new(section) }),
+            None => self.files.push(File { path, before: String::new(), repos: RepoFile::new(section) }),
         }
     }
 }

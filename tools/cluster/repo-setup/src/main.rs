@@ -267,7 +267,7 @@ impl Job {
     fn has_programs_alone(&self) -> node::Result<bool> {
         let machine = Machine::tree(&self.place.root);
         let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
-        let packaged = conf::dpkg::packages(&status).any(|package| package.name == "kubelet");
+        let packaged = conf::dpkg::parse_packages(&status).any(|package| package.name == "kubelet");
         Ok(!packaged && machine.bytes(PROGRAM)?.is_some())
     }
 

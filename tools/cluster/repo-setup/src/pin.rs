@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use file_transaction::Report;
 use conf::apt_preferences::{field, stanzas};
+use file_transaction::Report;
 use node::Machine;
 
 use crate::repository::HELD;
@@ -17,8 +17,10 @@ const SKEW: &str = "https://kubernetes.io/releases/version-skew-policy/";
 /// Keeps the installed packages at the platform's version.
 pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut Report) -> node::Result<()> {
     let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
-    let held: Vec<_> =
-        conf::dpkg::packages(&status).filter(|package| package.held).map(|package| package.name).collect();
+    let held: Vec<_> = conf::dpkg::parse_packages(&status)
+        .filter(|package| package.is_held)
+        .map(|package| package.name)
+        .collect();
     let now = machine.text(PIN)?;
     if now.is_none() && HELD.iter().all(|name| held.iter().any(|held| held == name)) {
         report.pass("hold", "dpkg holds them").file("/var/lib/dpkg/status").current(HELD.join(" "));

@@ -35,7 +35,7 @@ impl System {
         match self.os.id.as_str() {
             id @ ("debian" | "ubuntu" | "fedora" | "rhel") => id,
             _ if self.family == Family::RedHat => "centos",
-            _ if self.os.like.iter().any(|like| like == "ubuntu") => "ubuntu",
+            _ if self.os.id_like.iter().any(|like| like == "ubuntu") => "ubuntu",
             _ => "debian",
         }
     }
@@ -67,7 +67,7 @@ fn named(text: &str) -> OsRelease {
         "rocky" | "almalinux" | "ol" => vec!["rhel".to_owned()],
         _ => Vec::new(),
     };
-    OsRelease { id: id.to_lowercase(), like, version: version.map(str::to_owned), codename: None }
+    OsRelease { id: id.to_lowercase(), id_like: like, version: version.map(str::to_owned), codename: None }
 }
 
 #[cfg(test)]

@@ -100,7 +100,7 @@ pub(crate) fn running() -> cli::Result<Option<Release>> {
 }
 
 fn installed(status: &str) -> Option<Release> {
-    let mut packages = conf::dpkg::packages(status).filter(|package| package.installed);
+    let mut packages = conf::dpkg::parse_packages(status).filter(|package| package.is_installed);
     packages.find(|p| matches!(p.name.as_str(), "containerd" | "containerd.io"))?.version.parse().ok()
 }
 

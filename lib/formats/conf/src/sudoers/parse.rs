@@ -1,4 +1,4 @@
-//! The grammar of sudoers(5).
+//! Parser for the sudoers(5) grammar.
 
 use super::{Defaults, Include, Item, ListKind, Rule, Sudoers};
 
@@ -10,25 +10,25 @@ const OPTIONS: [&str; 8] =
     ["NOTBEFORE", "NOTAFTER", "TIMEOUT", "CWD", "CHROOT", "ROLE", "TYPE", "APPARMOR_PROFILE"];
 const DIGESTS: [&str; 4] = ["sha224:", "sha256:", "sha384:", "sha512:"];
 
-/// Adds a file's entries. `open` lists the files that are being read.
-pub(super) fn file(
+/// Parses a file into `sudoers`. `include_stack` lists the files being parsed, to detect include cycles.
+pub(super) fn parse_file(
     sudoers: &mut Sudoers,
     path: &str,
     text: &str,
-    open: &mut Vec<String>,
+    include_stack: &mut Vec<String>,
     include: &mut dyn FnMut(Include) -> Vec<(String, String)>,
 ) {
     let mut statement = String::new();
     for line in text.lines().chain([""]) {
-        if let Some((is_directory, target)) = directive(line) {
+        if let Some((is_directory, target)) = parse_include(line) {
             let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
             let target = if target.starts_with('/') { target } else { format!("{directory}/{target}") };
             let target = if is_directory { Include::Directory(&target) } else { Include::File(&target) };
             for (path, text) in include(target) {
-                if open.len() < MAX_INCLUDE_DEPTH && !open.contains(&path) {
-                    open.push(path.clone());
-                    file(sudoers, &path, &text, open, include);
-                    open.pop();
+                if include_stack.len() < MAX_INCLUDE_DEPTH && !include_stack.contains(&path) {
+                    include_stack.push(path.clone());
+                    parse_file(sudoers, &path, &text, include_stack, include);
+                    include_stack.pop();
                 }
             }
             continue;
@@ -45,22 +45,22 @@ pub(super) fn file(
     }
 }
 
-/// Returns whether an include directive names a directory, and its path.
-fn directive(line: &str) -> Option<(bool, String)> {
+/// Parses an include directive. Returns whether it names a directory, and its path.
+fn parse_include(line: &str) -> Option<(bool, String)> {
     let rest = line.trim().strip_prefix(['#', '@'])?.strip_prefix("include")?;
     let (kind, path) = rest.split_once(char::is_whitespace)?;
-    ["", "dir"].contains(&kind).then(|| (kind == "dir", Cursor(path).until(char::is_whitespace)))
+    ["", "dir"].contains(&kind).then(|| (kind == "dir", Cursor(path).read_until(char::is_whitespace)))
 }
 
-/// `#` before a digit is a user or group ID.
+/// Strips the comment from a line. A `#` before a digit introduces a user or group ID instead.
 fn without_comment(line: &str) -> &str {
-    let is_comment = |at: &usize| {
-        let before = &line[..*at];
-        !line[at + 1..].starts_with(|sign: char| sign.is_ascii_digit())
+    let is_comment = |index: &usize| {
+        let before = &line[..*index];
+        !line[index + 1..].starts_with(|c: char| c.is_ascii_digit())
             && !before.ends_with('\\')
             && before.matches('"').count().is_multiple_of(2)
     };
-    line.match_indices('#').map(|(at, _)| at).find(is_comment).map_or(line, |at| &line[..at])
+    line.match_indices('#').map(|(index, _)| index).find(is_comment).map_or(line, |index| &line[..index])
 }
 
 /// The unread part of a statement.
@@ -75,24 +75,24 @@ impl Cursor<'_> {
 
     /// Consumes `keyword` and `separator`, or nothing.
     fn eat_keyword(&mut self, keyword: &str, separator: &str) -> bool {
-        let mut ahead = Cursor(self.0);
-        let is_there = ahead.eat(keyword) && ahead.eat(separator);
-        if is_there {
-            self.0 = ahead.0;
+        let mut lookahead = Cursor(self.0);
+        let is_match = lookahead.eat(keyword) && lookahead.eat(separator);
+        if is_match {
+            self.0 = lookahead.0;
         }
-        is_there
+        is_match
     }
 
     /// Reads up to a separator that is neither quoted nor escaped.
-    fn until(&mut self, is_end: impl Fn(char) -> bool) -> String {
+    fn read_until(&mut self, is_end: impl Fn(char) -> bool) -> String {
         let (mut word, mut is_quoted) = (String::new(), false);
-        let mut signs = self.0.trim_start().chars();
+        let mut characters = self.0.trim_start().chars();
         loop {
-            self.0 = signs.as_str();
-            match signs.next() {
-                Some('\\') => word.extend(signs.next()),
+            self.0 = characters.as_str();
+            match characters.next() {
+                Some('\\') => word.extend(characters.next()),
                 Some('"') => is_quoted = !is_quoted,
-                Some(sign) if is_quoted || !is_end(sign) => word.push(sign),
+                Some(c) if is_quoted || !is_end(c) => word.push(c),
                 _ => return word.trim_end().to_owned(),
             }
         }
@@ -100,28 +100,28 @@ impl Cursor<'_> {
 
     fn word(&mut self) -> String {
         let prefix = if self.eat("%:") { "%:" } else { "" };
-        prefix.to_owned() + &self.until(|sign| sign.is_whitespace() || ",=:()".contains(sign))
+        prefix.to_owned() + &self.read_until(|c| c.is_whitespace() || ",=:()".contains(c))
     }
 
     fn command(&mut self) -> String {
         if DIGESTS.iter().any(|digest| self.eat(digest)) {
-            self.until(char::is_whitespace);
+            self.read_until(char::is_whitespace);
         }
-        self.until(|sign| ",:".contains(sign))
+        self.read_until(|c| ",:".contains(c))
     }
 
-    fn item(&mut self, name: fn(&mut Self) -> String) -> Item {
+    fn item(&mut self, read_name: fn(&mut Self) -> String) -> Item {
         let mut is_negated = false;
         while self.eat("!") {
             is_negated = !is_negated;
         }
-        Item { is_negated, name: name(self) }
+        Item { is_negated, name: read_name(self) }
     }
 
-    fn list(&mut self, name: fn(&mut Self) -> String) -> Vec<Item> {
-        let mut items = vec![self.item(name)];
+    fn list(&mut self, read_name: fn(&mut Self) -> String) -> Vec<Item> {
+        let mut items = vec![self.item(read_name)];
         while self.eat(",") {
-            items.push(self.item(name));
+            items.push(self.item(read_name));
         }
         items
     }
@@ -156,11 +156,11 @@ impl Cursor<'_> {
     fn defaults(&mut self) -> Defaults {
         let scopes =
             [(':', ListKind::User), ('@', ListKind::Host), ('>', ListKind::Runas), ('!', ListKind::Command)];
-        let scope = scopes.into_iter().find_map(|(sign, kind)| {
-            self.0 = self.0.strip_prefix(sign)?;
+        let scope = scopes.into_iter().find_map(|(prefix, kind)| {
+            self.0 = self.0.strip_prefix(prefix)?;
             Some((kind, self.list(Self::word)))
         });
-        Defaults { scope, settings: self.list(|cursor| cursor.until(|sign| sign == ',').replace(' ', "")) }
+        Defaults { scope, settings: self.list(|cursor| cursor.read_until(|c| c == ',').replace(' ', "")) }
     }
 
     fn user_specification(&mut self) -> Option<Vec<Rule>> {
@@ -187,7 +187,7 @@ impl Cursor<'_> {
         }
         while let Some(option) = OPTIONS.into_iter().find(|option| self.eat_keyword(option, "=")) {
             let time: String =
-                self.until(char::is_whitespace).chars().take_while(char::is_ascii_digit).collect();
+                self.read_until(char::is_whitespace).chars().take_while(char::is_ascii_digit).collect();
             match option {
                 "NOTBEFORE" => rule.not_before = Some(time),
                 "NOTAFTER" => rule.not_after = Some(time),

@@ -3,9 +3,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use file_transaction::Wanted;
 use cidr::{Cidr, Family};
 use conf::nftables::Script;
+use file_transaction::Wanted;
 use process::Limits;
 
 use super::ports::{Proto, Rule};
@@ -58,7 +58,7 @@ impl Ruleset {
     /// The chains that have to let us in: family, table, chain, hook.
     fn jumps(&self) -> impl Iterator<Item = (&str, &str, &str, &str)> {
         ["input", "forward"].into_iter().flat_map(|hook| {
-            let chains = self.script.stopping(hook).filter(|chain| FAMILIES.contains(&&*chain.family));
+            let chains = self.script.blocking_chains(hook).filter(|chain| FAMILIES.contains(&&*chain.family));
             chains.map(move |chain| (&*chain.family, &*chain.table, &*chain.name, hook))
         })
     }

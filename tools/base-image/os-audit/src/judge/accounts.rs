@@ -20,11 +20,11 @@ pub(super) fn look(what: Accounts, facts: &Facts) -> Result<Vec<Found>, String> 
     }
     let (file, bad): (&str, Vec<Found>) = match what {
         Accounts::OnlyRootIsZero => {
-            let others = known.users.iter().filter(|user| user.id == 0 && user.name != "root");
+            let others = known.users.iter().filter(|user| user.uid == 0 && user.name != "root");
             (PASSWD, others.map(|user| of(user).is(format!("{} is 0", user.name))).collect())
         }
         Accounts::OnlyRootGroupIsZero => {
-            let others = known.groups.iter().filter(|group| group.id == 0 && group.name != "root");
+            let others = known.groups.iter().filter(|group| group.gid == 0 && group.name != "root");
             (GROUP, others.map(|group| bad(GROUP, group.line).is(format!("{} is 0", group.name))).collect())
         }
         Accounts::NoEmptyPassword => return Ok(passwords(known)),
@@ -33,10 +33,10 @@ pub(super) fn look(what: Accounts, facts: &Facts) -> Result<Vec<Found>, String> 
             (PASSWD, open.map(|user| of(user).is(user.name.clone()).should_be("x")).collect())
         }
         Accounts::UniqueIds => {
-            (PASSWD, twice(PASSWD, known.users.iter().map(|user| (user.id.to_string(), user.line))))
+            (PASSWD, twice(PASSWD, known.users.iter().map(|user| (user.uid.to_string(), user.line))))
         }
         Accounts::UniqueGroupIds => {
-            (GROUP, twice(GROUP, known.groups.iter().map(|group| (group.id.to_string(), group.line))))
+            (GROUP, twice(GROUP, known.groups.iter().map(|group| (group.gid.to_string(), group.line))))
         }
         Accounts::UniqueNames => {
             (PASSWD, twice(PASSWD, known.users.iter().map(|user| (user.name.clone(), user.line))))
@@ -46,20 +46,20 @@ pub(super) fn look(what: Accounts, facts: &Facts) -> Result<Vec<Found>, String> 
         }
         Accounts::GroupsExist => {
             let lost =
-                known.users.iter().filter(|user| known.groups.iter().all(|group| group.id != user.group));
-            (PASSWD, lost.map(|user| of(user).is(format!("{}: group {}", user.name, user.group))).collect())
+                known.users.iter().filter(|user| known.groups.iter().all(|group| group.gid != user.gid));
+            (PASSWD, lost.map(|user| of(user).is(format!("{}: group {}", user.name, user.gid))).collect())
         }
         Accounts::ShadowGroupEmpty => {
             let Some(shadow) = known.groups.iter().find(|group| group.name == "shadow") else {
                 return Ok(vec![Found::not_applicable("there is no group shadow")]);
             };
-            let own = known.users.iter().filter(|user| user.group == shadow.id).map(|user| &user.name);
+            let own = known.users.iter().filter(|user| user.gid == shadow.gid).map(|user| &user.name);
             let members: Vec<_> = shadow.members.iter().chain(own).cloned().collect();
             let found = (!members.is_empty()).then(|| bad(GROUP, shadow.line).is(members.join(", ")));
             (GROUP, found.into_iter().collect())
         }
         Accounts::SystemWithoutShell => {
-            let is_system = |user: &&User| (1..1000).contains(&user.id) && user.has_shell();
+            let is_system = |user: &&User| (1..1000).contains(&user.uid) && user.has_shell();
             let found = known.users.iter().filter(is_system);
             (PASSWD, found.map(|user| of(user).is(format!("{}: {}", user.name, user.shell))).collect())
         }
@@ -89,7 +89,7 @@ fn twice(file: &str, all: impl Iterator<Item = (String, u32)>) -> Vec<Found> {
 fn passwords(known: &Known) -> Vec<Found> {
     let open = known.users.iter().filter(|user| user.password.is_empty());
     let mut found: Vec<_> = open.map(|user| of(user).is(user.name.clone())).collect();
-    let secrets = known.secrets.iter().flatten().filter(|secret| secret.is_empty());
+    let secrets = known.secrets.iter().flatten().filter(|secret| secret.has_empty_password());
     found.extend(secrets.map(|secret| {
         let lock = Remedy::Lock { name: secret.name.clone() };
         bad(SHADOW, secret.line).is(secret.name.clone()).should_be("a password, or locked").mended_by(lock)
@@ -106,7 +106,7 @@ fn passwords(known: &Known) -> Vec<Found> {
 
 /// Homes of people, which others should not read.
 fn homes(known: &Known, facts: &Facts) -> Vec<Found> {
-    let people = known.users.iter().filter(|user| (1000..60000).contains(&user.id) || user.id == 0);
+    let people = known.users.iter().filter(|user| (1000..60000).contains(&user.uid) || user.uid == 0);
     let found = people.filter(|user| user.has_shell()).filter_map(|user| {
         let (place, node) = facts.system.find(&user.home)?;
         let mode = format!("{:04o}", node.mode & 0o7750);
@@ -114,7 +114,7 @@ fn homes(known: &Known, facts: &Facts) -> Vec<Found> {
         let remedy = Remedy::Access { path: place.clone(), mode, owner: None, group: None, forbidden };
         // Closing a folder of somebody else, such as /usr/bin or an SFTP chroot, shuts its users out.
         let is_own = if facts.has_owners() {
-            node.owner.0 == user.id
+            node.owner.0 == user.uid
         } else {
             place.starts_with("/home/") || place == "/root"
         };

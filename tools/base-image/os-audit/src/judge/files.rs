@@ -25,8 +25,8 @@ pub(super) fn access(wanted: &Access, facts: &Facts) -> Result<Vec<Found>, Strin
     if paths.is_empty() {
         return Ok(vec![Found::not_applicable(format!("no {}", wanted.paths.join(" or ")))]);
     }
-    let user = |id: u32| known.users.iter().find(|user| user.id == id).map(|user| user.name.as_str());
-    let group = |id: u32| known.groups.iter().find(|group| group.id == id).map(|group| group.name.as_str());
+    let user = |id: u32| known.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
+    let group = |id: u32| known.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str());
     // A group that the system does not have cannot be its owner.
     let groups: Vec<_> =
         wanted.groups.iter().filter(|name| known.groups.iter().any(|group| group.name == **name)).collect();
@@ -91,8 +91,8 @@ fn allowed_bits(wanted: &Access, node: &Node, group: Option<&str>) -> u32 {
 fn obstacle(path: &str, place: &str, node: &Node, facts: &Facts) -> Option<String> {
     let users = &facts.accounts().ok().filter(|_| facts.has_owners())?.users;
     let mut residents = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
-    let user = residents.clone().find(|user| user.id != 0)?;
-    if residents.any(|user| user.id == node.owner.0) {
+    let user = residents.clone().find(|user| user.uid != 0)?;
+    if residents.any(|user| user.uid == node.owner.0) {
         None
     } else if !is_within(place, &facts.system.resolve(&user.home)?) {
         Some(format!("{path} is a link to a file that {} does not own", user.name))
@@ -162,8 +162,8 @@ pub(super) fn search(search: &Search, facts: &Facts) -> Result<Vec<Found>, Strin
     if matches!(search, Search::Unowned) && !facts.has_owners() {
         return Ok(vec![Found::unknown("the tree was not unpacked by root, so its owners are wrong")]);
     }
-    let users: BTreeSet<_> = known.users.iter().map(|user| user.id).collect();
-    let groups: BTreeSet<_> = known.groups.iter().map(|group| group.id).collect();
+    let users: BTreeSet<_> = known.users.iter().map(|user| user.uid).collect();
+    let groups: BTreeSet<_> = known.groups.iter().map(|group| group.gid).collect();
     let is_unowned = |node: &Node| !users.contains(&node.owner.0) || !groups.contains(&node.owner.1);
     let is_bad = |path: &str, node: &Node| match (search, &node.kind) {
         (Search::Setuid(known), Kind::File(_)) => {

@@ -14,7 +14,7 @@ use crate::rules::Expected;
 
 pub(super) fn parameter(key: &str, expected: &Expected, facts: &Facts) -> Result<Found, String> {
     let files = facts.sysctl()?;
-    let name = sysctl::normal(key);
+    let name = sysctl::normalize_key(key);
     let accepted = Some(expected.accepted());
     let remedy = expected.target().map(|value| Remedy::Sysctl { key: key.to_owned(), value, accepted });
     let winners = files.winners(key);
@@ -89,7 +89,7 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
         table.entries().map(|entry| (entry.line, text(&entry.target), text(&entry.options))).collect();
     let mut file = "/etc/fstab";
     let now = if facts.system.is_running() { fs::read_to_string("/proc/self/mounts").ok() } else { None };
-    let has_entry = entries.iter().any(|(_, target, _)| fstab::is_same_place(target, path));
+    let has_entry = entries.iter().any(|(_, target, _)| fstab::is_same_mount_point(target, path));
     if let Some(now) = now.filter(|_| !has_entry) {
         file = "/proc/self/mounts";
         let rows = (1..).zip(now.lines()).filter_map(|(line, row)| {
@@ -102,7 +102,7 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
         return Ok(Found::not_applicable("nothing is mounted here yet: this is decided at installation"));
     }
     // What is mounted last lies on top.
-    let entry = entries.iter().rfind(|(_, target, _)| fstab::is_same_place(target, path));
+    let entry = entries.iter().rfind(|(_, target, _)| fstab::is_same_mount_point(target, path));
     let Some((line, _, has)) = entry else {
         if file == "/etc/fstab"
             && let Some(found) = mount_unit(path, options, facts)?
@@ -120,7 +120,9 @@ pub(super) fn mount(path: &str, options: &[String], facts: &Facts) -> Result<Fou
     let is_on_it = |store: &&String| {
         let mounts =
             entries.iter().map(|(_, target, _)| target).filter(|target| hardening::is_within(store, target));
-        mounts.max_by_key(|target| target.len()).is_some_and(|target| fstab::is_same_place(target, path))
+        mounts
+            .max_by_key(|target| target.len())
+            .is_some_and(|target| fstab::is_same_mount_point(target, path))
     };
     if let Some(store) = facts.system.pod_data.stores.iter().find(is_on_it).filter(|_| !lacks.is_empty()) {
         return Ok(found.note(format!("the option would also restrict the containers in {store}")));

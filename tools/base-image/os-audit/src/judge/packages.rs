@@ -1,6 +1,6 @@
 //! Packages, and where more come from.
 
-use conf::apt::{Form, Source, Sources as File};
+use conf::apt::{Format, Source, SourcesFile as File};
 use conf::os_release::Family;
 use hardening::Files;
 
@@ -27,7 +27,7 @@ pub(super) fn sources(what: Sources, facts: &Facts) -> Result<Vec<Found>, String
         .into_iter()
         .chain(facts.system.named("/etc/apt/sources.list.d/*"))
     {
-        if let Some(form) = Form::of(&path) {
+        if let Some(form) = Format::from_file_name(&path) {
             files.push((path.clone(), File::new(form, facts.system.text(&path)?.unwrap_or_default())));
         }
     }
@@ -72,7 +72,7 @@ pub(super) fn sources(what: Sources, facts: &Facts) -> Result<Vec<Found>, String
         Sources::Readable => {
             let lines = files
                 .iter()
-                .flat_map(|(path, file)| file.malformed().into_iter().map(move |line| (path, line)));
+                .flat_map(|(path, file)| file.malformed_lines().into_iter().map(move |line| (path, line)));
             lines.map(|(path, line)| Found::holds(false).at(path, Some(line))).collect()
         }
         Sources::OneRelease => {

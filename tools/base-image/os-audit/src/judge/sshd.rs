@@ -14,8 +14,8 @@ pub(super) fn look(keyword: &str, expected: &Expected, facts: &Facts) -> Result<
     };
     let daemon = daemon?;
     let lower = keyword.to_lowercase();
-    let line = sshd::first(&daemon.lines, &lower);
-    let by_version = |version| expected.default.as_deref().or_else(|| sshd::default(&lower, version));
+    let line = sshd::effective(&daemon.lines, &lower);
+    let by_version = |version| expected.default.as_deref().or_else(|| sshd::default_value(&lower, version));
     let default = match daemon.version {
         Some(version) => by_version(version),
         None if by_version((6, 0)) == by_version((99, 0)) => by_version((99, 0)),
@@ -47,7 +47,7 @@ pub(super) fn look(keyword: &str, expected: &Expected, facts: &Facts) -> Result<
     // Somebody wanted it so for some: that is told, and left to them.
     let some = daemon.lines.iter().filter(|line| line.keyword == lower && !expected.holds(&line.value));
     all.extend(some.filter_map(|line| {
-        let only = line.only.as_ref().filter(|_| !line.is_for_all())?;
+        let only = line.match_criteria.as_ref().filter(|_| !line.is_global())?;
         let found = Found::new(Status::Warn).at(&line.file, Some(line.number)).is(&line.value);
         Some(found.should_be(expected.words()).note(format!("this applies to: {only}")))
     }));

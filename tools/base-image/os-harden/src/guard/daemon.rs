@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use conf::sshd::{self, Line, matches};
+use conf::sshd::{self, Directive, matches_pattern};
 use hardening::Files;
 
 use super::host::{Account, Host};
@@ -16,7 +16,7 @@ const CRITERIA: [&str; 9] =
 
 /// A connection of a user.
 pub(super) struct Session<'a> {
-    config: &'a [Line],
+    config: &'a [Directive],
     user: &'a str,
     groups: Vec<&'a str>,
     pub(super) client: String,
@@ -30,7 +30,7 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
     let mut patterns = keys::source_patterns(host, account, &general);
     patterns.extend(super::pam::source_patterns(host));
     for line in &host.config {
-        let conditions = criteria(line.only.as_deref().unwrap_or_default()).into_iter();
+        let conditions = criteria(line.match_criteria.as_deref().unwrap_or_default()).into_iter();
         patterns
             .extend(conditions.filter(|(name, _)| name == "address" || name == "host").map(|(_, list)| list));
         if line.keyword == "allowusers" {
@@ -59,23 +59,25 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(config: &'a [Line], user: &'a str, groups: Vec<&'a str>) -> Self {
-        let port = sshd::first(config, "port").map_or("22", |line| &line.value).to_owned();
+    pub(super) fn new(config: &'a [Directive], user: &'a str, groups: Vec<&'a str>) -> Self {
+        let port = sshd::effective(config, "port").map_or("22", |line| &line.value).to_owned();
         Self { config, user, groups, client: ANY_CLIENT.to_owned(), port }
     }
 
     /// Returns the lines of a keyword in matching `Match` blocks, or else those outside of any block.
-    fn lines(&self, keyword: &str) -> Vec<&'a Line> {
+    fn lines(&self, keyword: &str) -> Vec<&'a Directive> {
         let all = self.config.iter().filter(|line| line.keyword == keyword);
-        let matched: Vec<_> =
-            all.clone().filter(|line| line.only.as_ref().is_some_and(|only| self.is_match(only))).collect();
-        if matched.is_empty() { all.filter(|line| line.only.is_none()).collect() } else { matched }
+        let matched: Vec<_> = all
+            .clone()
+            .filter(|line| line.match_criteria.as_ref().is_some_and(|only| self.is_match(only)))
+            .collect();
+        if matched.is_empty() { all.filter(|line| line.match_criteria.is_none()).collect() } else { matched }
     }
 
     /// Returns the value in effect; empty if there is no known default.
     pub(super) fn value(&self, keyword: &str) -> &'a str {
         let line = self.lines(keyword).first().map(|line| line.value.as_str());
-        line.or_else(|| sshd::default(keyword, (99, 0))).unwrap_or_default()
+        line.or_else(|| sshd::default_value(keyword, (99, 0))).unwrap_or_default()
     }
 
     /// Returns a path or command, unless it is unset or `none`.
@@ -115,9 +117,9 @@ impl<'a> Session<'a> {
         };
         let is_user = |entry: &str| {
             let (user, clients) = entry.rsplit_once('@').unwrap_or((entry, "*"));
-            matches(user, self.user) && self.is_from(clients)
+            matches_pattern(user, self.user) && self.is_from(clients)
         };
-        let is_group = |pattern: &str| self.groups.iter().any(|group| matches(pattern, group));
+        let is_group = |pattern: &str| self.groups.iter().any(|group| matches_pattern(pattern, group));
         if is_listed("denyusers", &is_user) == Some(true) || is_listed("denygroups", &is_group) == Some(true)
         {
             return Err("DenyUsers or DenyGroups names the account");
@@ -137,7 +139,7 @@ impl<'a> Session<'a> {
             Some(command) if ["sftp", "nologin", "false"].iter().any(|name| command.contains(name)) => {
                 Err("ForceCommand allows no shell")
             }
-            Some(_) if self.lines("forcecommand").iter().any(|line| !line.is_for_all()) => {
+            Some(_) if self.lines("forcecommand").iter().any(|line| !line.is_global()) => {
                 Ok(Confidence::Doubtful)
             }
             None if self.client == ANY_CLIENT => Ok(Confidence::Certain),
@@ -154,8 +156,10 @@ impl<'a> Session<'a> {
     fn is_match(&self, conditions: &str) -> bool {
         criteria(conditions).iter().all(|(name, list)| match name.as_str() {
             "all" => true,
-            "user" => is_in_list(list, |pattern| matches(pattern, self.user)),
-            "group" => is_in_list(list, |pattern| self.groups.iter().any(|group| matches(pattern, group))),
+            "user" => is_in_list(list, |pattern| matches_pattern(pattern, self.user)),
+            "group" => {
+                is_in_list(list, |pattern| self.groups.iter().any(|group| matches_pattern(pattern, group)))
+            }
             "address" | "host" => self.is_from(list),
             "localport" => *list == self.port,
             _ => is_in_list(list, |pattern| pattern == "*"),
@@ -196,7 +200,7 @@ pub(super) fn is_client(pattern: &str, client: &str) -> bool {
         };
         Some(difference.checked_shr(bits.checked_sub(length.parse().ok()?)?).unwrap_or(0) == 0)
     };
-    is_in_network().unwrap_or_else(|| matches(pattern, client))
+    is_in_network().unwrap_or_else(|| matches_pattern(pattern, client))
 }
 
 /// Returns a remote client that matches a pattern. Host names only match with `UseDNS yes`.
@@ -213,7 +217,7 @@ pub(super) fn method_name(method: &str) -> &str {
 }
 
 /// sshd does not start if each list of `AuthenticationMethods` has a disabled method.
-pub(super) fn has_enabled_methods(config: &[Line]) -> bool {
+pub(super) fn has_enabled_methods(config: &[Directive]) -> bool {
     let session = Session::new(config, "", Vec::new());
     session
         .value("authenticationmethods")

@@ -58,8 +58,8 @@ fn has_key_file(host: &Host) -> bool {
     patterns.iter().flat_map(|pattern| host.tree.named(pattern)).any(|path| {
         host.tree
             .stat(&path)
-            .is_some_and(|stat| stat.mode & 0o022 == 0 && host.users.iter().all(|user| user.id != stat.user))
-            && authorized_keys::keys(&host.text(&path).unwrap_or_default())
+            .is_some_and(|stat| stat.mode & 0o022 == 0 && host.users.iter().all(|user| user.uid != stat.user))
+            && authorized_keys::parse_keys(&host.text(&path).unwrap_or_default())
                 .iter()
                 .any(|key| key.options.get("command").is_none())
     })

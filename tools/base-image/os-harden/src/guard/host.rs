@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use conf::accounts::{self, Expiry, Group, Secret, User};
+use conf::accounts::{self, Expiry, Group, ShadowEntry, User};
 use conf::os_release::{Family, OsRelease};
-use conf::sshd::Line;
+use conf::sshd::Directive;
 use conf::sudoers::Sudoers;
 use hardening::Files;
 
@@ -19,10 +19,10 @@ const RESTRICTED_SHELLS: [&str; 6] =
 /// A system at one time. Unreadable files count as missing.
 pub(super) struct Host<'a> {
     pub(super) tree: &'a Staged,
-    pub(super) config: Vec<Line>,
+    pub(super) config: Vec<Directive>,
     pub(super) users: Vec<User>,
     groups: Vec<Group>,
-    secrets: Vec<Secret>,
+    secrets: Vec<ShadowEntry>,
     /// `None` if `/etc/sudoers` cannot be read.
     pub(super) sudoers: Option<Sudoers>,
     /// The host name that sudo uses.
@@ -37,18 +37,19 @@ pub(super) struct Account<'a> {
     pub(super) user: &'a User,
     /// Name and ID of each group.
     pub(super) groups: Vec<(String, u32)>,
-    pub(super) secret: Option<&'a Secret>,
+    pub(super) secret: Option<&'a ShadowEntry>,
     pub(super) expiry: Expiry,
 }
 
 impl Account<'_> {
     pub(super) fn has_password(&self) -> bool {
         let in_passwd = || self.user.password.len() > 1 && !self.user.password.starts_with(['!', '*']);
-        self.secret.map_or_else(in_passwd, |secret| secret.opens() && !secret.is_empty())
+        self.secret
+            .map_or_else(in_passwd, |secret| secret.allows_password_login() && !secret.has_empty_password())
     }
 
     pub(super) fn is_locked(&self) -> bool {
-        self.secret.map_or_else(|| self.user.password.starts_with('!'), Secret::is_locked)
+        self.secret.map_or_else(|| self.user.password.starts_with('!'), ShadowEntry::is_locked)
     }
 
     pub(super) fn is_in(&self, group: &str) -> bool {
@@ -65,9 +66,9 @@ impl<'a> Host<'a> {
         let mut host = Self {
             tree,
             config: hardening::sshd::read(tree).unwrap_or_default(),
-            users: accounts::users(&text("/etc/passwd")),
-            groups: accounts::groups(&text("/etc/group")),
-            secrets: accounts::secrets(&text("/etc/shadow")),
+            users: accounts::parse_passwd(&text("/etc/passwd")),
+            groups: accounts::parse_group(&text("/etc/group")),
+            secrets: accounts::parse_shadow(&text("/etc/shadow")),
             sudoers: None,
             name: None,
             now: cli::rfc3339(now).to_string().chars().filter(char::is_ascii_digit).take(14).collect(),
@@ -88,11 +89,11 @@ impl<'a> Host<'a> {
             let groups = self
                 .groups
                 .iter()
-                .filter(|group| group.id == user.group || group.members.contains(&user.name));
+                .filter(|group| group.gid == user.gid || group.members.contains(&user.name));
             let secret = self.secrets.iter().find(|secret| secret.name == user.name);
             Account {
                 user,
-                groups: groups.map(|group| (group.name.clone(), group.id)).collect(),
+                groups: groups.map(|group| (group.name.clone(), group.gid)).collect(),
                 secret,
                 expiry: secret.map_or(Expiry::Valid, |secret| secret.expiry(self.today)),
             }
@@ -104,7 +105,7 @@ impl<'a> Host<'a> {
         if account.has_password() {
             (account.expiry != Expiry::Inactive).then_some(Confidence::Certain)
         } else {
-            (account.user.id >= 1000 && pam::has_remote_passwords(self)).then_some(Confidence::Doubtful)
+            (account.user.uid >= 1000 && pam::has_remote_passwords(self)).then_some(Confidence::Doubtful)
         }
     }
 
@@ -130,13 +131,13 @@ impl<'a> Host<'a> {
         let Some(resolved) = self.tree.resolve(path) else { return false };
         let allows = |path: &str, right: u32| {
             self.tree.stat(path).is_some_and(|stat| {
-                let is_member = stat.group == account.user.group
-                    || account.groups.iter().any(|(_, id)| *id == stat.group);
-                let shift = if stat.user == account.user.id { 6 } else { 3 * u32::from(is_member) };
+                let is_member =
+                    stat.group == account.user.gid || account.groups.iter().any(|(_, id)| *id == stat.group);
+                let shift = if stat.user == account.user.uid { 6 } else { 3 * u32::from(is_member) };
                 (stat.mode >> shift) & right != 0
             })
         };
-        account.user.id == 0
+        account.user.uid == 0
             || !self.has_owners()
             || (allows(path, right)
                 && parents(path).chain(parents(&resolved)).all(|parent| allows(parent, 0o1)))
@@ -148,7 +149,7 @@ impl<'a> Host<'a> {
         let (path, home) =
             (self.tree.resolve(path).filter(|_| self.has_owners())?, self.tree.resolve(&user.home));
         let is_safe = |stat: Stat| {
-            [0, user.id].contains(&stat.user)
+            [0, user.uid].contains(&stat.user)
                 && stat.mode & 0o002 == 0
                 && (stat.mode & 0o020 == 0 || self.is_private_group(user, stat.group))
         };
@@ -165,8 +166,8 @@ impl<'a> Host<'a> {
 
     /// Debian's sshd accepts write access for a group whose only member is the user.
     fn is_private_group(&self, user: &User, id: u32) -> bool {
-        let primary = self.users.iter().filter(|other| other.group == id).map(|other| &other.name);
-        let listed = self.groups.iter().filter(|group| group.id == id).flat_map(|group| &group.members);
+        let primary = self.users.iter().filter(|other| other.gid == id).map(|other| &other.name);
+        let listed = self.groups.iter().filter(|group| group.gid == id).flat_map(|group| &group.members);
         let members: BTreeSet<_> = primary.chain(listed).collect();
         members == BTreeSet::from([&user.name]) && self.is_debian()
     }
@@ -185,7 +186,7 @@ impl<'a> Host<'a> {
     }
 
     pub(super) fn group_name(&self, id: u32) -> Option<&str> {
-        self.groups.iter().find(|group| group.id == id).map(|group| group.name.as_str())
+        self.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str())
     }
 }
 

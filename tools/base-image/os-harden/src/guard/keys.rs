@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use conf::authorized_keys::{self, Key, Options};
-use conf::sshd::matches;
+use conf::sshd::matches_pattern;
 use hardening::{Files, is_within};
 
 use super::Confidence;
@@ -45,7 +45,7 @@ pub(super) fn find(
     let mut seen = BTreeSet::new();
     for path in key_files(account, session) {
         let text = read(host, account, session, &path).inspect_err(|why| reject(&path, why));
-        for key in authorized_keys::keys(&text.unwrap_or_default()) {
+        for key in authorized_keys::parse_keys(&text.unwrap_or_default()) {
             let usable = check_options(host, session, &key.options, needs_terminal)
                 .and_then(|()| check_key(session, &key, &revoked));
             match usable {
@@ -63,7 +63,7 @@ pub(super) fn find(
     }
     let has_principal = match session.optional("authorizedprincipalsfile") {
         Some(file) => {
-            let principals = authorized_keys::principals(
+            let principals = authorized_keys::parse_principals(
                 &read(host, account, session, &expand(file, account)).unwrap_or_default(),
             );
             principals.iter().any(|options| check_options(host, session, options, needs_terminal).is_ok())
@@ -85,7 +85,7 @@ pub(super) fn find(
 pub(super) fn source_patterns(host: &Host, account: &Account, session: &Session) -> Vec<String> {
     let keys = key_files(account, session)
         .into_iter()
-        .flat_map(|path| authorized_keys::keys(&host.text(&path).unwrap_or_default()));
+        .flat_map(|path| authorized_keys::parse_keys(&host.text(&path).unwrap_or_default()));
     keys.filter_map(|key| key.options.get("from").map(str::to_owned)).collect()
 }
 
@@ -94,7 +94,7 @@ pub(super) fn trusts_an_authority(host: &Host, session: &Session) -> bool {
     let revoked =
         session.optional("revokedkeys").and_then(|path| host.tree.bytes(path).ok()?).unwrap_or_default();
     accepts_certificates(session)
-        && authorized_keys::keys(&text)
+        && authorized_keys::parse_keys(&text)
             .iter()
             .any(|key| is_accepted(session, "casignaturealgorithms", key) && !is_revoked(key, &revoked))
 }
@@ -103,7 +103,7 @@ pub(super) fn trusts_an_authority(host: &Host, session: &Session) -> bool {
 pub(super) fn command<'a>(host: &Host, session: &Session<'a>, keyword: &str) -> Option<&'a str> {
     let program = session.optional(keyword)?.split(' ').next()?;
     session.optional(&format!("{keyword}user"))?;
-    let root = host.users.iter().find(|user| user.id == 0)?;
+    let root = host.users.iter().find(|user| user.uid == 0)?;
     let is_usable = match host.tree.stat(program) {
         Some(stat) => stat.mode & 0o111 != 0 && host.unsafe_part(root, program).is_none(),
         None => !host.is_complete() && DIRECTORY_COMMANDS.iter().any(|name| program.contains(name)),
@@ -126,7 +126,7 @@ fn key_files(account: &Account, session: &Session) -> Vec<String> {
 fn expand(file: &str, account: &Account) -> String {
     let user = account.user;
     let expand = |part: &str| {
-        part.replace("%u", &user.name).replace("%h", &user.home).replace("%U", &user.id.to_string())
+        part.replace("%u", &user.name).replace("%h", &user.home).replace("%U", &user.uid.to_string())
     };
     let file = file.trim_start_matches("~/").split("%%").map(expand).collect::<Vec<_>>().join("%");
     if file.starts_with('/') { file } else { format!("{}/{file}", user.home.trim_end_matches('/')) }
@@ -200,7 +200,7 @@ fn check_key(session: &Session, key: &Key, revoked: &[u8]) -> Result<Confidence,
 /// The list is text, or a binary KRL that holds keys or their SHA-256 digests.
 fn is_revoked(key: &Key, list: &[u8]) -> bool {
     if !list.starts_with(b"SSHKRL\n") {
-        return authorized_keys::keys(&String::from_utf8_lossy(list))
+        return authorized_keys::parse_keys(&String::from_utf8_lossy(list))
             .iter()
             .any(|other| other.blob == key.blob);
     }
@@ -223,7 +223,7 @@ fn is_accepted(session: &Session, keyword: &str, key: &Key) -> bool {
 /// A list replaces the default, adds to it (`+`, `^`) or removes from it (`-`).
 fn is_listed(list: &str, algorithm: &str) -> bool {
     let is_default = !["ssh-rsa", "ssh-dss"].contains(&algorithm);
-    let has = |list: &str| list.split(',').any(|pattern| matches(pattern, algorithm));
+    let has = |list: &str| list.split(',').any(|pattern| matches_pattern(pattern, algorithm));
     match list.split_at_checked(1) {
         None => is_default,
         Some(("+" | "^", added)) => is_default || has(added),

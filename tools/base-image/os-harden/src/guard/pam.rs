@@ -68,7 +68,9 @@ pub(super) fn admit(host: &Host, account: &Account, client: &str) -> Result<Conf
             may_be_skipped |= control != "optional";
         } else if has_module(&line, "pam_deny.so") && !may_be_skipped {
             return Err("PAM denies all accounts to sshd");
-        } else if has_module(&line, "pam_nologin.so") && account.user.id != 0 && host.tree.has("/etc/nologin")
+        } else if has_module(&line, "pam_nologin.so")
+            && account.user.uid != 0
+            && host.tree.has("/etc/nologin")
         {
             confidence = Confidence::Doubtful;
         } else if has_module(&line, "pam_access.so") && !is_granted_access(host, account, client) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use conf::accounts::Secret;
+use conf::accounts::ShadowEntry;
 use conf::sudoers::{Caller, Grant, Include, Password, Sudoers};
 use hardening::Files;
 
@@ -38,7 +38,7 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
         None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
     };
     let short_name = host.name.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
-    Some(Sudoers::read(&path, &text, &mut |include| match include {
+    Some(Sudoers::parse(&path, &text, &mut |include| match include {
         Include::File(path) => read(path.replace("%h", short_name)).into_iter().collect(),
         Include::Directory(path) => {
             let names =
@@ -55,15 +55,15 @@ pub(super) fn find(
     counts_su: bool,
     obstacles: &mut BTreeSet<String>,
 ) -> Option<Privilege> {
-    if account.user.id == 0 {
+    if account.user.uid == 0 {
         return Some(Privilege { confidence: Confidence::Certain, needs_terminal: false });
     }
     let root_password =
-        || host.accounts().find(|root| root.user.id == 0).and_then(|root| host.password(&root));
+        || host.accounts().find(|root| root.user.uid == 0).and_then(|root| host.password(&root));
     let by_grant = delegated(host, account).and_then(|(grant, confidence)| {
         let password = match grant.password {
             Password::None => Some(Confidence::Certain),
-            Password::Own if account.secret.is_some_and(Secret::is_empty) => {
+            Password::Own if account.secret.is_some_and(ShadowEntry::has_empty_password) => {
                 pam::accepts_empty_password(host).then_some(Confidence::Certain)
             }
             Password::Own => host.password(account),
@@ -78,7 +78,7 @@ pub(super) fn find(
         Some(Privilege { confidence: password?.min(confidence), needs_terminal: grant.needs_terminal })
     });
     by_grant.or_else(|| {
-        root_password().filter(|_| account.user.id >= FIRST_USER_ID && may_run_su(host, account))?;
+        root_password().filter(|_| account.user.uid >= FIRST_USER_ID && may_run_su(host, account))?;
         let confidence = if counts_su { Confidence::Unverified } else { Confidence::Doubtful };
         Some(Privilege { confidence, needs_terminal: false })
     })
@@ -103,7 +103,7 @@ fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
     let user = account.user;
     let caller = Caller {
         name: &user.name,
-        id: user.id,
+        id: user.uid,
         groups: &account.groups,
         host: host.name.as_deref(),
         now: &host.now,

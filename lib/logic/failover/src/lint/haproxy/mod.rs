@@ -100,15 +100,15 @@ fn is_guessed(login: &str) -> bool {
 fn front(proxy: &Proxy, report: &mut Report) {
     timeout(proxy, "client", report);
     if proxy.option("clitcpka").is_none() {
-        report.say(&rules::KEEPALIVE, Some(proxy.section.head.number), "no option clitcpka");
+        report.say(&rules::KEEPALIVE, Some(proxy.section.header.number), "no option clitcpka");
     }
     if proxy.is_tcp() {
         return;
     }
-    let ends_tls = proxy.section.find(&["bind"]).all(|bind| bind.has("ssl"));
+    let ends_tls = proxy.section.find(&["bind"]).all(|bind| bind.has_word("ssl"));
     let rule = if ends_tls { &rules::MODE_TERMINATES } else { &rules::MODE_HTTP };
-    let line = proxy.last(&["mode"]).map_or(proxy.section.head.number, |line| line.number);
-    report.say(rule, Some(line), format!("mode http for {}", proxy.section.head.statement()));
+    let line = proxy.last(&["mode"]).map_or(proxy.section.header.number, |line| line.number);
+    report.say(rule, Some(line), format!("mode http for {}", proxy.section.header.statement()));
 }
 
 /// Which question is asked.
@@ -122,7 +122,7 @@ fn check(proxy: &Proxy, report: &mut Report) {
             report.say(&rules::CHECK_OVERRIDDEN, Some(chosen.number), current);
         }
         (None, Some(chosen)) => report.say(&rules::CHECK_SHALLOW, Some(chosen.number), chosen.statement()),
-        (None, None) => report.say(&rules::CHECK_SHALLOW, Some(proxy.section.head.number), "TCP connect"),
+        (None, None) => report.say(&rules::CHECK_SHALLOW, Some(proxy.section.header.number), "TCP connect"),
         _ => {}
     }
     let Some(asked) = asked else { return };
@@ -191,7 +191,7 @@ fn detection(proxy: &Proxy, for_itself: bool, report: &mut Report) {
 
 /// What happens to connections.
 fn connections(proxy: &Proxy, report: &mut Report) {
-    let head = Some(proxy.section.head.number);
+    let head = Some(proxy.section.header.number);
     timeout(proxy, "server", report);
     match proxy.timeout("connect") {
         None => report.say(&rules::TIMEOUT_MISSING, head, "no timeout connect"),
@@ -218,7 +218,7 @@ fn timeout(proxy: &Proxy, side: &str, report: &mut Report) {
         None => {
             report.say(
                 &rules::TIMEOUT_MISSING,
-                Some(proxy.section.head.number),
+                Some(proxy.section.header.number),
                 format!("no timeout {side}"),
             );
         }
@@ -239,7 +239,7 @@ fn bind(line: &Line, served: &[&Proxy], own: &[IpAddr], report: &mut Report) {
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         if address.is_some_and(|address| {
             !address.is_unspecified() && !address.is_loopback() && !own.contains(&address)
-        }) && !line.has("transparent")
+        }) && !line.has_word("transparent")
         {
             report.say(&rules::BIND_ADDRESS, Some(line.number), line.statement());
         }
@@ -262,10 +262,10 @@ fn bind(line: &Line, served: &[&Proxy], own: &[IpAddr], report: &mut Report) {
 
 fn global(config: &Config, report: &mut Report) {
     let global = config.sections("global").last();
-    let line = global.map(|section| section.head.number);
+    let line = global.map(|section| section.header.number);
     match global.and_then(|section| section.last(&["stats", "socket"])) {
         None => report.say(&rules::SOCKET, line, "no stats socket"),
-        Some(socket) if !socket.has("expose-fd") => {
+        Some(socket) if !socket.has_word("expose-fd") => {
             report.say(&rules::SOCKET, Some(socket.number), socket.statement());
         }
         Some(_) => {}

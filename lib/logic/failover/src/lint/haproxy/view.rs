@@ -20,7 +20,7 @@ impl<'a> Proxy<'a> {
             match section.kind() {
                 "defaults" => before = Some(section),
                 "frontend" | "backend" | "listen" => {
-                    let named = section.head.value("from");
+                    let named = section.header.value("from");
                     let named = named.and_then(|name| config.sections("defaults").find(|d| d.name() == name));
                     let defaults = named.or(before);
                     let lines = defaults.into_iter().chain([section]).flat_map(|section| &section.lines);
@@ -40,13 +40,13 @@ impl<'a> Proxy<'a> {
 
     /// The line that counts among those that begin with these words.
     pub(in crate::lint) fn last(&self, words: &[&str]) -> Option<&'a Line> {
-        self.lines().filter(|line| line.begins(words)).last()
+        self.lines().filter(|line| line.starts_with(words)).last()
     }
 
     /// An option that is set and not taken back.
     pub(in crate::lint) fn option(&self, name: &str) -> Option<&'a Line> {
-        let set = |line: &Line| line.begins(&["option", name]);
-        let line = self.lines().filter(|line| set(line) || line.begins(&["no", "option", name])).last();
+        let set = |line: &Line| line.starts_with(&["option", name]);
+        let line = self.lines().filter(|line| set(line) || line.starts_with(&["no", "option", name])).last();
         line.filter(|line| set(line))
     }
 
@@ -109,7 +109,8 @@ impl<'a> Proxy<'a> {
     /// Whether a server has a keyword, by itself or by `default-server`.
     pub(in crate::lint) fn has(&self, server: &Line, keyword: &str) -> bool {
         let no = format!("no-{keyword}");
-        !server.has(&no) && (server.has(keyword) || self.default_servers.iter().any(|line| line.has(keyword)))
+        !server.has_word(&no)
+            && (server.has_word(keyword) || self.default_servers.iter().any(|line| line.has_word(keyword)))
     }
 
     /// A keyword's value on a server's line, or on a `default-server` before.

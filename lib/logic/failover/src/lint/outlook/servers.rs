@@ -46,7 +46,7 @@ pub(super) fn addresses(config: &Config) -> Vec<IpAddr> {
 pub(super) fn lost(config: &Config, loss: Loss) -> Option<Seen> {
     let proxies = Proxy::all(config);
     let proxy = served(&proxies).into_iter().next()?;
-    let (spare, active): (Vec<_>, Vec<_>) = proxy.servers().partition(|server| server.has("backup"));
+    let (spare, active): (Vec<_>, Vec<_>) = proxy.servers().partition(|server| server.has_word("backup"));
     let out = Out::of(proxy, active.first()?, loss);
     let until = out.until();
     if active.len() == 1 {
