@@ -3,8 +3,8 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes)
-        && let Ok(found) = iam::read(text)
+        && let Ok(found) = iam::find_policies(text)
     {
-        found.policies.iter().for_each(|policy| _ = policy.characters());
+        found.policies.iter().for_each(|policy| _ = policy.character_count());
     }
 });

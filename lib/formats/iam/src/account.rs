@@ -1,46 +1,48 @@
-//! Who has which policies, as `aws iam get-account-authorization-details` tells.
+//! Maps IAM identities to their policies, from the output of `aws iam get-account-authorization-details`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::policy::Policy;
 use crate::tree::Node;
 
-/// Users, groups and roles.
+/// The users, groups and roles of an AWS account.
 #[derive(Clone, Debug, Default)]
 pub struct Account {
-    /// Users and roles, with the policies that take effect for them; groups without users.
-    pub holders: Vec<Holder>,
+    /// All users and roles with their effective policies, and the groups that have no members.
+    pub identities: Vec<Identity>,
 }
 
-/// Somebody who has policies.
+/// An IAM user, group or role.
 #[derive(Clone, Debug)]
-pub struct Holder {
-    /// Such as `role deploy`.
+pub struct Identity {
+    /// The type and name, such as `role deploy`.
     pub name: String,
-    /// Its ARN.
+    /// The ARN of the identity.
     pub arn: String,
-    /// Its line.
+    /// The 1-based line number of the identity's entry.
     pub line: u32,
-    /// Which of the file's policies it has.
+    /// The identity's policies, as indices into the file's policies.
     pub policies: Vec<usize>,
-    /// What limits them all; the outer is none if there is no limit, the inner if it is not in the file.
+    /// The index of the permissions boundary. `None` if there is no boundary, and `Some(None)` if its policy
+    /// is not in the file.
     pub boundary: Option<Option<usize>>,
-    /// What it has and the file does not.
-    pub missing: Vec<Missing>,
+    /// The attached policies that the file does not contain.
+    pub missing: Vec<MissingPolicy>,
 }
 
-/// A policy that is attached, and is not there.
+/// A managed policy that is attached to an identity but absent from the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Missing {
-    /// Its ARN.
+pub struct MissingPolicy {
+    /// The ARN of the policy.
     pub arn: String,
-    /// The line that attaches it.
+    /// The line number of the attachment.
     pub line: u32,
 }
 
 impl Account {
-    /// What the file tells; none if it tells of no account.
-    pub(crate) fn of(tree: &Node, policies: &[Policy]) -> Option<Self> {
+    /// Builds the account from authorization details. Returns `None` if the file has no user, role or group
+    /// list.
+    pub(crate) fn from_details(tree: &Node, policies: &[Policy]) -> Option<Self> {
         let lists = [
             ("UserDetailList", "user", "UserName"),
             ("RoleDetailList", "role", "RoleName"),
@@ -49,87 +51,91 @@ impl Account {
         if lists.iter().all(|(list, ..)| tree.get(list).is_none()) {
             return None;
         }
-        let places: Places = policies.iter().enumerate().map(|(at, policy)| (&*policy.pointer, at)).collect();
-        let managed = managed(tree, &places);
-        let groups: BTreeMap<_, _> = of_list(tree, lists[2], &places, &managed)
+        let by_pointer: PolicyIndex =
+            policies.iter().enumerate().map(|(index, policy)| (&*policy.pointer, index)).collect();
+        let managed = index_managed_policies(tree, &by_pointer);
+        let groups: BTreeMap<_, _> = parse_identities(tree, lists[2], &by_pointer, &managed)
             .into_iter()
-            .map(|(node, group)| (node.text_of("GroupName").unwrap_or_default(), (node, group)))
+            .map(|(node, group)| (node.get_str("GroupName").unwrap_or_default(), (node, group)))
             .collect();
-        let mut holders = Vec::new();
+        let mut identities = Vec::new();
         for list in &lists[..2] {
-            for (node, mut holder) in of_list(tree, *list, &places, &managed) {
-                let of_groups = node.get("GroupList").map(Node::items).unwrap_or_default();
-                for name in of_groups.iter().filter_map(Node::text) {
+            for (node, mut identity) in parse_identities(tree, *list, &by_pointer, &managed) {
+                let group_names = node.get("GroupList").map(Node::items).unwrap_or_default();
+                for name in group_names.iter().filter_map(Node::as_str) {
                     if let Some((_, group)) = groups.get(name) {
-                        holder.policies.extend(&group.policies);
-                        holder.missing.extend(group.missing.iter().cloned());
+                        identity.policies.extend(&group.policies);
+                        identity.missing.extend(group.missing.iter().cloned());
                     }
                 }
-                holders.push(holder);
+                identities.push(identity);
             }
         }
-        // Whoever joins a group has its policies.
+        // Report groups without members too, because a future member would get their policies.
         let users = tree.get("UserDetailList").map(Node::items).unwrap_or_default();
-        let used = users.iter().filter_map(|user| user.get("GroupList")).flat_map(Node::items);
-        let used: BTreeSet<_> = used.filter_map(Node::text).collect();
-        let empty = groups.into_iter().filter(|(name, _)| !used.contains(name));
-        holders.extend(empty.map(|(_, (_, group))| group));
-        Some(Self { holders })
+        let groups_with_members = users.iter().filter_map(|user| user.get("GroupList")).flat_map(Node::items);
+        let groups_with_members: BTreeSet<_> = groups_with_members.filter_map(Node::as_str).collect();
+        let empty_groups = groups.into_iter().filter(|(name, _)| !groups_with_members.contains(name));
+        identities.extend(empty_groups.map(|(_, (_, group))| group));
+        Some(Self { identities })
     }
 }
 
-type Places<'a> = BTreeMap<&'a str, usize>;
+type PolicyIndex<'a> = BTreeMap<&'a str, usize>;
 
-/// The default version of every policy that is not written into somebody, by its ARN.
-fn managed<'a>(tree: &'a Node, places: &Places) -> BTreeMap<&'a str, usize> {
+/// Maps the ARN of each managed policy to the index of its default version.
+fn index_managed_policies<'a>(tree: &'a Node, by_pointer: &PolicyIndex) -> BTreeMap<&'a str, usize> {
     let policies = tree.get("Policies").map(Node::items).unwrap_or_default();
-    let all = policies.iter().enumerate().filter_map(|(at, policy)| {
+    let entries = policies.iter().enumerate().filter_map(|(index, policy)| {
         let versions = 0..policy.get("PolicyVersionList").map_or(0, |list| list.items().len());
-        let place = |version| places.get(&*format!("/Policies/{at}/PolicyVersionList/{version}/Document"));
-        Some((policy.text_of("Arn")?, *versions.into_iter().find_map(place)?))
+        let find_version =
+            |version| by_pointer.get(&*format!("/Policies/{index}/PolicyVersionList/{version}/Document"));
+        Some((policy.get_str("Arn")?, *versions.into_iter().find_map(find_version)?))
     });
-    all.collect()
+    entries.collect()
 }
 
-fn of_list<'a>(
+fn parse_identities<'a>(
     tree: &'a Node,
-    (list, word, name): (&str, &str, &str),
-    places: &Places,
+    (list, label, name_field): (&str, &str, &str),
+    by_pointer: &PolicyIndex,
     managed: &BTreeMap<&str, usize>,
-) -> Vec<(&'a Node, Holder)> {
+) -> Vec<(&'a Node, Identity)> {
     let nodes = tree.get(list).map(Node::items).unwrap_or_default();
-    let holder = |(at, node): (usize, &'a Node)| {
-        let mut holder = Holder {
-            name: format!("{word} {}", node.text_of(name).unwrap_or_default()),
-            arn: node.text_of("Arn").unwrap_or_default().to_owned(),
+    let parse_identity = |(index, node): (usize, &'a Node)| {
+        let mut identity = Identity {
+            name: format!("{label} {}", node.get_str(name_field).unwrap_or_default()),
+            arn: node.get_str("Arn").unwrap_or_default().to_owned(),
             line: node.line,
             policies: Vec::new(),
-            boundary: node.get("PermissionsBoundary").map(|limit| {
-                limit.text_of("PermissionsBoundaryArn").and_then(|arn| managed.get(arn).copied())
+            boundary: node.get("PermissionsBoundary").map(|boundary| {
+                boundary.get_str("PermissionsBoundaryArn").and_then(|arn| managed.get(arn).copied())
             }),
             missing: Vec::new(),
         };
-        // UserPolicyList, RolePolicyList, GroupPolicyList
-        let inline = list.replace("DetailList", "PolicyList");
-        let own = 0..node.get(&inline).map_or(0, |list| list.items().len());
-        let own = own.filter_map(|one| places.get(&*format!("/{list}/{at}/{inline}/{one}/PolicyDocument")));
-        holder.policies.extend(own);
+        // Inline policies are in `UserPolicyList`, `RolePolicyList` or `GroupPolicyList`.
+        let inline_field = list.replace("DetailList", "PolicyList");
+        let inline_policies = 0..node.get(&inline_field).map_or(0, |list| list.items().len());
+        let inline_policies = inline_policies.filter_map(|position| {
+            by_pointer.get(&*format!("/{list}/{index}/{inline_field}/{position}/PolicyDocument"))
+        });
+        identity.policies.extend(inline_policies);
         for attached in node.get("AttachedManagedPolicies").map(Node::items).unwrap_or_default() {
-            let arn = attached.text_of("PolicyArn").unwrap_or_default();
+            let arn = attached.get_str("PolicyArn").unwrap_or_default();
             match managed.get(arn) {
-                Some(at) => holder.policies.push(*at),
-                None => holder.missing.push(Missing { arn: arn.to_owned(), line: attached.line }),
+                Some(policy_index) => identity.policies.push(*policy_index),
+                None => identity.missing.push(MissingPolicy { arn: arn.to_owned(), line: attached.line }),
             }
         }
-        (node, holder)
+        (node, identity)
     };
-    nodes.iter().enumerate().map(holder).collect()
+    nodes.iter().enumerate().map(parse_identity).collect()
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_user_has_the_policies_of_its_groups_and_a_missing_one_is_named() {
+    fn user_inherits_group_policies_and_missing_ones_are_reported() {
         let policy = r#"{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
         let text = format!(
             r#"{{"UserDetailList":[{{"UserName":"u","GroupList":["g"],"AttachedManagedPolicies":[{{"PolicyArn":"arn:gone"}}]}}],
@@ -138,10 +144,12 @@ mod tests {
             "RoleDetailList":[{{"RoleName":"r","AssumeRolePolicyDocument":{policy},"RolePolicyList":[]}}],
             "Policies":[{{"Arn":"arn:m","PolicyVersionList":[{{"VersionId":"v1","IsDefaultVersion":true,"Document":{policy}}}]}}]}}"#
         );
-        let found = crate::read(&text).unwrap();
-        let holders = found.account.unwrap().holders;
-        let named: Vec<_> =
-            holders.iter().map(|one| (&*one.name, one.policies.len(), one.missing.len())).collect();
-        assert_eq!(named, [("user u", 2, 1), ("role r", 0, 0)]);
+        let file = crate::find_policies(&text).unwrap();
+        let identities = file.account.unwrap().identities;
+        let summary: Vec<_> = identities
+            .iter()
+            .map(|identity| (&*identity.name, identity.policies.len(), identity.missing.len()))
+            .collect();
+        assert_eq!(summary, [("user u", 2, 1), ("role r", 0, 0)]);
     }
 }

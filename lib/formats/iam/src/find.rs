@@ -1,37 +1,37 @@
-//! Policies wherever they stand.
+//! Searches a JSON document for embedded policies.
 
 use percent_encoding::percent_decode_str;
 
 use crate::account::Account;
-use crate::policy::{Kind, Policy, escaped};
+use crate::policy::{Policy, PolicyKind, escape_pointer_token};
 use crate::tree::{Error, Node, Value};
 
-/// A text in a text in a text: Terraform's states have two of them.
-const QUOTED: usize = 4;
+/// The maximum depth of JSON nested in JSON strings. Terraform state has two such levels.
+const MAX_QUOTING_DEPTH: usize = 4;
 
-/// What a file holds.
+/// The policies and identities found in one file.
 #[derive(Debug)]
-pub struct Found {
-    /// All policies, in the order of the file.
+pub struct PolicyFile {
+    /// All policies in file order.
     pub policies: Vec<Policy>,
-    /// Who has which, where the file tells of a whole account.
+    /// The identities, if the file holds the authorization details of an account.
     pub account: Option<Account>,
 }
 
-/// Finds every policy in a text: the document itself, the answers of AWS's commands, the states and
-/// plans of Terraform, a template of `CloudFormation`, as JSON.
+/// Finds every policy in a JSON text: a policy document, AWS CLI output, a Terraform state or plan, or a
+/// `CloudFormation` template.
 ///
 /// # Errors
-/// Fails if it is no JSON, or has no policy.
-pub fn read(text: &str) -> Result<Found, Error> {
+/// Fails if the text is not JSON or contains no policy.
+pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
     let tree = Node::parse(text)?;
     let mut finder = Finder::default();
-    finder.look(&tree, "", &Around::default(), 0);
-    let account = Account::of(&tree, &finder.policies);
+    finder.visit(&tree, "", &PolicyContext::default(), 0);
+    let account = Account::from_details(&tree, &finder.policies);
     if finder.policies.is_empty() {
-        return Err(Error::None);
+        return Err(Error::NoPolicy);
     }
-    Ok(Found { policies: finder.policies, account })
+    Ok(PolicyFile { policies: finder.policies, account })
 }
 
 #[derive(Default)]
@@ -39,34 +39,38 @@ struct Finder {
     policies: Vec<Policy>,
 }
 
-/// What stands around a document.
+/// The policy kind and name inferred from the JSON around a policy document.
 #[derive(Clone, Default)]
-struct Around {
-    kind: Option<Kind>,
+struct PolicyContext {
+    kind: Option<PolicyKind>,
     name: Option<String>,
 }
 
-impl Around {
-    /// What the fields of an object tell of the documents below it.
-    fn beside(&self, node: &Node) -> Self {
-        let inline = [("RoleName", Kind::Role), ("UserName", Kind::User), ("GroupName", Kind::Group)];
+impl PolicyContext {
+    /// Returns the context for the children of `node`, based on its fields such as `RoleName`.
+    fn enter_object(&self, node: &Node) -> Self {
+        let inline = [
+            ("RoleName", PolicyKind::Role),
+            ("UserName", PolicyKind::User),
+            ("GroupName", PolicyKind::Group),
+        ];
         let kind = inline.iter().find(|(name, _)| node.get(name).is_some()).map(|(_, kind)| *kind);
-        // As Terraform calls them.
-        let kind = kind.or_else(|| match node.text_of("type")? {
-            "aws_iam_role_policy" => Some(Kind::Role),
-            "aws_iam_user_policy" => Some(Kind::User),
-            "aws_iam_group_policy" => Some(Kind::Group),
+        // Fall back to the Terraform resource type.
+        let kind = kind.or_else(|| match node.get_str("type")? {
+            "aws_iam_role_policy" => Some(PolicyKind::Role),
+            "aws_iam_user_policy" => Some(PolicyKind::User),
+            "aws_iam_group_policy" => Some(PolicyKind::Group),
             _ => None,
         });
         let name = ["PolicyName", "RoleName", "UserName", "GroupName", "name"];
-        let name = name.iter().find_map(|name| node.text_of(name)).map(str::to_owned);
+        let name = name.iter().find_map(|name| node.get_str(name)).map(str::to_owned);
         Self { kind: kind.or(self.kind), name: name.or_else(|| self.name.clone()) }
     }
 
-    fn under(&self, name: &str) -> Self {
+    fn enter_field(&self, name: &str) -> Self {
         let kind = match name {
-            "AssumeRolePolicyDocument" | "assume_role_policy" => Some(Kind::Trust),
-            "PolicyVersionList" | "PolicyVersion" => Some(Kind::Managed),
+            "AssumeRolePolicyDocument" | "assume_role_policy" => Some(PolicyKind::Trust),
+            "PolicyVersionList" | "PolicyVersion" => Some(PolicyKind::Managed),
             _ => self.kind,
         };
         Self { kind, name: self.name.clone() }
@@ -74,27 +78,27 @@ impl Around {
 }
 
 impl Finder {
-    fn look(&mut self, node: &Node, pointer: &str, around: &Around, quoted: usize) {
+    fn visit(&mut self, node: &Node, pointer: &str, context: &PolicyContext, quoting_depth: usize) {
         match &node.value {
-            Value::Map(_) if is_policy(node) => {
-                self.policies.push(Policy::new(node.clone(), pointer, around.kind, around.name.clone()));
+            Value::Object(_) if is_policy(node) => {
+                self.policies.push(Policy::new(node.clone(), pointer, context.kind, context.name.clone()));
             }
             // Versions that are not the default have no effect.
-            Value::Map(fields) if !is_old_version(node) => {
-                let around = around.beside(node);
+            Value::Object(fields) if !is_non_default_version(node) => {
+                let context = context.enter_object(node);
                 for (name, value) in fields {
-                    let pointer = format!("{pointer}/{}", escaped(name));
-                    self.look(value, &pointer, &around.under(name), quoted);
+                    let pointer = format!("{pointer}/{}", escape_pointer_token(name));
+                    self.visit(value, &pointer, &context.enter_field(name), quoting_depth);
                 }
             }
-            Value::List(items) => {
-                for (at, item) in items.iter().enumerate() {
-                    self.look(item, &format!("{pointer}/{at}"), around, quoted);
+            Value::Array(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.visit(item, &format!("{pointer}/{index}"), context, quoting_depth);
                 }
             }
-            Value::Text(text) if quoted < QUOTED => {
-                if let Some(inner) = unquoted(text) {
-                    self.look(&inner.on_line(node.line), pointer, around, quoted + 1);
+            Value::Text(text) if quoting_depth < MAX_QUOTING_DEPTH => {
+                if let Some(inner) = parse_embedded(text) {
+                    self.visit(&inner.with_line(node.line), pointer, context, quoting_depth + 1);
                 }
             }
             _ => {}
@@ -107,23 +111,23 @@ fn is_policy(node: &Node) -> bool {
         node.get("Effect").is_some() || node.get("Action").is_some() && node.get("Resource").is_some()
     };
     match node.get("Statement") {
-        Some(Node { value: Value::List(items), .. }) => items.is_empty() || items.iter().any(is_statement),
-        Some(one) => is_statement(one),
+        Some(Node { value: Value::Array(items), .. }) => items.is_empty() || items.iter().any(is_statement),
+        Some(statement) => is_statement(statement),
         None => {
             node.get("Effect").is_some() && (node.get("Action").is_some() || node.get("NotAction").is_some())
         }
     }
 }
 
-fn is_old_version(node: &Node) -> bool {
-    let default = node.get("IsDefaultVersion").map(|found| &found.value);
+fn is_non_default_version(node: &Node) -> bool {
+    let default = node.get("IsDefaultVersion").map(|field| &field.value);
     node.get("Document").is_some()
         && node.get("VersionId").is_some()
-        && default == Some(&Value::Word("false".into()))
+        && default == Some(&Value::Literal("false".into()))
 }
 
-/// A document that was written into a text, or into part of a URL.
-fn unquoted(text: &str) -> Option<Node> {
+/// Parses JSON that is embedded in a string, either directly or URL-encoded.
+fn parse_embedded(text: &str) -> Option<Node> {
     let text = text.trim_start();
     if text.starts_with(['{', '"', '[']) {
         return Node::parse(text).ok();
@@ -139,53 +143,65 @@ mod tests {
     const POLICY: &str =
         r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"}]}"#;
 
-    fn places(text: &str) -> Vec<(String, Kind)> {
-        read(text).unwrap().policies.into_iter().map(|policy| (policy.pointer, policy.kind)).collect()
+    fn pointers_and_kinds(text: &str) -> Vec<(String, PolicyKind)> {
+        find_policies(text)
+            .unwrap()
+            .policies
+            .into_iter()
+            .map(|policy| (policy.pointer, policy.kind))
+            .collect()
     }
 
     #[test]
-    fn a_policy_is_found_as_every_command_gives_it() {
+    fn finds_nested_quoted_and_url_encoded_policies() {
         let quoted = serde_json::to_string(POLICY).unwrap();
         let encoded = percent_encoding::utf8_percent_encode(POLICY, percent_encoding::NON_ALPHANUMERIC);
         for (text, pointer, kind) in [
-            (POLICY.to_owned(), "", Kind::Managed),
-            // terraform output, terraform console with jsonencode
-            (quoted.clone(), "", Kind::Managed),
-            (serde_json::to_string(&quoted).unwrap(), "", Kind::Managed),
+            (POLICY.to_owned(), "", PolicyKind::Managed),
+            // As printed by `terraform output`, and by `terraform console` with `jsonencode`.
+            (quoted.clone(), "", PolicyKind::Managed),
+            (serde_json::to_string(&quoted).unwrap(), "", PolicyKind::Managed),
             (
                 format!(
                     r#"{{"PolicyVersion":{{"Document":{POLICY},"VersionId":"v2","IsDefaultVersion":true}}}}"#
                 ),
                 "/PolicyVersion/Document",
-                Kind::Managed,
+                PolicyKind::Managed,
             ),
             (
                 format!(r#"{{"PolicyVersion":{{"Document":"{encoded}"}}}}"#),
                 "/PolicyVersion/Document",
-                Kind::Managed,
+                PolicyKind::Managed,
             ),
             (
                 format!(r#"{{"RoleName":"r","PolicyName":"p","PolicyDocument":{POLICY}}}"#),
                 "/PolicyDocument",
-                Kind::Role,
+                PolicyKind::Role,
             ),
-            (format!(r#"{{"values":{{"name":"x","policy":{quoted}}}}}"#), "/values/policy", Kind::Managed),
+            (
+                format!(r#"{{"values":{{"name":"x","policy":{quoted}}}}}"#),
+                "/values/policy",
+                PolicyKind::Managed,
+            ),
         ] {
-            assert_eq!(places(&text), [(pointer.to_owned(), kind)], "{text}");
+            assert_eq!(pointers_and_kinds(&text), [(pointer.to_owned(), kind)], "{text}");
         }
     }
 
     #[test]
-    fn a_file_without_a_policy_is_no_file_of_policies() {
-        assert!(matches!(read(r#"{"a": ["Statement"]}"#), Err(Error::None)));
-        assert!(read("version: 1").is_err());
+    fn rejects_a_file_without_a_policy() {
+        assert!(matches!(find_policies(r#"{"a": ["Statement"]}"#), Err(Error::NoPolicy)));
+        assert!(find_policies("version: 1").is_err());
     }
 
     #[test]
-    fn a_version_that_is_not_the_default_has_no_effect() {
+    fn ignores_non_default_policy_versions() {
         let list = format!(
             r#"{{"PolicyVersionList":[{{"Document":{POLICY},"VersionId":"v1","IsDefaultVersion":false}},{{"Document":{POLICY},"VersionId":"v2","IsDefaultVersion":true}}]}}"#
         );
-        assert_eq!(places(&list), [("/PolicyVersionList/1/Document".to_owned(), Kind::Managed)]);
+        assert_eq!(
+            pointers_and_kinds(&list),
+            [("/PolicyVersionList/1/Document".to_owned(), PolicyKind::Managed)]
+        );
     }
 }

@@ -1,141 +1,146 @@
-//! One policy: its statements, and what of them AWS would refuse.
+//! Parses the statements of a policy and collects the errors for which AWS would reject it.
 
 use std::collections::BTreeSet;
 
 use crate::tree::{Node, Value};
 use crate::{pattern, template};
 
-/// What a policy is for; it decides how long it may be.
+/// The type of a policy, which determines its size limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// It stands by itself, and is attached to whoever needs it.
+pub enum PolicyKind {
+    /// A managed policy, which is standalone and can be attached to any identity.
     Managed,
-    /// Written into a user.
+    /// An inline policy of a user.
     User,
-    /// Written into a group.
+    /// An inline policy of a group.
     Group,
-    /// Written into a role.
+    /// An inline policy of a role.
     Role,
-    /// Who may take a role on.
+    /// A trust policy, which specifies the principals that may assume a role.
     Trust,
-    /// Who may use a bucket, a queue, a key.
+    /// A resource-based policy, such as that of a bucket, queue or key.
     Resource,
 }
 
-/// A policy, and where it stands.
+/// A parsed policy and its location in the file.
 #[derive(Clone, Debug)]
 pub struct Policy {
-    /// Its place in the file, as a JSON pointer (RFC 6901).
+    /// The location in the file, as a JSON pointer (RFC 6901).
     pub pointer: String,
-    /// Its line.
+    /// The 1-based line number.
     pub line: u32,
-    /// What it is for.
-    pub kind: Kind,
-    /// What it is called; none if nothing says so.
+    /// The policy type.
+    pub kind: PolicyKind,
+    /// The name, if the surrounding JSON provides one.
     pub name: Option<String>,
-    /// The document itself.
+    /// The JSON of the policy document.
     pub document: Node,
-    /// What it says.
+    /// The parsed statements.
     pub statements: Vec<Statement>,
-    /// What AWS would refuse, or take for something else than is meant.
-    pub faults: Vec<Fault>,
+    /// The errors that AWS would reject, or that would make it misinterpret the policy.
+    pub errors: Vec<ValidationError>,
 }
 
-/// Something wrong with a document.
+/// An error in a policy document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
-    /// Its place.
+pub struct ValidationError {
+    /// The JSON pointer of the invalid element.
     pub pointer: String,
-    /// Its line.
+    /// The 1-based line number.
     pub line: u32,
-    /// What it is.
-    pub what: String,
+    /// The description of the error.
+    pub message: String,
 }
 
-/// A statement.
+/// A policy statement.
 #[derive(Clone, Debug)]
 pub struct Statement {
-    /// Its place.
+    /// The JSON pointer of the statement.
     pub pointer: String,
-    /// Its line.
+    /// The 1-based line number.
     pub line: u32,
-    /// Whether it allows; otherwise it denies.
-    pub allow: bool,
-    /// What may be done.
-    pub actions: Terms,
-    /// With what; all if it does not say.
-    pub resources: Terms,
-    /// By whom; none in a policy of who has it.
+    /// Whether the effect is `Allow` rather than `Deny`.
+    pub is_allow: bool,
+    /// The `Action` or `NotAction` element.
+    pub actions: PatternList,
+    /// The `Resource` or `NotResource` element. It has no patterns if the statement omits it.
+    pub resources: PatternList,
+    /// The `Principal` or `NotPrincipal` element. `None` in an identity-based policy.
     pub principals: Option<Vec<Principal>>,
-    /// When.
+    /// The entries of the `Condition` element.
     pub conditions: Vec<Condition>,
 }
 
-/// Actions or resources.
+/// The patterns of an action or resource element.
 #[derive(Clone, Debug, Default)]
-pub struct Terms {
-    /// All but these: `NotAction`, `NotResource`.
-    pub but: bool,
-    /// The patterns.
-    pub terms: Vec<Term>,
-    /// Their place.
+pub struct PatternList {
+    /// Whether the element is `NotAction` or `NotResource`, which matches everything except the patterns.
+    pub is_negated: bool,
+    /// The wildcard patterns.
+    pub patterns: Vec<Pattern>,
+    /// The JSON pointer of the element.
     pub pointer: String,
-    /// Their line.
+    /// The 1-based line number.
     pub line: u32,
 }
 
-/// A pattern, and where it stands.
+/// An action, resource or principal pattern and its location in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Term {
-    /// The pattern.
+pub struct Pattern {
+    /// The pattern text.
     pub text: String,
-    /// Its place.
+    /// The JSON pointer of the pattern.
     pub pointer: String,
-    /// Its line.
+    /// The 1-based line number.
     pub line: u32,
 }
 
-/// Somebody named in a policy.
+/// An entry of a `Principal` or `NotPrincipal` element.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Principal {
-    /// `AWS`, `Service`, `Federated`, `CanonicalUser`; `AWS` for a lone `*`.
-    pub of: String,
-    /// Everybody but them: `NotPrincipal`.
-    pub but: bool,
-    /// Who.
-    pub who: Term,
+    /// The principal type: `AWS`, `Service`, `Federated` or `CanonicalUser`. A bare `*` has type `AWS`.
+    pub kind: String,
+    /// Whether the element is `NotPrincipal`, which matches all other principals.
+    pub is_negated: bool,
+    /// The ARN, account ID, service name or `*`.
+    pub identifier: Pattern,
 }
 
-/// When a statement counts.
+/// A condition that must hold for a statement to apply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// How it compares, such as `StringEquals`.
+    /// The condition operator, such as `StringEquals`.
     pub operator: String,
-    /// What it compares, in lower case, such as `aws:sourcearn`.
+    /// The condition key in lowercase, such as `aws:sourcearn`.
     pub key: String,
-    /// With what.
+    /// The values that the key is compared with.
     pub values: Vec<String>,
 }
 
-impl Terms {
-    /// Whether an action is among them, in any case.
+impl PatternList {
+    /// Whether the element matches `action`, ignoring case.
     pub fn matches(&self, action: &str) -> bool {
-        self.terms.iter().any(|term| pattern::matches_action(&term.text, action)) != self.but
+        self.patterns.iter().any(|term| pattern::matches_action(&term.text, action)) != self.is_negated
     }
 
-    /// Whether they are everything.
-    pub fn is_all(&self) -> bool {
-        if self.but { self.terms.is_empty() } else { self.terms.iter().any(|term| is_star(&term.text)) }
+    /// Whether the element matches everything.
+    pub fn matches_all(&self) -> bool {
+        if self.is_negated {
+            self.patterns.is_empty()
+        } else {
+            self.patterns.iter().any(|term| is_full_wildcard(&term.text))
+        }
     }
 }
 
-/// `*`, and what means the same.
-pub(crate) fn is_star(text: &str) -> bool {
+/// Whether a pattern is `*` or an equivalent, such as `*:*`.
+pub(crate) fn is_full_wildcard(text: &str) -> bool {
     !text.is_empty() && text.split(':').all(|part| !part.is_empty() && part.bytes().all(|byte| byte == b'*'))
 }
 
-/// What a statement may have; `Version` and `Id` stand beside one that is the whole document.
-const ELEMENTS: [&str; 11] = [
+/// The valid elements of a statement. `Version` and `Id` are included because a bare statement can be the
+/// entire document.
+const STATEMENT_ELEMENTS: [&str; 11] = [
     "Sid",
     "Effect",
     "Action",
@@ -149,137 +154,154 @@ const ELEMENTS: [&str; 11] = [
     "Id",
 ];
 
-/// Reads one, and notes what is wrong with it on the way.
-pub(crate) struct Reader {
-    faults: Vec<Fault>,
-    /// What IAM refuses, but buckets, queues and keys take.
-    faults_in_iam: Vec<Fault>,
+/// Parses a policy and collects validation errors.
+pub(crate) struct PolicyParser {
+    errors: Vec<ValidationError>,
+    /// Errors that IAM rejects but that resource-based policies accept.
+    iam_only_errors: Vec<ValidationError>,
 }
 
 impl Policy {
-    /// Makes one of a document. `kind` is what the place tells; otherwise the document does.
-    pub(crate) fn new(document: Node, pointer: &str, kind: Option<Kind>, name: Option<String>) -> Self {
-        let mut reader = Reader { faults: Vec::new(), faults_in_iam: Vec::new() };
+    /// Parses a policy document. If `kind` is `None`, it is inferred from the statements.
+    pub(crate) fn new(document: Node, pointer: &str, kind: Option<PolicyKind>, name: Option<String>) -> Self {
+        let mut parser = PolicyParser { errors: Vec::new(), iam_only_errors: Vec::new() };
         let statements = match document.get("Statement") {
-            Some(found) => reader.statements(found, &format!("{pointer}/Statement")),
-            None => vec![reader.statement(&document, pointer)],
+            Some(node) => parser.parse_statements(node, &format!("{pointer}/Statement")),
+            None => vec![parser.parse_statement(&document, pointer)],
         };
-        reader.old_variables(&document, pointer);
+        parser.check_version(&document, pointer);
         let kind = kind.unwrap_or_else(|| {
-            let is_trust = |one: &Statement| {
-                let mut terms = one.actions.terms.iter();
-                one.principals.is_some()
-                    && terms.all(|term| term.text.to_ascii_lowercase().starts_with("sts:"))
+            let is_trust = |statement: &Statement| {
+                let mut actions = statement.actions.patterns.iter();
+                statement.principals.is_some()
+                    && actions.all(|term| term.text.to_ascii_lowercase().starts_with("sts:"))
             };
             match &statements[..] {
-                [] => Kind::Managed,
-                all if all.iter().all(is_trust) => Kind::Trust,
-                all if all.iter().any(|one| one.principals.is_some()) => Kind::Resource,
-                _ => Kind::Managed,
+                [] => PolicyKind::Managed,
+                non_empty if non_empty.iter().all(is_trust) => PolicyKind::Trust,
+                non_empty if non_empty.iter().any(|statement| statement.principals.is_some()) => {
+                    PolicyKind::Resource
+                }
+                _ => PolicyKind::Managed,
             }
         });
-        let mut faults = reader.faults;
-        if kind != Kind::Resource {
-            faults.extend(reader.faults_in_iam);
+        let mut errors = parser.errors;
+        if kind != PolicyKind::Resource {
+            errors.extend(parser.iam_only_errors);
         }
-        if !matches!(kind, Kind::Trust | Kind::Resource) {
-            let named = statements.iter().filter(|one| one.principals.is_some());
-            faults.extend(named.map(|one| Fault {
-                pointer: one.pointer.clone(),
-                line: one.line,
-                what: "an identity policy must not have a Principal".to_owned(),
+        if !matches!(kind, PolicyKind::Trust | PolicyKind::Resource) {
+            let with_principals = statements.iter().filter(|statement| statement.principals.is_some());
+            errors.extend(with_principals.map(|statement| ValidationError {
+                pointer: statement.pointer.clone(),
+                line: statement.line,
+                message: "an identity policy must not have a Principal".to_owned(),
             }));
         }
         let (pointer, line) = (pointer.to_owned(), document.line);
-        Self { pointer, line, kind, name, document, statements, faults }
+        Self { pointer, line, kind, name, document, statements, errors }
     }
 
-    /// Whether a part of it depends on a condition of its template.
+    /// Whether any part of the policy depends on a `CloudFormation` condition (`Fn::If`).
     pub fn has_branches(&self) -> bool {
         template::has_branches(&self.document)
     }
 
-    /// How long it is, as AWS counts: without blanks and line ends.
-    pub fn characters(&self) -> usize {
+    /// Returns the size as AWS counts it: in characters, excluding whitespace.
+    pub fn character_count(&self) -> usize {
         serde_json::Value::from(&self.document).to_string().chars().filter(|c| !c.is_whitespace()).count()
     }
 }
 
-impl Reader {
-    fn fault(&mut self, node: &Node, pointer: &str, what: impl Into<String>) {
-        self.faults.push(Fault { pointer: pointer.to_owned(), line: node.line, what: what.into() });
+impl PolicyParser {
+    fn add_error(&mut self, node: &Node, pointer: &str, message: impl Into<String>) {
+        self.errors.push(ValidationError {
+            pointer: pointer.to_owned(),
+            line: node.line,
+            message: message.into(),
+        });
     }
 
-    fn statements(&mut self, node: &Node, pointer: &str) -> Vec<Statement> {
+    fn parse_statements(&mut self, node: &Node, pointer: &str) -> Vec<Statement> {
         match &node.value {
-            Value::Map(_) => vec![self.statement(node, pointer)],
-            Value::List(items) if !items.is_empty() => {
-                let mut names = BTreeSet::new();
-                for (at, item) in items.iter().enumerate() {
+            Value::Object(_) => vec![self.parse_statement(node, pointer)],
+            Value::Array(items) if !items.is_empty() => {
+                let mut sids = BTreeSet::new();
+                for (index, item) in items.iter().enumerate() {
                     if let Some(name) =
-                        item.text_of("Sid").filter(|name| !name.is_empty() && !names.insert(*name))
+                        item.get_str("Sid").filter(|name| !name.is_empty() && !sids.insert(*name))
                     {
-                        let what = format!("two statements are called {name}");
-                        self.fault(item, &format!("{pointer}/{at}/Sid"), what);
+                        let message = format!("two statements are called {name}");
+                        self.add_error(item, &format!("{pointer}/{index}/Sid"), message);
                     }
                 }
-                let all = template::members(node, pointer).into_iter();
-                all.map(|(item, pointer)| self.statement(item, &pointer)).collect()
+                let members = template::possible_items(node, pointer).into_iter();
+                members.map(|(item, pointer)| self.parse_statement(item, &pointer)).collect()
             }
             _ => {
-                self.fault(node, pointer, "no statement");
+                self.add_error(node, pointer, "no statement");
                 Vec::new()
             }
         }
     }
 
-    fn statement(&mut self, node: &Node, pointer: &str) -> Statement {
-        for (name, value) in node.fields().iter().filter(|(name, _)| !ELEMENTS.contains(&&**name)) {
-            self.fault(value, &format!("{pointer}/{}", escaped(name)), format!("a statement has no {name}"));
+    fn parse_statement(&mut self, node: &Node, pointer: &str) -> Statement {
+        for (name, value) in node.fields().iter().filter(|(name, _)| !STATEMENT_ELEMENTS.contains(&&**name)) {
+            self.add_error(
+                value,
+                &format!("{pointer}/{}", escape_pointer_token(name)),
+                format!("a statement has no {name}"),
+            );
         }
-        let is_odd =
+        let is_invalid_sid =
             |name: &&str| !name.contains("${") && name.contains(|c: char| !c.is_ascii_alphanumeric());
-        if let Some(name) = node.text_of("Sid").filter(is_odd) {
-            let what = format!("`{name}` is not a Sid: only letters and digits are allowed");
-            self.faults_in_iam.push(Fault { pointer: format!("{pointer}/Sid"), line: node.line, what });
+        if let Some(name) = node.get_str("Sid").filter(is_invalid_sid) {
+            let message = format!("`{name}` is not a Sid: only letters and digits are allowed");
+            self.iam_only_errors.push(ValidationError {
+                pointer: format!("{pointer}/Sid"),
+                line: node.line,
+                message,
+            });
         }
-        let effect = node.text_of("Effect");
+        let effect = node.get_str("Effect");
         if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
         {
-            let found = effect.map_or_else(|| "none".to_owned(), |word| format!("`{word}`"));
-            self.fault(node, pointer, format!("Effect must be Allow or Deny, not {found}"));
+            let actual = effect.map_or_else(|| "none".to_owned(), |effect| format!("`{effect}`"));
+            self.add_error(node, pointer, format!("Effect must be Allow or Deny, not {actual}"));
         }
-        let principals = self.principals(node, pointer);
-        let actions = self.terms(node, pointer, ["Action", "NotAction"], true);
-        for term in &actions.terms {
-            let is_whole = is_star(&term.text)
+        let principals = self.parse_principals(node, pointer);
+        let actions = self.parse_pattern_list(node, pointer, ["Action", "NotAction"], true);
+        for term in &actions.patterns {
+            let has_service_and_name = is_full_wildcard(&term.text)
                 || term
                     .text
                     .split_once(':')
                     .is_some_and(|(service, name)| !service.is_empty() && !name.is_empty());
-            // Terraform and CloudFormation fill these in later.
-            if !is_whole && !term.text.contains("${") {
-                let what =
+            // Terraform and CloudFormation substitute `${…}` at deployment.
+            if !has_service_and_name && !term.text.contains("${") {
+                let message =
                     format!("`{}` is not an action: its service is missing, as in s3:GetObject", term.text);
-                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
-            } else if template::blanked(&term.text).matches(':').count() > 1 {
-                let what = format!("`{}` is not an action: it has more than one colon", term.text);
-                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
+            } else if template::mask_variables(&term.text).matches(':').count() > 1 {
+                let message = format!("`{}` is not an action: it has more than one colon", term.text);
+                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
             }
         }
-        let resources = self.terms(node, pointer, ["Resource", "NotResource"], principals.is_none());
-        for term in &resources.terms {
-            // What a template fills in may be all of it.
+        let resources =
+            self.parse_pattern_list(node, pointer, ["Resource", "NotResource"], principals.is_none());
+        for term in &resources.patterns {
+            // A template variable may expand to the entire ARN.
             if !term.text.starts_with("arn:") && !term.text.contains(['*', '$', '{']) {
-                let what = format!("`{}` is not a resource: it must begin with arn:, or be `*`", term.text);
-                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+                let message =
+                    format!("`{}` is not a resource: it must begin with arn:, or be `*`", term.text);
+                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
             }
         }
-        // What is neither is judged as if it allowed.
-        let allow = !effect.is_some_and(|word| word.eq_ignore_ascii_case("deny"));
-        let mut conditions = self.conditions(node, pointer);
-        // What a template may allow counts as allowed; what it may deny does not count as denied.
-        if !allow && (pointer.contains("/Fn::If/") || template::has_branches(node)) {
+        // Treat an invalid effect as Allow, which is the cautious assumption.
+        let is_allow = !effect.is_some_and(|effect| effect.eq_ignore_ascii_case("deny"));
+        let mut conditions = self.parse_conditions(node, pointer);
+        // Mark a Deny under `Fn::If` as conditional, so that it is not relied on. A conditional Allow still
+        // counts as allowed.
+        if !is_allow && (pointer.contains("/Fn::If/") || template::has_branches(node)) {
             conditions.push(Condition {
                 operator: "Fn::If".to_owned(),
                 key: String::new(),
@@ -289,7 +311,7 @@ impl Reader {
         Statement {
             pointer: pointer.to_owned(),
             line: node.line,
-            allow,
+            is_allow,
             actions,
             resources,
             principals,
@@ -297,149 +319,171 @@ impl Reader {
         }
     }
 
-    /// A text or a list of texts, under one of two names.
-    fn terms(&mut self, node: &Node, pointer: &str, names: [&str; 2], required: bool) -> Terms {
-        let found = names.map(|name| node.get(name));
-        let (name, value, but) = match found {
+    /// Parses a string or a list of strings under one of two element names, such as `Action` and `NotAction`.
+    fn parse_pattern_list(
+        &mut self,
+        node: &Node,
+        pointer: &str,
+        names: [&str; 2],
+        is_required: bool,
+    ) -> PatternList {
+        let elements = names.map(|name| node.get(name));
+        let (name, value, is_negated) = match elements {
             [Some(value), None] => (names[0], value, false),
             [None, Some(value)] => (names[1], value, true),
             [None, None] => {
-                if required {
-                    self.fault(node, pointer, format!("neither {} nor {}", names[0], names[1]));
+                if is_required {
+                    self.add_error(node, pointer, format!("neither {} nor {}", names[0], names[1]));
                 }
                 let (pointer, line) = (pointer.to_owned(), node.line);
-                // A bucket's or a role's own policy speaks of that alone.
-                return Terms { pointer, line, but: false, terms: Vec::new() };
+                // A resource-based or trust policy applies implicitly to its own resource.
+                return PatternList { pointer, line, is_negated: false, patterns: Vec::new() };
             }
             [Some(value), Some(_)] => {
-                self.fault(node, pointer, format!("{} and {} exclude each other", names[0], names[1]));
+                self.add_error(node, pointer, format!("{} and {} exclude each other", names[0], names[1]));
                 (names[0], value, false)
             }
         };
         let pointer = format!("{pointer}/{name}");
-        let terms = self.texts(value, &pointer);
-        if matches!(&value.value, Value::List(items) if items.is_empty()) {
-            self.fault(value, &pointer, format!("there is nothing in {name}"));
+        let patterns = self.parse_patterns(value, &pointer);
+        if matches!(&value.value, Value::Array(items) if items.is_empty()) {
+            self.add_error(value, &pointer, format!("there is nothing in {name}"));
         }
-        Terms { but, terms, pointer, line: value.line }
+        PatternList { is_negated, patterns, pointer, line: value.line }
     }
 
-    /// What `CloudFormation` fills in later stands for a name of some kind; all else but texts is refused.
-    fn texts(&mut self, node: &Node, pointer: &str) -> Vec<Term> {
-        let mut terms = Vec::new();
-        for (item, pointer) in template::members(node, pointer) {
+    /// Parses a list of strings. A `CloudFormation` function becomes a placeholder pattern, and any other
+    /// non-string is an error.
+    fn parse_patterns(&mut self, node: &Node, pointer: &str) -> Vec<Pattern> {
+        let mut patterns = Vec::new();
+        for (item, pointer) in template::possible_items(node, pointer) {
             let line = item.line;
-            match item.text() {
-                Some(text) => terms.push(Term { text: text.to_owned(), pointer, line }),
+            match item.as_str() {
+                Some(text) => patterns.push(Pattern { text: text.to_owned(), pointer, line }),
                 None if template::is_function(item) => {
-                    terms.push(Term { text: template::text(item), pointer, line });
+                    patterns.push(Pattern { text: template::placeholder_text(item), pointer, line });
                 }
-                None => self.fault(item, &pointer, "only texts are allowed here"),
+                None => self.add_error(item, &pointer, "only texts are allowed here"),
             }
         }
-        terms
+        patterns
     }
 
-    fn principals(&mut self, node: &Node, pointer: &str) -> Option<Vec<Principal>> {
+    fn parse_principals(&mut self, node: &Node, pointer: &str) -> Option<Vec<Principal>> {
         let (name, value) =
             ["Principal", "NotPrincipal"].iter().find_map(|name| Some((*name, node.get(name)?)))?;
-        let (but, pointer) = (name == "NotPrincipal", format!("{pointer}/{name}"));
+        let (is_negated, pointer) = (name == "NotPrincipal", format!("{pointer}/{name}"));
         if let Value::Text(text) = &value.value {
             if text != "*" {
-                self.fault(
+                self.add_error(
                     value,
                     &pointer,
                     format!("`{text}` is not a principal: use {{\"AWS\": …}}, or `*`"),
                 );
             }
-            let who = Term { text: text.clone(), pointer, line: value.line };
-            return Some(vec![Principal { of: "AWS".to_owned(), but, who }]);
+            let identifier = Pattern { text: text.clone(), pointer, line: value.line };
+            return Some(vec![Principal { kind: "AWS".to_owned(), is_negated, identifier }]);
         }
-        let mut all = Vec::new();
-        for (of, value) in value.fields() {
-            let who = self.texts(value, &format!("{pointer}/{of}"));
-            for term in who.iter().filter(|term| of == "AWS" && is_broken_arn(&term.text)) {
-                let what = format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", term.text);
-                self.faults.push(Fault { pointer: term.pointer.clone(), line: term.line, what });
+        let mut principals = Vec::new();
+        for (kind, value) in value.fields() {
+            let identifiers = self.parse_patterns(value, &format!("{pointer}/{kind}"));
+            for term in
+                identifiers.iter().filter(|term| kind == "AWS" && is_malformed_principal_arn(&term.text))
+            {
+                let message =
+                    format!("`{}` is not a principal: expected arn:aws:iam::ACCOUNT:NAME", term.text);
+                self.errors.push(ValidationError { pointer: term.pointer.clone(), line: term.line, message });
             }
-            all.extend(who.into_iter().map(|who| Principal { of: of.clone(), but, who }));
+            principals.extend(identifiers.into_iter().map(|identifier| Principal {
+                kind: kind.clone(),
+                is_negated,
+                identifier,
+            }));
         }
-        Some(all)
+        Some(principals)
     }
 
-    fn conditions(&mut self, node: &Node, pointer: &str) -> Vec<Condition> {
-        let Some(found) = node.get("Condition") else { return Vec::new() };
+    fn parse_conditions(&mut self, node: &Node, pointer: &str) -> Vec<Condition> {
+        let Some(element) = node.get("Condition") else { return Vec::new() };
         let pointer = format!("{pointer}/Condition");
-        let mut all = Vec::new();
-        for (operator, keys) in found.fields() {
+        let mut conditions = Vec::new();
+        for (operator, keys) in element.fields() {
             if !is_operator(operator) {
-                let pointer = format!("{pointer}/{}", escaped(operator));
-                self.fault(keys, &pointer, format!("`{operator}` compares nothing"));
+                let pointer = format!("{pointer}/{}", escape_pointer_token(operator));
+                self.add_error(keys, &pointer, format!("`{operator}` compares nothing"));
             }
             for (key, values) in keys.fields() {
                 let values = match &values.value {
-                    Value::List(items) => items.iter().collect(),
+                    Value::Array(items) => items.iter().collect(),
                     _ => vec![values],
                 };
-                let words = values.into_iter().map(|node| match &node.value {
-                    Value::Text(text) | Value::Word(text) => text.clone(),
+                let strings = values.into_iter().map(|node| match &node.value {
+                    Value::Text(text) | Value::Literal(text) => text.clone(),
                     _ => "${}".to_owned(),
                 });
                 let (operator, key) = (operator.clone(), key.to_ascii_lowercase());
-                all.push(Condition { operator, key, values: words.collect() });
+                conditions.push(Condition { operator, key, values: strings.collect() });
             }
         }
-        all
+        conditions
     }
 
-    /// Before version 2012-10-17, `${aws:username}` was a text like any other.
-    fn old_variables(&mut self, document: &Node, pointer: &str) {
-        let version = document.text_of("Version");
-        if let Some(word) = version.filter(|word| !matches!(*word, "2012-10-17" | "2008-10-17")) {
-            self.fault(document, &format!("{pointer}/Version"), format!("no version `{word}`"));
+    /// Validates `Version`, and reports policy variables such as `${aws:username}`, which are literal text
+    /// before version 2012-10-17.
+    fn check_version(&mut self, document: &Node, pointer: &str) {
+        let version = document.get_str("Version");
+        if let Some(version) = version.filter(|version| !matches!(*version, "2012-10-17" | "2008-10-17")) {
+            self.add_error(document, &format!("{pointer}/Version"), format!("no version `{version}`"));
         }
         if version != Some("2012-10-17") && document.get("Statement").is_some() && has_variable(document) {
-            let what = "variables such as ${aws:username} only work with \"Version\": \"2012-10-17\"";
-            self.fault(document, pointer, what);
+            let message = "variables such as ${aws:username} only work with \"Version\": \"2012-10-17\"";
+            self.add_error(document, pointer, message);
         }
     }
 }
 
-/// Whether a principal begins as an ARN, and is none of an account, a role, a user or a session.
-fn is_broken_arn(who: &str) -> bool {
-    let who = template::blanked(who);
-    let parts: Vec<_> = who.splitn(6, ':').collect();
-    who.starts_with("arn:") && !matches!(parts[..], [_, _, "iam" | "sts", _, _, _])
+/// Whether a principal starts like an ARN but is not a well-formed IAM or STS ARN.
+fn is_malformed_principal_arn(principal: &str) -> bool {
+    let principal = template::mask_variables(principal);
+    let parts: Vec<_> = principal.splitn(6, ':').collect();
+    principal.starts_with("arn:") && !matches!(parts[..], [_, _, "iam" | "sts", _, _, _])
 }
 
 fn has_variable(node: &Node) -> bool {
     match &node.value {
         Value::Text(text) => text.contains("${aws:"),
-        Value::List(items) => items.iter().any(has_variable),
-        Value::Map(fields) => fields.iter().any(|(_, node)| has_variable(node)),
-        Value::Word(_) => false,
+        Value::Array(items) => items.iter().any(has_variable),
+        Value::Object(fields) => fields.iter().any(|(_, node)| has_variable(node)),
+        Value::Literal(_) => false,
     }
 }
 
-/// <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html>
-fn is_operator(word: &str) -> bool {
-    let word = word.to_ascii_lowercase();
-    let word =
-        word.strip_prefix("forallvalues:").or_else(|| word.strip_prefix("foranyvalue:")).unwrap_or(&word);
-    let word = word.strip_suffix("ifexists").unwrap_or(word);
-    let compared = ["equals", "notequals", "lessthan", "lessthanequals", "greaterthan", "greaterthanequals"];
-    let texts = ["equals", "notequals", "equalsignorecase", "notequalsignorecase", "like", "notlike"];
-    let arns = ["equals", "notequals", "like", "notlike"];
-    let of = |kind, ways: &[&str]| word.strip_prefix(kind).is_some_and(|way| ways.contains(&way));
-    ["null", "bool", "binaryequals", "ipaddress", "notipaddress"].contains(&word)
-        || of("string", &texts)
-        || of("arn", &arns)
-        || of("numeric", &compared)
-        || of("date", &compared)
+/// Whether a name is a valid condition operator. See
+/// <https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_policies_elements_condition_operators.html>.
+fn is_operator(operator: &str) -> bool {
+    let operator = operator.to_ascii_lowercase();
+    let operator = operator
+        .strip_prefix("forallvalues:")
+        .or_else(|| operator.strip_prefix("foranyvalue:"))
+        .unwrap_or(&operator);
+    let operator = operator.strip_suffix("ifexists").unwrap_or(operator);
+    let ordered_comparisons =
+        ["equals", "notequals", "lessthan", "lessthanequals", "greaterthan", "greaterthanequals"];
+    let string_comparisons =
+        ["equals", "notequals", "equalsignorecase", "notequalsignorecase", "like", "notlike"];
+    let arn_comparisons = ["equals", "notequals", "like", "notlike"];
+    let is_in_family = |kind, comparisons: &[&str]| {
+        operator.strip_prefix(kind).is_some_and(|suffix| comparisons.contains(&suffix))
+    };
+    ["null", "bool", "binaryequals", "ipaddress", "notipaddress"].contains(&operator)
+        || is_in_family("string", &string_comparisons)
+        || is_in_family("arn", &arn_comparisons)
+        || is_in_family("numeric", &ordered_comparisons)
+        || is_in_family("date", &ordered_comparisons)
 }
 
-/// A name as part of a JSON pointer.
-pub(crate) fn escaped(name: &str) -> String {
+/// Escapes a field name for use in a JSON pointer.
+pub(crate) fn escape_pointer_token(name: &str) -> String {
     name.replace('~', "~0").replace('/', "~1")
 }
 
@@ -451,27 +495,29 @@ mod tests {
         Policy::new(Node::parse(text).unwrap(), "", None, None)
     }
 
-    fn wrong(text: &str) -> Vec<String> {
-        policy(text).faults.into_iter().map(|fault| format!("{} {}", fault.pointer, fault.what)).collect()
+    fn validation_errors(text: &str) -> Vec<String> {
+        policy(text).errors.into_iter().map(|error| format!("{} {}", error.pointer, error.message)).collect()
     }
 
     #[test]
-    fn texts_and_lists_single_statements_and_several_are_read_alike() {
-        let one = policy(r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}"#);
-        let many = policy(r#"{"Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}"#);
-        assert!(one.faults.is_empty() && many.faults.is_empty());
-        for policy in [one, many] {
-            assert!(policy.statements[0].actions.matches("s3:x") && policy.statements[0].resources.is_all());
-            assert_eq!(policy.kind, Kind::Managed);
+    fn single_values_and_lists_are_equivalent() {
+        let single = policy(r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}}"#);
+        let listed = policy(r#"{"Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}"#);
+        assert!(single.errors.is_empty() && listed.errors.is_empty());
+        for policy in [single, listed] {
+            assert!(
+                policy.statements[0].actions.matches("s3:x") && policy.statements[0].resources.matches_all()
+            );
+            assert_eq!(policy.kind, PolicyKind::Managed);
         }
     }
 
     #[test]
-    fn what_aws_refuses_is_told_with_its_place() {
-        let told = wrong(
+    fn reports_validation_errors_with_pointers() {
+        let errors = validation_errors(
             r#"{"Version": "2012-10-18", "Statement": [{"Effect": "allow", "Action": ["GetObject", 1], "Resources": "*"}]}"#,
         );
-        for part in [
+        for prefix in [
             "/Version no version",
             "/Statement/0/Resources a statement has no Resources",
             "/Statement/0 Effect must be",
@@ -479,48 +525,48 @@ mod tests {
             "/Statement/0/Action/1 only texts",
             "/Statement/0 neither Resource",
         ] {
-            assert!(told.iter().any(|line| line.starts_with(part)), "{part}: {told:?}");
+            assert!(errors.iter().any(|line| line.starts_with(prefix)), "{prefix}: {errors:?}");
         }
     }
 
     #[test]
-    fn statements_of_one_name_empty_lists_and_names_in_place_of_arns_are_refused() {
-        let told = wrong(
+    fn rejects_duplicate_sids_empty_lists_and_non_arn_resources() {
+        let errors = validation_errors(
             r#"{"Version": "2012-10-17", "Statement": [
                 {"Sid": "a", "Effect": "Allow", "Action": "s3:ListBucket", "Resource": ["bucket", "arn:aws:s3:::b", "*", "${arn}"]},
                 {"Sid": "a", "Effect": "Allow", "Action": [], "Resource": "*"}, {"Sid": "", "Effect": "Deny", "Action": "s3:*", "Resource": "*"}]}"#,
         );
-        assert_eq!(told.len(), 3, "{told:?}");
-        assert!(told[0].starts_with("/Statement/1/Sid two statements"));
-        assert!(told[1].starts_with("/Statement/0/Resource/0 `bucket` is not a resource"));
-        assert!(told[2].starts_with("/Statement/1/Action there is nothing"));
+        assert_eq!(errors.len(), 3, "{errors:?}");
+        assert!(errors[0].starts_with("/Statement/1/Sid two statements"));
+        assert!(errors[1].starts_with("/Statement/0/Resource/0 `bucket` is not a resource"));
+        assert!(errors[2].starts_with("/Statement/1/Action there is nothing"));
     }
 
     #[test]
-    fn variables_without_the_version_that_knows_them_are_told() {
+    fn reports_variables_without_version_2012_10_17() {
         let text = r#"{"Statement": {"Effect": "Allow", "Action": "s3:*", "Resource": "arn:aws:s3:::x/${aws:username}"}}"#;
-        assert!(wrong(text)[0].contains("2012-10-17"));
-        assert!(wrong(&text.replacen('{', r#"{"Version": "2012-10-17", "#, 1)).is_empty());
+        assert!(validation_errors(text)[0].contains("2012-10-17"));
+        assert!(validation_errors(&text.replacen('{', r#"{"Version": "2012-10-17", "#, 1)).is_empty());
     }
 
     #[test]
-    fn a_policy_says_itself_what_it_is_for() {
+    fn infers_the_policy_kind_from_its_statements() {
         let trust = r#"{"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "ec2.amazonaws.com"}}}"#;
-        assert_eq!(policy(trust).kind, Kind::Trust);
-        assert_eq!(policy(&trust.replace("sts:AssumeRole", "sqs:SendMessage")).kind, Kind::Resource);
-        assert!(wrong(trust).is_empty());
+        assert_eq!(policy(trust).kind, PolicyKind::Trust);
+        assert_eq!(policy(&trust.replace("sts:AssumeRole", "sqs:SendMessage")).kind, PolicyKind::Resource);
+        assert!(validation_errors(trust).is_empty());
     }
 
     #[test]
-    fn operators_are_known_with_their_prefixes_and_endings() {
-        for word in [
+    fn recognizes_operators_with_prefixes_and_suffixes() {
+        for operator in [
             "StringEquals",
             "ForAnyValue:StringLike",
             "NumericLessThanEqualsIfExists",
             "Bool",
             "DateGreaterThan",
         ] {
-            assert!(is_operator(word), "{word}");
+            assert!(is_operator(operator), "{operator}");
         }
         assert!(!is_operator("StringEqual") && !is_operator("NumericLike"));
     }
@@ -528,32 +574,36 @@ mod tests {
     // aws-cloudformation/cfn-lint#249, #948, #4022
     #[test]
     fn both_branches_of_a_template_are_read() {
-        let found = policy(
+        let parsed = policy(
             r#"{"Statement": [
                 {"Effect": {"Ref": "E"}, "Action": [{"Fn::If": ["C", "iam:*", {"Ref": "AWS::NoValue"}]}],
                  "Resource": {"Fn::Sub": "arn:${AWS::Partition}:iam::${Id}:user/${!name}"}},
                 {"Fn::If": ["C", {"Effect": "Deny", "Action": "*", "Resource": "*"}, {"Ref": "AWS::NoValue"}]}]}"#,
         );
-        assert!(found.faults.is_empty() && found.has_branches(), "{:?}", found.faults);
-        let (allows, denies) = (&found.statements[0], &found.statements[1]);
-        assert!(allows.allow && allows.actions.matches("iam:PassRole"));
-        assert_eq!(allows.resources.terms[0].text, "arn:${}:iam::${}:user/${name}");
+        assert!(parsed.errors.is_empty() && parsed.has_branches(), "{:?}", parsed.errors);
+        let (allows, denies) = (&parsed.statements[0], &parsed.statements[1]);
+        assert!(allows.is_allow && allows.actions.matches("iam:PassRole"));
+        assert_eq!(allows.resources.patterns[0].text, "arn:${}:iam::${}:user/${name}");
         assert_eq!(denies.pointer, "/Statement/1/Fn::If/1");
-        assert!(!denies.allow && !denies.conditions.is_empty());
+        assert!(!denies.is_allow && !denies.conditions.is_empty());
     }
 
     // aws-cloudformation/cfn-lint#708, #935, #2412
     #[test]
-    fn odd_sids_second_colons_and_broken_principals_are_refused() {
-        let own = r#"{"Sid": "read all", "Effect": "Allow", "Action": "s3:s3:GetObject", "Resource": "*"}"#;
-        let told = wrong(own);
-        assert!(told.len() == 2 && told[0].contains("colon") && told[1].starts_with("/Sid"), "{told:?}");
-        let bucket = |who: &str| {
-            let principal = format!(r#""Principal": {{"AWS": "{who}"}}, "Effect""#);
-            wrong(&own.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()
+    fn rejects_invalid_sids_extra_colons_and_malformed_principals() {
+        let statement =
+            r#"{"Sid": "read all", "Effect": "Allow", "Action": "s3:s3:GetObject", "Resource": "*"}"#;
+        let errors = validation_errors(statement);
+        assert!(
+            errors.len() == 2 && errors[0].contains("colon") && errors[1].starts_with("/Sid"),
+            "{errors:?}"
+        );
+        let error_count = |arn: &str| {
+            let principal = format!(r#""Principal": {{"AWS": "{arn}"}}, "Effect""#);
+            validation_errors(&statement.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()
         };
         let good = ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
-        assert_eq!(good.map(bucket), [0; 3]);
-        assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(bucket), [1; 2]);
+        assert_eq!(good.map(error_count), [0; 3]);
+        assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(error_count), [1; 2]);
     }
 }

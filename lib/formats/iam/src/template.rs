@@ -1,60 +1,63 @@
-//! What `CloudFormation` fills in later.
+//! Handles `CloudFormation` intrinsic functions, whose values are unknown until deployment.
 
 use crate::tree::{Node, Value};
 
-const IF: &str = "Fn::If";
+const FN_IF: &str = "Fn::If";
 
-/// Whether it is a call such as `Ref` or `Fn::Sub`.
+/// Whether the node is an intrinsic function, such as `Ref` or `Fn::Sub`.
 pub(crate) fn is_function(node: &Node) -> bool {
     matches!(node.fields(), [(name, _)] if name == "Ref" || name.starts_with("Fn::"))
 }
 
-/// Whether a part of it depends on a condition of the template.
+/// Whether the node contains an `Fn::If` at any depth.
 pub(crate) fn has_branches(node: &Node) -> bool {
-    node.fields().iter().any(|(name, value)| name == IF || has_branches(value))
+    node.fields().iter().any(|(name, value)| name == FN_IF || has_branches(value))
         || node.items().iter().any(has_branches)
 }
 
-/// All that a value may become, each with its place.
+/// Expands `Fn::If` into all possible values, each with its JSON pointer. Omits `AWS::NoValue`.
 fn branches<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node, String)> {
     match node.fields() {
-        [(name, value)] if name == IF && value.items().len() == 3 => {
-            let both = value.items().iter().enumerate().skip(1);
-            both.flat_map(|(at, one)| branches(one, &format!("{pointer}/{IF}/{at}"))).collect()
+        [(name, value)] if name == FN_IF && value.items().len() == 3 => {
+            let alternatives = value.items().iter().enumerate().skip(1);
+            alternatives
+                .flat_map(|(index, branch)| branches(branch, &format!("{pointer}/{FN_IF}/{index}")))
+                .collect()
         }
-        [(name, value)] if name == "Ref" && value.text() == Some("AWS::NoValue") => Vec::new(),
+        [(name, value)] if name == "Ref" && value.as_str() == Some("AWS::NoValue") => Vec::new(),
         _ => vec![(node, pointer.to_owned())],
     }
 }
 
-/// The items of a list, or the value alone, in whichever way the conditions turn out.
-pub(crate) fn members<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node, String)> {
-    let mut all = Vec::new();
+/// Returns the items of a list, or a single value, from all `Fn::If` branches, each with its JSON pointer.
+pub(crate) fn possible_items<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node, String)> {
+    let mut expanded = Vec::new();
     for (node, pointer) in branches(node, pointer) {
-        if let Value::List(items) = &node.value {
-            for (at, item) in items.iter().enumerate() {
-                all.extend(branches(item, &format!("{pointer}/{at}")));
+        if let Value::Array(items) = &node.value {
+            for (index, item) in items.iter().enumerate() {
+                expanded.extend(branches(item, &format!("{pointer}/{index}")));
             }
         } else {
-            all.push((node, pointer));
+            expanded.push((node, pointer));
         }
     }
-    all
+    expanded
 }
 
-/// What is known of a call's result; `${}` stands for the rest.
-pub(crate) fn text(node: &Node) -> String {
-    let pattern = node.get("Fn::Sub").and_then(|call| call.items().first().unwrap_or(call).text());
-    // What begins with a variable may be anything.
-    pattern.filter(|text| !text.starts_with("${")).map_or_else(|| "${}".to_owned(), blanked)
+/// Returns the statically known text of a function's result, with `${}` for each unknown part.
+pub(crate) fn placeholder_text(node: &Node) -> String {
+    let pattern = node.get("Fn::Sub").and_then(|call| call.items().first().unwrap_or(call).as_str());
+    // A value that starts with a variable could be anything.
+    pattern.filter(|text| !text.starts_with("${")).map_or_else(|| "${}".to_owned(), mask_variables)
 }
 
-/// A text without the names of its variables, which have colons. `${!…}` is a variable of IAM.
-pub(crate) fn blanked(text: &str) -> String {
+/// Replaces each template variable with `${}`, since variable names can contain colons. `${!name}` is an
+/// escaped IAM policy variable and becomes `${name}`.
+pub(crate) fn mask_variables(text: &str) -> String {
     let mut parts = text.split("${");
     let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |done, part| match part.strip_prefix('!') {
-        Some(kept) => done + "${" + kept,
-        None => done + "${}" + part.split_once('}').map_or("", |(_, rest)| rest),
+    parts.fold(first, |masked, part| match part.strip_prefix('!') {
+        Some(literal) => masked + "${" + literal,
+        None => masked + "${}" + part.split_once('}').map_or("", |(_, rest)| rest),
     })
 }

@@ -1,4 +1,4 @@
-//! JSON with the line of every value.
+//! A JSON tree in which every value has its line number.
 
 use std::fmt;
 
@@ -6,21 +6,21 @@ use fault::{Fault, FaultKind};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// Policies are some ten levels deep, wherever they stand.
-const LEVELS: usize = 64;
+/// The maximum nesting depth. Policies are about ten levels deep, even when embedded.
+const MAX_DEPTH: usize = 64;
 
-/// Why a text is not read.
+/// An error from reading a policy file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is no JSON.
+    /// The text is not valid JSON.
     #[error("{0}")]
     Json(#[from] serde_json::Error),
-    /// Nobody writes such a document.
-    #[error("line {0}: more than {LEVELS} levels deep")]
-    Deep(u32),
-    /// There is nothing to judge in it.
+    /// The value on this line is nested too deeply.
+    #[error("line {0}: more than {MAX_DEPTH} levels deep")]
+    TooDeep(u32),
+    /// The JSON contains no policy.
     #[error("no policy in it")]
-    None,
+    NoPolicy,
 }
 
 impl Fault for Error {
@@ -29,82 +29,83 @@ impl Fault for Error {
     }
 }
 
-/// A value, and where it begins.
+/// A JSON value and the line on which it starts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
-    /// Its line, from 1.
+    /// The 1-based line number.
     pub line: u32,
-    /// What it is.
+    /// The JSON value.
     pub value: Value,
 }
 
-/// A value of JSON; the fields of an object keep their order, and may be there twice.
+/// A JSON value. Objects preserve field order and duplicate keys.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// An object.
-    Map(Vec<(String, Node)>),
-    /// A list.
-    List(Vec<Node>),
-    /// A text.
+    Object(Vec<(String, Node)>),
+    /// An array.
+    Array(Vec<Node>),
+    /// A string.
     Text(String),
-    /// A number, a boolean or null, as it is written.
-    Word(String),
+    /// A number, boolean or null, as written in the source.
+    Literal(String),
 }
 
 impl Node {
-    /// Reads a text.
+    /// Parses a JSON text.
     ///
     /// # Errors
-    /// Tells where it is no JSON.
+    /// Fails if the text is not valid JSON or is nested too deeply.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let raw: &RawValue = serde_json::from_str(text)?;
-        let ends: Vec<_> =
-            text.bytes().enumerate().filter(|(_, byte)| *byte == b'\n').map(|(at, _)| at).collect();
-        node(raw, &Lines { start: text.as_ptr() as usize, ends }, 0)
+        let newline_offsets: Vec<_> =
+            text.bytes().enumerate().filter(|(_, byte)| *byte == b'\n').map(|(offset, _)| offset).collect();
+        parse_node(raw, &LineIndex { base_address: text.as_ptr() as usize, newline_offsets }, 0)
     }
 
-    /// The first field of this name.
+    /// Returns the first field with this name.
     pub fn get(&self, name: &str) -> Option<&Self> {
-        self.fields().iter().find(|(found, _)| found == name).map(|(_, node)| node)
+        self.fields().iter().find(|(key, _)| key == name).map(|(_, node)| node)
     }
 
-    /// The text under a name.
-    pub fn text_of(&self, name: &str) -> Option<&str> {
-        self.get(name).and_then(Self::text)
+    /// Returns the value of a field if it is a string.
+    pub fn get_str(&self, name: &str) -> Option<&str> {
+        self.get(name).and_then(Self::as_str)
     }
 
-    /// The text it is.
-    pub fn text(&self) -> Option<&str> {
+    /// Returns the value if it is a string.
+    pub fn as_str(&self) -> Option<&str> {
         match &self.value {
             Value::Text(text) => Some(text),
             _ => None,
         }
     }
 
-    /// Its fields; none if it is no object.
+    /// Returns the fields of an object, or an empty slice for any other value.
     pub fn fields(&self) -> &[(String, Self)] {
         match &self.value {
-            Value::Map(fields) => fields,
+            Value::Object(fields) => fields,
             _ => &[],
         }
     }
 
-    /// Its items; none if it is no list.
+    /// Returns the items of an array, or an empty slice for any other value.
     pub fn items(&self) -> &[Self] {
         match &self.value {
-            Value::List(items) => items,
+            Value::Array(items) => items,
             _ => &[],
         }
     }
 
-    /// All of it on one line now, since it was read out of a text that stands there.
-    pub(crate) fn on_line(mut self, line: u32) -> Self {
+    /// Sets the line of this node and all descendants. JSON embedded in a string is reported on that string's
+    /// line.
+    pub(crate) fn with_line(mut self, line: u32) -> Self {
         fn set(node: &mut Node, line: u32) {
             node.line = line;
             match &mut node.value {
-                Value::Map(fields) => fields.iter_mut().for_each(|(_, node)| set(node, line)),
-                Value::List(items) => items.iter_mut().for_each(|node| set(node, line)),
-                Value::Text(_) | Value::Word(_) => {}
+                Value::Object(fields) => fields.iter_mut().for_each(|(_, node)| set(node, line)),
+                Value::Array(items) => items.iter_mut().for_each(|node| set(node, line)),
+                Value::Text(_) | Value::Literal(_) => {}
             }
         }
         set(&mut self, line);
@@ -112,77 +113,79 @@ impl Node {
     }
 }
 
-/// As it would be written on one line.
+/// Converts the tree to plain JSON, dropping the line numbers.
 impl From<&Node> for serde_json::Value {
     fn from(node: &Node) -> Self {
         match &node.value {
-            Value::Map(fields) => {
+            Value::Object(fields) => {
                 Self::Object(fields.iter().map(|(name, node)| (name.clone(), node.into())).collect())
             }
-            Value::List(items) => Self::Array(items.iter().map(Into::into).collect()),
+            Value::Array(items) => Self::Array(items.iter().map(Into::into).collect()),
             Value::Text(text) => Self::String(text.clone()),
-            Value::Word(word) => serde_json::from_str(word).unwrap_or_default(),
+            Value::Literal(literal) => serde_json::from_str(literal).unwrap_or_default(),
         }
     }
 }
 
-/// Where the lines of a text end.
-struct Lines {
-    start: usize,
-    ends: Vec<usize>,
+/// Maps slices of a text to line numbers.
+struct LineIndex {
+    base_address: usize,
+    newline_offsets: Vec<usize>,
 }
 
-impl Lines {
-    /// The line of a part of the text.
-    fn of(&self, part: &str) -> u32 {
-        let at = (part.as_ptr() as usize).saturating_sub(self.start);
-        u32::try_from(self.ends.partition_point(|end| *end < at) + 1).unwrap_or(u32::MAX)
+impl LineIndex {
+    /// Returns the 1-based line on which `slice` starts. It must be borrowed from the indexed text.
+    fn line_of(&self, slice: &str) -> u32 {
+        let offset = (slice.as_ptr() as usize).saturating_sub(self.base_address);
+        u32::try_from(self.newline_offsets.partition_point(|end| *end < offset) + 1).unwrap_or(u32::MAX)
     }
 }
 
-fn node(raw: &RawValue, lines: &Lines, level: usize) -> Result<Node, Error> {
+fn parse_node(raw: &RawValue, lines: &LineIndex, depth: usize) -> Result<Node, Error> {
     let text = raw.get();
-    let line = lines.of(text);
-    if level > LEVELS {
-        return Err(Error::Deep(line));
+    let line = lines.line_of(text);
+    if depth > MAX_DEPTH {
+        return Err(Error::TooDeep(line));
     }
     let value = match text.as_bytes().first() {
         Some(b'{') => {
-            let Fields(fields) = serde_json::from_str(text)?;
-            let fields = fields.into_iter().map(|(name, raw)| Ok((name, node(raw, lines, level + 1)?)));
-            Value::Map(fields.collect::<Result<_, Error>>()?)
+            let OrderedFields(fields) = serde_json::from_str(text)?;
+            let fields = fields.into_iter().map(|(name, raw)| Ok((name, parse_node(raw, lines, depth + 1)?)));
+            Value::Object(fields.collect::<Result<_, Error>>()?)
         }
         Some(b'[') => {
             let items: Vec<&RawValue> = serde_json::from_str(text)?;
-            Value::List(items.into_iter().map(|raw| node(raw, lines, level + 1)).collect::<Result<_, _>>()?)
+            Value::Array(
+                items.into_iter().map(|raw| parse_node(raw, lines, depth + 1)).collect::<Result<_, _>>()?,
+            )
         }
         Some(b'"') => Value::Text(serde_json::from_str(text)?),
-        _ => Value::Word(text.to_owned()),
+        _ => Value::Literal(text.to_owned()),
     };
     Ok(Node { line, value })
 }
 
-struct Fields<'a>(Vec<(String, &'a RawValue)>);
+struct OrderedFields<'a>(Vec<(String, &'a RawValue)>);
 
-impl<'de> Deserialize<'de> for Fields<'de> {
+impl<'de> Deserialize<'de> for OrderedFields<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct InOrder;
-        impl<'de> Visitor<'de> for InOrder {
-            type Value = Fields<'de>;
+        struct OrderedFieldsVisitor;
+        impl<'de> Visitor<'de> for OrderedFieldsVisitor {
+            type Value = OrderedFields<'de>;
 
             fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
                 f.write_str("a JSON object")
             }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Fields<'de>, A::Error> {
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<OrderedFields<'de>, A::Error> {
                 let mut fields = Vec::new();
                 while let Some(field) = map.next_entry()? {
                     fields.push(field);
                 }
-                Ok(Fields(fields))
+                Ok(OrderedFields(fields))
             }
         }
-        deserializer.deserialize_map(InOrder)
+        deserializer.deserialize_map(OrderedFieldsVisitor)
     }
 }
 
@@ -191,15 +194,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_knows_its_line() {
+    fn records_the_line_of_every_value() {
         let tree = Node::parse("\n{\"a\": [1,\r\n \"x\\n\"],\n\n \"b\": {\"c\": null}}").unwrap();
         assert_eq!((tree.line, tree.get("a").unwrap().items()[1].line), (2, 3));
         assert_eq!(tree.get("b").and_then(|b| b.get("c")).unwrap().line, 5);
-        assert_eq!(tree.get("a").unwrap().items()[1].text(), Some("x\n"));
+        assert_eq!(tree.get("a").unwrap().items()[1].as_str(), Some("x\n"));
     }
 
     #[test]
-    fn what_is_deeper_than_any_document_is_refused_quickly() {
+    fn rejects_excessive_nesting() {
         let deep = format!("{}{}", "[".repeat(20_000), "]".repeat(20_000));
         assert!(Node::parse(&deep).is_err());
     }

@@ -109,17 +109,17 @@ struct Way<'a> {
 
 impl<'a> Holder<'a> {
     fn statements(&self) -> impl Iterator<Item = Grant<'a>> {
-        let all = self.policies.iter().filter(|(_, policy)| policy.kind != iam::Kind::Trust);
+        let all = self.policies.iter().filter(|(_, policy)| policy.kind != iam::PolicyKind::Trust);
         all.flat_map(|(file, policy)| policy.statements.iter().map(|statement| Grant { file, statement }))
     }
 
     /// Whether everything may be done, of which [`rules::FULL_ACCESS`] tells.
     fn may_all(&self) -> bool {
         let is_all = |Grant { statement: one, .. }: Grant| {
-            one.allow
-                && !one.actions.but
-                && one.actions.is_all()
-                && one.resources.is_all()
+            one.is_allow
+                && !one.actions.is_negated
+                && one.actions.matches_all()
+                && one.resources.matches_all()
                 && one.conditions.is_empty()
         };
         self.boundary.is_none() && self.statements().any(is_all)
@@ -128,17 +128,20 @@ impl<'a> Holder<'a> {
     /// The statement that allows an action best, and whether it allows it on more than named resources.
     fn grant(&self, action: &str) -> Option<(Grant<'a>, bool)> {
         let denies = |one: &Statement| {
-            !one.allow && one.actions.matches(action) && one.resources.is_all() && one.conditions.is_empty()
+            !one.is_allow
+                && one.actions.matches(action)
+                && one.resources.matches_all()
+                && one.conditions.is_empty()
         };
         let is_beyond = |limit: &Policy| {
-            let mut allows = limit.statements.iter().filter(|one| one.allow);
+            let mut allows = limit.statements.iter().filter(|one| one.is_allow);
             !allows.any(|one| one.actions.matches(action)) || limit.statements.iter().any(denies)
         };
         if self.statements().any(|one| denies(one.statement)) || self.boundary.is_some_and(is_beyond) {
             return None;
         }
         let allows =
-            self.statements().filter(|one| one.statement.allow && one.statement.actions.matches(action));
+            self.statements().filter(|one| one.statement.is_allow && one.statement.actions.matches(action));
         let broad = allows.filter_map(|grant| Some((is_broad(grant.statement)?, grant)));
         broad.max_by_key(|(broad, _)| *broad).map(|(broad, grant)| (grant, broad))
     }
@@ -210,28 +213,33 @@ impl<'a> Holder<'a> {
     pub(crate) fn access(&self, wanted: &str) -> Vec<Access> {
         let mut all = Vec::new();
         let denies = |one: &Statement| {
-            let terms = &one.actions.terms;
+            let terms = &one.actions.patterns;
             let covers = terms.iter().any(|term| pattern::covers(&term.text, wanted));
-            !one.allow && !one.actions.but && covers && one.resources.is_all() && one.conditions.is_empty()
+            !one.is_allow
+                && !one.actions.is_negated
+                && covers
+                && one.resources.matches_all()
+                && one.conditions.is_empty()
         };
         if self.statements().any(|one| denies(one.statement)) {
             return all;
         }
-        for Grant { file, statement } in self.statements().filter(|one| one.statement.allow) {
+        for Grant { file, statement } in self.statements().filter(|one| one.statement.is_allow) {
             let actions = &statement.actions;
-            let fitting: Vec<_> = if actions.but {
-                let excluded = actions.terms.iter().any(|term| pattern::covers(&term.text, wanted));
+            let fitting: Vec<_> = if actions.is_negated {
+                let excluded = actions.patterns.iter().any(|term| pattern::covers(&term.text, wanted));
                 if excluded {
                     Vec::new()
                 } else {
                     vec![(format!("* but {}", list(actions)), actions.line, &actions.pointer)]
                 }
             } else {
-                let terms = actions.terms.iter().filter(|term| pattern::overlap(&term.text, wanted));
+                let terms = actions.patterns.iter().filter(|term| pattern::overlap(&term.text, wanted));
                 terms.map(|term| (term.text.clone(), term.line, &term.pointer)).collect()
             };
-            let resources: Vec<_> = statement.resources.terms.iter().map(|term| term.text.clone()).collect();
-            let resources = if statement.resources.but {
+            let resources: Vec<_> =
+                statement.resources.patterns.iter().map(|term| term.text.clone()).collect();
+            let resources = if statement.resources.is_negated {
                 vec![format!("* but {}", resources.join(", "))]
             } else {
                 resources
@@ -250,19 +258,19 @@ impl<'a> Holder<'a> {
     }
 }
 
-fn list(terms: &iam::Terms) -> String {
-    terms.terms.iter().map(|term| &*term.text).collect::<Vec<_>>().join(", ")
+fn list(terms: &iam::PatternList) -> String {
+    terms.patterns.iter().map(|term| &*term.text).collect::<Vec<_>>().join(", ")
 }
 
 /// Whether a statement allows it on more than resources by their names; none if on nobody but oneself.
 fn is_broad(statement: &Statement) -> Option<bool> {
     let resources = &statement.resources;
-    if resources.but || resources.terms.is_empty() {
+    if resources.is_negated || resources.patterns.is_empty() {
         return Some(true);
     }
     // Everybody may change his own password and keys.
     let mut others = resources
-        .terms
+        .patterns
         .iter()
         .filter(|term| !term.text.to_ascii_lowercase().contains("${aws:username}"))
         .peekable();
@@ -290,7 +298,7 @@ mod tests {
     fn ways(policies: &[&str]) -> Vec<String> {
         let read = |statements: &&str| {
             let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statements}]}}"#);
-            iam::read(&text).unwrap().policies.remove(0)
+            iam::find_policies(&text).unwrap().policies.remove(0)
         };
         let policies: Vec<_> = policies.iter().map(read).collect();
         let policies = ["f", "g"].into_iter().zip(&policies).collect();

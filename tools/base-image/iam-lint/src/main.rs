@@ -70,7 +70,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Input, Out};
 use gate_options::{Case, Junit, Reports, Unread};
-use iam::{Found, Kind, Policy};
+use iam::{Policy, PolicyFile, PolicyKind};
 use records::{Finding, Severity, Status};
 
 use crate::catalogue::Catalogue;
@@ -128,7 +128,7 @@ enum Written {
 /// A file of policies.
 struct Source {
     name: String,
-    found: Found,
+    found: PolicyFile,
 }
 
 fn main() -> ExitCode {
@@ -146,8 +146,8 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
         paths => Some(Trail::read(paths, args.principal.as_deref(), &catalogue)?),
     };
     let mut sources = Vec::new();
-    let is_foreign = |error: &iam::Error| matches!(error, iam::Error::None);
-    let unread = args.policies.read(&["json"], iam::read, is_foreign, |read| {
+    let is_foreign = |error: &iam::Error| matches!(error, iam::Error::NoPolicy);
+    let unread = args.policies.read(&["json"], iam::find_policies, is_foreign, |read| {
         sources.push(Source { name: read.name, found: read.report });
     })?;
     sources.iter_mut().for_each(|source| args.kind.set(&mut source.found));
@@ -177,15 +177,19 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
 }
 
 impl Written {
-    fn set(self, found: &mut Found) {
+    fn set(self, found: &mut PolicyFile) {
         let kind = match self {
             Self::Managed => return,
-            Self::User => Kind::User,
-            Self::Group => Kind::Group,
-            Self::Role => Kind::Role,
+            Self::User => PolicyKind::User,
+            Self::Group => PolicyKind::Group,
+            Self::Role => PolicyKind::Role,
         };
         if found.account.is_none() {
-            found.policies.iter_mut().filter(|one| one.kind == Kind::Managed).for_each(|one| one.kind = kind);
+            found
+                .policies
+                .iter_mut()
+                .filter(|one| one.kind == PolicyKind::Managed)
+                .for_each(|one| one.kind = kind);
         }
     }
 }
@@ -196,7 +200,7 @@ fn holders(sources: &[Source], one_role: bool) -> Vec<Holder<'_>> {
     for Source { name, found } in sources {
         let of = |at: &usize| (&**name, &found.policies[*at]);
         match &found.account {
-            Some(account) => holders.extend(account.holders.iter().map(|one| Holder {
+            Some(account) => holders.extend(account.identities.iter().map(|one| Holder {
                 name: one.name.clone(),
                 policies: one.policies.iter().map(of).collect(),
                 boundary: one.boundary.flatten().map(|at| &found.policies[at]),
@@ -219,11 +223,11 @@ fn holders(sources: &[Source], one_role: bool) -> Vec<Holder<'_>> {
 
 /// Whether a policy says what somebody may do, rather than who may do something with what has it.
 fn is_of_who_has_it(policy: &Policy) -> bool {
-    !matches!(policy.kind, Kind::Trust | Kind::Resource)
+    !matches!(policy.kind, PolicyKind::Trust | PolicyKind::Resource)
 }
 
 fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: &Catalogue) -> Vec<Finding> {
-    let holders = found.account.iter().flat_map(|account| &account.holders);
+    let holders = found.account.iter().flat_map(|account| &account.identities);
     let account = holders.clone().find_map(|holder| holder.arn.split(':').nth(4));
     let mut findings = Vec::new();
     let mut sizes = BTreeMap::new();
@@ -234,7 +238,7 @@ fn of_source(Source { name, found }: &Source, trail: Option<&Trail>, catalogue: 
         let together =
             policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
         let place = sizes.entry((together, policy.kind)).or_insert((policy, 0));
-        place.1 += policy.characters();
+        place.1 += policy.character_count();
     }
     for ((_, kind), (policy, size)) in sizes {
         if let Some(limit) = rules::limit(kind).filter(|limit| size > *limit) {

@@ -1,6 +1,6 @@
 //! What is judged, written down once.
 
-use iam::Kind;
+use iam::PolicyKind;
 use records::{Finding, Rule, Severity, Status};
 
 const fn rule(check: &'static str, severity: Severity, why: &'static str, fix: &'static str) -> Rule {
@@ -120,14 +120,14 @@ pub(crate) const CHECKS: [&str; 17] = [
 ];
 
 /// How long policies may be, without white space.
-pub(crate) fn limit(kind: Kind) -> Option<usize> {
+pub(crate) fn limit(kind: PolicyKind) -> Option<usize> {
     match kind {
-        Kind::Managed => Some(6144),
-        Kind::User => Some(2048),
-        Kind::Group => Some(5120),
-        Kind::Role => Some(10240),
+        PolicyKind::Managed => Some(6144),
+        PolicyKind::User => Some(2048),
+        PolicyKind::Group => Some(5120),
+        PolicyKind::Role => Some(10240),
         // Every service has its own, and that of trust policies can be raised.
-        Kind::Trust | Kind::Resource => None,
+        PolicyKind::Trust | PolicyKind::Resource => None,
     }
 }
 

@@ -1,6 +1,6 @@
 //! What single statements allow beyond need.
 
-use iam::{Condition, Kind, Policy, Principal, Statement, Term, pattern};
+use iam::{Condition, Pattern, Policy, PolicyKind, Principal, Statement, pattern};
 use records::{Finding, Status};
 
 use crate::catalogue::{self, Catalogue};
@@ -14,20 +14,20 @@ pub(crate) fn judge(
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
     let at = |pointer, line| At { file, pointer, line };
-    let malformed = policy.faults.iter().map(|fault| {
-        at(&fault.pointer, fault.line).found(&rules::MALFORMED, Status::Fail).with_current(&fault.what)
+    let malformed = policy.errors.iter().map(|fault| {
+        at(&fault.pointer, fault.line).found(&rules::MALFORMED, Status::Fail).with_current(&fault.message)
     });
     let mut findings: Vec<_> = malformed.collect();
     for statement in &policy.statements {
         let mut judged = Judged { file, statement, catalogue, findings: &mut findings };
         judged.unknown_actions();
         judged.buckets_and_objects();
-        if !statement.allow {
+        if !statement.is_allow {
             continue;
         }
         match policy.kind {
-            Kind::Trust => judged.trust(account),
-            Kind::Resource => judged.resource(),
+            PolicyKind::Trust => judged.trust(account),
+            PolicyKind::Resource => judged.resource(),
             _ => judged.identity(),
         }
     }
@@ -46,12 +46,12 @@ impl<'a> Judged<'a> {
         At { file: self.file, pointer, line }
     }
 
-    fn of(&self, term: &'a Term) -> At<'a> {
+    fn of(&self, term: &'a Pattern) -> At<'a> {
         self.at(&term.pointer, term.line)
     }
 
     fn unknown_actions(&mut self) {
-        for term in &self.statement.actions.terms {
+        for term in &self.statement.actions.patterns {
             let known = self.catalogue.knows(&term.text);
             let (service, name) = term.text.split_once(':').unwrap_or_default();
             let meant = catalogue::meant(service).filter(|_| known != Some(true));
@@ -68,16 +68,18 @@ impl<'a> Judged<'a> {
     fn buckets_and_objects(&mut self) {
         let Statement { actions, resources, .. } = self.statement;
         let name =
-            |term: &'a Term| term.text.strip_prefix("arn:aws:s3:::").filter(|name| !name.contains("${"));
-        let names: Option<Vec<_>> = resources.terms.iter().map(name).collect();
-        let Some(names) = names.filter(|names| !names.is_empty() && !resources.but && !actions.but) else {
+            |term: &'a Pattern| term.text.strip_prefix("arn:aws:s3:::").filter(|name| !name.contains("${"));
+        let names: Option<Vec<_>> = resources.patterns.iter().map(name).collect();
+        let Some(names) =
+            names.filter(|names| !names.is_empty() && !resources.is_negated && !actions.is_negated)
+        else {
             return;
         };
         let only_buckets = names.iter().all(|name| !name.contains(['/', '*', '?']));
         let is_object =
             |name: &&str| name.split_once('/').is_some_and(|(bucket, _)| !bucket.contains(['*', '?']));
         let only_objects = names.iter().all(is_object);
-        for term in &actions.terms {
+        for term in &actions.patterns {
             let action = term
                 .text
                 .strip_prefix("s3:")
@@ -93,7 +95,7 @@ impl<'a> Judged<'a> {
             let finding = self.of(term).found(&rules::MALFORMED, Status::Fail);
             self.findings.push(
                 finding
-                    .with_current(format!("{} on {}", term.text, list(&resources.terms)))
+                    .with_current(format!("{} on {}", term.text, list(&resources.patterns)))
                     .with_expected(want),
             );
         }
@@ -102,21 +104,22 @@ impl<'a> Judged<'a> {
     /// What a policy allows whoever has it.
     fn identity(&mut self) {
         let Statement { actions, resources, conditions, .. } = self.statement;
-        let all = resources.is_all() && !resources.but;
-        if actions.is_all() && !actions.but && all && conditions.is_empty() {
+        let all = resources.matches_all() && !resources.is_negated;
+        if actions.matches_all() && !actions.is_negated && all && conditions.is_empty() {
             let at = self.at(&actions.pointer, actions.line);
             return self.findings.push(at.found(&rules::FULL_ACCESS, Status::Fail).with_current("*"));
         }
-        if actions.but {
+        if actions.is_negated {
             let at = self.at(&actions.pointer, actions.line);
-            self.findings.push(at.found(&rules::NOT_ACTION, Status::Fail).with_current(list(&actions.terms)));
+            self.findings
+                .push(at.found(&rules::NOT_ACTION, Status::Fail).with_current(list(&actions.patterns)));
         }
-        if resources.but {
+        if resources.is_negated {
             let at = self.at(&resources.pointer, resources.line);
             self.findings
-                .push(at.found(&rules::NOT_RESOURCE, Status::Fail).with_current(list(&resources.terms)));
+                .push(at.found(&rules::NOT_RESOURCE, Status::Fail).with_current(list(&resources.patterns)));
         }
-        for term in actions.terms.iter().filter(|_| !actions.but) {
+        for term in actions.patterns.iter().filter(|_| !actions.is_negated) {
             let service = term.text.split_once(':').map_or("*", |(service, _)| service);
             let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
             if service.contains('*') || !name.is_empty() && name.bytes().all(|byte| byte == b'*') {
@@ -125,7 +128,7 @@ impl<'a> Judged<'a> {
             }
         }
         self.pass_role();
-        if all && !is_tied(conditions) && !actions.but {
+        if all && !is_tied(conditions) && !actions.is_negated {
             self.everything();
         }
     }
@@ -133,13 +136,13 @@ impl<'a> Judged<'a> {
     /// Resource `*`, for what could do with less.
     fn everything(&mut self) {
         let Statement { actions, resources, .. } = self.statement;
-        let is_broad = |term: &&Term| {
+        let is_broad = |term: &&Pattern| {
             let name = term.text.split_once(':').map_or(&*term.text, |(_, name)| name);
             // Without a catalogue: what lists or describes is seldom limited to one resource.
             self.catalogue.limits(&term.text).unwrap_or_else(|| !starts(name, &["List", "Describe"]))
                 && !pattern::matches_action(&term.text, "iam:PassRole")
         };
-        let broad: Vec<_> = actions.terms.iter().filter(is_broad).cloned().collect();
+        let broad: Vec<_> = actions.patterns.iter().filter(is_broad).cloned().collect();
         if broad.is_empty() {
             return;
         }
@@ -158,26 +161,26 @@ impl<'a> Judged<'a> {
             return;
         }
         // Roles by their name, or the beginning of it, are what was meant.
-        let is_named = !resources.but && resources.terms.iter().all(|term| !names_all(&term.text));
+        let is_named = !resources.is_negated && resources.patterns.iter().all(|term| !names_all(&term.text));
         let status = if is_named { Status::Warn } else { Status::Fail };
-        let term = actions.terms.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
+        let term = actions.patterns.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
         let at = term.map_or(self.at(&actions.pointer, actions.line), |term| self.of(term));
-        self.findings.push(at.found(&rules::PASS_ROLE, status).with_current(list(&resources.terms)));
+        self.findings.push(at.found(&rules::PASS_ROLE, status).with_current(list(&resources.patterns)));
     }
 
     /// Who may take a role on.
     fn trust(&mut self, account: Option<&str>) {
         let conditions = &self.statement.conditions;
         for principal in self.statement.principals.iter().flatten() {
-            let at = self.of(&principal.who);
-            let who = &*principal.who.text;
+            let at = self.of(&principal.identifier);
+            let who = &*principal.identifier.text;
             if is_everybody(principal) {
                 if !is_known_caller(conditions) {
                     self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
                 }
                 continue;
             }
-            match &*principal.of {
+            match &*principal.kind {
                 // Roles are given to them, which iam:PassRole allows within the account alone.
                 "Service" if starts(who, &["ec2.", "lambda.", "edgelambda."]) => {}
                 "Service" if !is_known_source(conditions) => {
@@ -202,18 +205,18 @@ impl<'a> Judged<'a> {
     fn resource(&mut self) {
         let conditions = &self.statement.conditions;
         for principal in self.statement.principals.iter().flatten() {
-            let at = self.of(&principal.who);
-            let who = &principal.who.text;
+            let at = self.of(&principal.identifier);
+            let who = &principal.identifier.text;
             if is_everybody(principal) && !is_known_caller(conditions) && !is_known_source(conditions) {
                 self.findings.push(at.found(&rules::PUBLIC, Status::Fail).with_current(who));
-            } else if principal.of == "Service" && !principal.but && !is_known_source(conditions) {
+            } else if principal.kind == "Service" && !principal.is_negated && !is_known_source(conditions) {
                 self.findings.push(at.found(&rules::CONFUSED_DEPUTY, Status::Fail).with_current(who));
             }
         }
     }
 }
 
-fn list(terms: &[Term]) -> String {
+fn list(terms: &[Pattern]) -> String {
     terms.iter().map(|term| &*term.text).collect::<Vec<_>>().join(", ")
 }
 
@@ -278,7 +281,7 @@ fn is_known_source(conditions: &[Condition]) -> bool {
 }
 
 fn is_everybody(principal: &Principal) -> bool {
-    principal.but || principal.of == "AWS" && principal.who.text == "*"
+    principal.is_negated || principal.kind == "AWS" && principal.identifier.text == "*"
 }
 
 /// `arn:aws:iam::123456789012:root`, or the number alone.
@@ -310,7 +313,7 @@ mod tests {
     /// The checks that do not pass, with their places.
     fn found(statement: &str) -> Vec<String> {
         let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
-        let policy = iam::read(&text).unwrap().policies.remove(0);
+        let policy = iam::find_policies(&text).unwrap().policies.remove(0);
         let findings = judge(&policy, "f", Some("111111111111"), &Catalogue::default());
         findings.iter().map(|one| format!("{} {:?} {}", one.check, one.status, one.target)).collect()
     }

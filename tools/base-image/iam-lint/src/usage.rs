@@ -1,7 +1,7 @@
 //! What of a policy was used, and the policy that allows no more.
 
 use base_image_records::SmallerPolicy;
-use iam::{Policy, Term, pattern};
+use iam::{Pattern, Policy, pattern};
 use records::{Finding, Status};
 use serde_json::Value;
 
@@ -67,7 +67,7 @@ enum Use {
     Not,
 }
 
-fn usage(term: &Term, trail: &Trail) -> Use {
+fn usage(term: &Pattern, trail: &Trail) -> Use {
     let is_pattern = term.text.contains(['*', '?']);
     let used: Vec<_> = if is_pattern {
         let all = trail.actions.iter().filter(|(name, _)| pattern::matches_action(&term.text, name));
@@ -83,7 +83,7 @@ fn usage(term: &Term, trail: &Trail) -> Use {
 }
 
 /// What of a pattern events may not tell of: all of it where it cannot be taken apart.
-fn unrecorded(term: &Term) -> Vec<String> {
+fn unrecorded(term: &Pattern) -> Vec<String> {
     let all: Vec<_> = UNRECORDED.into_iter().filter(|one| pattern::overlap(&term.text, one)).collect();
     if all.iter().all(|one| pattern::covers(&term.text, one)) {
         all.into_iter().map(str::to_owned).collect()
@@ -119,10 +119,11 @@ pub(crate) fn judge(policy: &Policy, file: &str, trail: &Trail) -> Vec<Finding> 
     findings
 }
 
-fn terms(policy: &Policy) -> impl Iterator<Item = &Term> {
+fn terms(policy: &Policy) -> impl Iterator<Item = &Pattern> {
     let ours = is_of_who_has_it(policy);
-    let statements = policy.statements.iter().filter(move |one| ours && one.allow && !one.actions.but);
-    statements.flat_map(|one| &one.actions.terms)
+    let statements =
+        policy.statements.iter().filter(move |one| ours && one.is_allow && !one.actions.is_negated);
+    statements.flat_map(|one| &one.actions.patterns)
 }
 
 /// The policy that allows what was used, and what nobody can know; none if that is all it allows.
@@ -135,11 +136,11 @@ pub(crate) fn smaller(policy: &Policy, file: &str, trail: &Trail) -> Option<Smal
     let mut document = Value::from(&policy.document);
     let mut emptied = Vec::new();
     for (at, statement) in policy.statements.iter().enumerate() {
-        if !statement.allow || statement.actions.but {
+        if !statement.is_allow || statement.actions.is_negated {
             continue;
         }
         let mut kept = Vec::new();
-        for term in &statement.actions.terms {
+        for term in &statement.actions.patterns {
             let mut left = unrecorded(term);
             if let Use::Used(used) = usage(term, trail) {
                 if used[0].eq_ignore_ascii_case(&term.text) {
@@ -192,7 +193,7 @@ mod tests {
     fn made(actions: &Value, used: &[&str]) -> (Vec<String>, Option<SmallerPolicy>) {
         let deny = json!({"Effect": "Deny", "Action": "s3:DeleteBucket", "Resource": "*"});
         let document = json!({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "*"}, deny]});
-        let policy = iam::read(&document.to_string()).unwrap().policies.remove(0);
+        let policy = iam::find_policies(&document.to_string()).unwrap().policies.remove(0);
         let mut trail = Trail::default();
         trail.actions.extend(used.iter().map(|name| (name.to_lowercase(), (*name).to_owned())));
         let findings = judge(&policy, "f", &trail);
