@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use data_encoding::HEXLOWER;
-use ipmi_event::{Entry, What};
+use ipmi_event::{SelEntry, SelRecord};
 use monitoring_records::{HardwareEvent, Health, Metric};
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,7 @@ pub(crate) fn fill(bmc: &mut Bmc) -> Result<Vec<Metric>> {
 }
 
 /// The entries that follow the place, which moves on behind them; those before an error too.
-pub(crate) fn read(bmc: &mut Bmc, place: &mut Place, entries: &mut Vec<Entry>) -> Result<()> {
+pub(crate) fn read(bmc: &mut Bmc, place: &mut Place, entries: &mut Vec<SelEntry>) -> Result<()> {
     let last = known(place);
     let mut next = FIRST;
     if let Some(last) = last
@@ -70,7 +70,7 @@ pub(crate) fn read(bmc: &mut Bmc, place: &mut Place, entries: &mut Vec<Entry>) -
             entries.clear();
         } else if before != Some(bytes) {
             // Some tell their first entry twice.
-            entries.push(Entry::parse(&bytes));
+            entries.push(SelEntry::parse(&bytes));
         }
         *place = Place(HEXLOWER.encode(&bytes));
         (next, before) = (follows, Some(bytes));
@@ -94,11 +94,11 @@ fn entry(bmc: &mut Bmc, id: [u8; 2]) -> Result<Option<([u8; 2], [u8; 16])>> {
 }
 
 /// An entry with the name of its sensor, and what that read.
-pub(crate) fn event(entry: &Entry, sensors: &[Sensor]) -> HardwareEvent {
+pub(crate) fn event(entry: &SelEntry, sensors: &[Sensor]) -> HardwareEvent {
     let mut told = entry.hardware_event();
-    let What::Sensor { event, source, data } = &entry.what else { return told };
+    let SelRecord::Sensor { event, source, data } = &entry.record else { return told };
     let is_it = |sensor: &&Sensor| {
-        (sensor.at.owner, sensor.at.unit, sensor.number) == (source.owner, source.unit, source.number)
+        (sensor.at.owner, sensor.at.unit, sensor.number) == (source.owner, source.lun, source.number)
     };
     let Some(sensor) = sensors.iter().find(is_it) else { return told };
     told.part = Some(sensor.name.clone()).filter(|name| !name.is_empty()).or(told.part);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fault::FaultKind;
-use ipmi_event::{kind, state};
+use ipmi_event::{lookup_state, sensor_type_name};
 use monitoring_records::{Health, Metric, Thresholds};
 
 use crate::bmc::{Bmc, SENSOR};
@@ -110,7 +110,7 @@ fn labelled(sensor: &Sensor, mut metric: Metric) -> Metric {
     metric.labels.insert("id".into(), sensor.id());
     metric.labels.insert("name".into(), sensor.name.clone());
     if metric.name == "part_health" {
-        metric.labels.insert("part".into(), kind(sensor.kind).unwrap_or("unknown").to_owned());
+        metric.labels.insert("part".into(), sensor_type_name(sensor.kind).unwrap_or("unknown").to_owned());
     }
     metric
 }
@@ -138,13 +138,13 @@ fn part(sensor: &Sensor, asserted: u16) -> Metric {
 
 /// The words of all states, and the worst of them.
 fn judged(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
-    let known = |number: &u8| state(sensor.kind, sensor.event_type, *number);
+    let known = |number: &u8| lookup_state(sensor.kind, sensor.event_type, *number);
     let set = |bits: u16| (0..15_u8).filter(move |number| bits >> number & 1 != 0);
     let words: Vec<_> = set(asserted)
-        .map(|number| known(&number).map_or_else(|| format!("state_{number}"), |state| state.word.to_owned()))
+        .map(|number| known(&number).map_or_else(|| format!("state_{number}"), |state| state.name.to_owned()))
         .collect();
     let could_be_there =
-        set(sensor.states).filter_map(|number| known(&number)).any(|state| state.word == "present");
+        set(sensor.states).filter_map(|number| known(&number)).any(|state| state.name == "present");
     match &words[..] {
         // It could say that the part is there, and does not.
         [] if could_be_there => return (None, "absent".to_owned()),

@@ -1,114 +1,128 @@
-//! An entry of the event log, as 16 bytes.
+//! Decodes the 16-byte entries of the system event log (SEL).
 
 use monitoring_records::HardwareEvent;
 
 use crate::Event;
 
-/// An entry of the event log (SEL).
+/// An entry of the system event log (SEL).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
-    /// What tells it apart until the log is cleared.
+pub struct SelEntry {
+    /// The record ID, which is unique until the log is cleared.
     pub id: u16,
-    /// Seconds since 1970 by the machine's clock; `None` if that was not set yet.
+    /// Seconds since the Unix epoch by the BMC's clock. `None` if the clock was not set or the record has no
+    /// timestamp.
     pub time: Option<u32>,
-    /// What it tells.
-    pub what: What,
+    /// The content of the entry.
+    pub record: SelRecord,
 }
 
-/// What an entry tells.
+/// The content of a SEL entry, by record type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
-    /// Something happened at a sensor.
+pub enum SelRecord {
+    /// A system event record, which reports a sensor event.
     Sensor {
-        /// What.
+        /// The state change.
         event: Event,
-        /// Where.
-        source: Source,
-        /// The event's data; the upper half of the first byte says what the others mean.
+        /// The sensor that generated the event.
+        source: SensorAddress,
+        /// The event data. The upper four bits of the first byte define the meaning of the other two bytes.
         data: [u8; 3],
     },
-    /// What only its maker can read.
+    /// An OEM record in a manufacturer-specific format.
     Oem {
-        /// The type of the entry.
-        kind: u8,
-        /// The maker's number at IANA, where the entry has one.
-        maker: Option<u32>,
-        /// The rest.
+        /// The record type.
+        record_type: u8,
+        /// The manufacturer's IANA enterprise number, if the record has one.
+        manufacturer_id: Option<u32>,
+        /// The OEM-defined bytes.
         data: Vec<u8>,
     },
 }
 
-/// A sensor, by numbers.
+/// The address of a sensor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Source {
-    /// The controller it belongs to; an odd number is software.
+pub struct SensorAddress {
+    /// The ID of the controller that owns the sensor. An odd value is a software ID.
     pub owner: u8,
-    /// The unit within the controller.
-    pub unit: u8,
-    /// Its number there.
+    /// The logical unit number (LUN) within the controller.
+    pub lun: u8,
+    /// The sensor number within the logical unit.
     pub number: u8,
 }
 
-/// Below it a time counts from the start of the machine.
-const FIRST_TIME: u32 = 0x2000_0000;
+/// Smaller timestamps are relative to system start rather than to the Unix epoch.
+const MIN_ABSOLUTE_TIMESTAMP: u32 = 0x2000_0000;
 
-impl Entry {
-    /// Takes 16 bytes apart.
+impl SelEntry {
+    /// Decodes a 16-byte SEL record.
     pub fn parse(bytes: &[u8; 16]) -> Self {
-        let [id, more, kind, rest @ ..] = bytes;
+        let [id_low, id_high, record_type, rest @ ..] = bytes;
         let [t0, t1, t2, t3, rest @ ..] = rest;
         let time = u32::from_le_bytes([*t0, *t1, *t2, *t3]);
-        let time = (FIRST_TIME..u32::MAX).contains(&time).then_some(time);
-        let id = u16::from_le_bytes([*id, *more]);
-        match kind {
+        let time = (MIN_ABSOLUTE_TIMESTAMP..u32::MAX).contains(&time).then_some(time);
+        let id = u16::from_le_bytes([*id_low, *id_high]);
+        match record_type {
             0xe0.. => Self {
                 id,
                 time: None,
-                what: What::Oem { kind: *kind, maker: None, data: bytes[3..].to_vec() },
+                record: SelRecord::Oem {
+                    record_type: *record_type,
+                    manufacturer_id: None,
+                    data: bytes[3..].to_vec(),
+                },
             },
             0xc0.. => {
-                let maker = u32::from_le_bytes([rest[0], rest[1], rest[2], 0]);
+                let manufacturer_id = u32::from_le_bytes([rest[0], rest[1], rest[2], 0]);
                 Self {
                     id,
                     time,
-                    what: What::Oem { kind: *kind, maker: Some(maker), data: rest[3..].to_vec() },
+                    record: SelRecord::Oem {
+                        record_type: *record_type,
+                        manufacturer_id: Some(manufacturer_id),
+                        data: rest[3..].to_vec(),
+                    },
                 }
             }
             _ => {
-                let [owner, unit, _, sensor_type, number, event, data @ ..] = *rest;
+                let [owner, lun, _, sensor_type, number, event, data @ ..] = *rest;
                 let event = Event::new(sensor_type, event, data[0]);
-                let source = Source { owner, unit: unit & 0x03, number };
-                Self { id, time, what: What::Sensor { event, source, data } }
+                let source = SensorAddress { owner, lun: lun & 0x03, number };
+                Self { id, time, record: SelRecord::Sensor { event, source, data } }
             }
         }
     }
 
-    /// The same as a record; whoever read it fills in the target, and may know the sensor's name.
+    /// Converts the entry to an output record. The caller fills in the target, and may substitute the
+    /// sensor's name.
     pub fn hardware_event(&self) -> HardwareEvent {
         let event = HardwareEvent {
             id: format!("{:#06x}", self.id),
-            time: self.time.map(|time| written(time.into())),
+            time: self.time.map(|time| format_timestamp(time.into())),
             ..HardwareEvent::default()
         };
-        match &self.what {
-            What::Sensor { event: what, source, .. } => HardwareEvent {
-                severity: what.severity(),
-                message: what.message(),
+        match &self.record {
+            SelRecord::Sensor { event: sensor_event, source, .. } => HardwareEvent {
+                severity: sensor_event.severity(),
+                message: sensor_event.message(),
                 part: Some(format!("{:#04x}", source.number)),
-                code: Some(format!("{:06x}", what.code())),
+                code: Some(format!("{:06x}", sensor_event.code())),
                 ..event
             },
-            What::Oem { kind, maker, data } => {
-                let maker = maker.map_or_else(String::new, |maker| format!(" of maker {maker}"));
+            SelRecord::Oem { record_type, manufacturer_id, data } => {
+                let manufacturer = manufacturer_id
+                    .map_or_else(String::new, |manufacturer| format!(" of maker {manufacturer}"));
                 let data: String = data.iter().map(|byte| format!("{byte:02x}")).collect();
-                HardwareEvent { message: format!("entry of type {kind:#04x}{maker}: {data}"), ..event }
+                HardwareEvent {
+                    message: format!("entry of type {record_type:#04x}{manufacturer}: {data}"),
+                    ..event
+                }
             }
         }
     }
 }
 
-/// Seconds since 1970 as records write them.
-pub(crate) fn written(seconds: i64) -> String {
+/// Formats seconds since the Unix epoch as the timestamp of an output record.
+pub(crate) fn format_timestamp(seconds: i64) -> String {
     let mut text = String::new();
     values::time::write_rfc3339(seconds * 1_000_000, &mut text);
     text
@@ -119,10 +133,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_of_a_sensor_says_where_and_what() {
+    fn decodes_a_sensor_event_entry() {
         let bytes =
             [0x01, 0x02, 0x02, 0x00, 0x5e, 0x2b, 0x69, 0x20, 0x00, 0x04, 0x08, 0x52, 0x6f, 0xa3, 0xff, 0xff];
-        let entry = Entry::parse(&bytes);
+        let entry = SelEntry::parse(&bytes);
         assert_eq!((entry.id, entry.time), (0x0201, Some(0x692b_5e00)));
         let event = entry.hardware_event();
         assert_eq!((event.id.as_str(), event.time.as_deref()), ("0x0201", Some("2025-11-29T20:56:32Z")));
@@ -130,30 +144,32 @@ mod tests {
             (event.message.as_str(), event.part.as_deref()),
             ("power supply: input lost", Some("0x52"))
         );
-        let What::Sensor { source, .. } = entry.what else { panic!("{entry:?}") };
-        assert_eq!(source, Source { owner: 0x20, unit: 0, number: 0x52 });
+        let SelRecord::Sensor { source, .. } = entry.record else { panic!("{entry:?}") };
+        assert_eq!(source, SensorAddress { owner: 0x20, lun: 0, number: 0x52 });
     }
 
     #[test]
-    fn a_clock_that_was_not_set_tells_no_time() {
+    fn unset_clock_gives_no_time() {
         let mut bytes = [0x02; 16];
         for unset in [[0, 0, 0, 0], [0x10, 0x0e, 0, 0], [0xff; 4]] {
             bytes[3..7].copy_from_slice(&unset);
-            assert_eq!(Entry::parse(&bytes).time, None, "{unset:?}");
+            assert_eq!(SelEntry::parse(&bytes).time, None, "{unset:?}");
         }
     }
 
     #[test]
-    fn a_maker_s_own_entries_keep_their_bytes() {
-        let mut bytes: [u8; 16] = std::array::from_fn(|at| u8::try_from(at).unwrap());
+    fn oem_entries_keep_their_bytes() {
+        let mut bytes: [u8; 16] = std::array::from_fn(|index| u8::try_from(index).unwrap());
         bytes[2] = 0xc1;
-        let What::Oem { maker, data, .. } = Entry::parse(&bytes).what else { panic!("not the maker's") };
-        assert_eq!((maker, &data[..]), (Some(0x0009_0807), &[10, 11, 12, 13, 14, 15][..]));
-        assert!(Entry::parse(&bytes).hardware_event().message.ends_with("of maker 591879: 0a0b0c0d0e0f"));
+        let SelRecord::Oem { manufacturer_id, data, .. } = SelEntry::parse(&bytes).record else {
+            panic!("not an OEM record")
+        };
+        assert_eq!((manufacturer_id, &data[..]), (Some(0x0009_0807), &[10, 11, 12, 13, 14, 15][..]));
+        assert!(SelEntry::parse(&bytes).hardware_event().message.ends_with("of maker 591879: 0a0b0c0d0e0f"));
         bytes[2] = 0xe0;
         assert_eq!(
-            Entry::parse(&bytes).what,
-            What::Oem { kind: 0xe0, maker: None, data: bytes[3..].to_vec() }
+            SelEntry::parse(&bytes).record,
+            SelRecord::Oem { record_type: 0xe0, manufacturer_id: None, data: bytes[3..].to_vec() }
         );
     }
 }

@@ -1,64 +1,71 @@
-//! That something happened at a sensor.
+//! Sensor events, with their messages and severities.
 
 use monitoring_records::Health;
 
-use crate::{kind, state};
+use crate::{lookup_state, sensor_type_name};
 
-/// That a sensor came into a state, or left it.
+/// The assertion or deassertion of a sensor state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What the sensor watches, as [`kind`](crate::kind()) names it.
+    /// The sensor type code, which [`sensor_type_name`](crate::sensor_type_name()) translates.
     pub sensor_type: u8,
-    /// What kind of states it has.
+    /// The event/reading type code, which selects the set of states.
     pub event_type: u8,
-    /// The number of the state.
-    pub number: u8,
-    /// Whether it left the state.
-    pub is_over: bool,
+    /// The offset of the state within that set.
+    pub offset: u8,
+    /// Whether the sensor left the state rather than entered it.
+    pub is_deassertion: bool,
 }
 
-/// The bit of an event's type, and of a trap's last byte, that says it is over.
-const OVER: u8 = 0x80;
+/// The direction bit in a SEL entry's event type byte and in the last byte of a specific trap number.
+const DEASSERTION_BIT: u8 = 0x80;
 
 impl Event {
-    /// By the bytes of a log entry: the event's type with its direction, and its first data byte.
+    /// Creates an event from a SEL entry's sensor type, its event direction and type byte, and its first data
+    /// byte.
     pub fn new(sensor_type: u8, event: u8, data: u8) -> Self {
-        Self { sensor_type, event_type: event & !OVER, number: data & 0x0f, is_over: event & OVER != 0 }
+        Self {
+            sensor_type,
+            event_type: event & !DEASSERTION_BIT,
+            offset: data & 0x0f,
+            is_deassertion: event & DEASSERTION_BIT != 0,
+        }
     }
 
-    /// By the number of a specific trap.
-    pub fn of_trap(specific: u32) -> Self {
+    /// Creates an event from a specific trap number.
+    pub fn from_trap_number(specific: u32) -> Self {
         let [_, sensor_type, event_type, state] = specific.to_be_bytes();
-        Self { sensor_type, event_type, number: state & 0x0f, is_over: state & OVER != 0 }
+        Self { sensor_type, event_type, offset: state & 0x0f, is_deassertion: state & DEASSERTION_BIT != 0 }
     }
 
-    /// The number of the specific trap that tells it: one code for logs and traps.
+    /// Returns the specific trap number of the event, which serves as a common code for SEL entries and
+    /// traps.
     pub fn code(self) -> u32 {
-        let over = if self.is_over { OVER } else { 0 };
-        u32::from_be_bytes([0, self.sensor_type, self.event_type, self.number | over])
+        let direction = if self.is_deassertion { DEASSERTION_BIT } else { 0 };
+        u32::from_be_bytes([0, self.sensor_type, self.event_type, self.offset | direction])
     }
 
-    /// What happened, such as `power supply: input lost`.
+    /// Describes the event, such as `power supply: input lost`.
     pub fn message(self) -> String {
-        let what = match kind(self.sensor_type) {
-            Some(kind) => kind.replace('_', " "),
+        let sensor = match sensor_type_name(self.sensor_type) {
+            Some(name) => name.replace('_', " "),
             None => format!("sensor of type {:#04x}", self.sensor_type),
         };
-        let state = match state(self.sensor_type, self.event_type, self.number) {
-            Some(state) => state.word.replace('_', " "),
-            None => format!("state {} of type {:#04x}", self.number, self.event_type),
+        let state = match lookup_state(self.sensor_type, self.event_type, self.offset) {
+            Some(state) => state.name.replace('_', " "),
+            None => format!("state {} of type {:#04x}", self.offset, self.event_type),
         };
-        format!("{what}: {}{state}", if self.is_over { "no longer " } else { "" })
+        format!("{sensor}: {}{state}", if self.is_deassertion { "no longer " } else { "" })
     }
 
-    /// How bad that is: a bad state that is over is fine, a part that is gone is not. `None` if
-    /// only the maker knows.
+    /// Returns the severity, or `None` if it is manufacturer-specific. A deassertion is OK, unless it means
+    /// that a component, redundancy or a heartbeat was lost.
     pub fn severity(self) -> Option<Health> {
-        let state = state(self.sensor_type, self.event_type, self.number)?;
-        let is_missed = matches!(state.word, "present" | "fully_redundant" | "heartbeat");
+        let state = lookup_state(self.sensor_type, self.event_type, self.offset)?;
+        let is_required_state = matches!(state.name, "present" | "fully_redundant" | "heartbeat");
         match state.health? {
-            Health::Ok if self.is_over && is_missed => Some(Health::Warning),
-            _ if self.is_over => Some(Health::Ok),
+            Health::Ok if self.is_deassertion && is_required_state => Some(Health::Warning),
+            _ if self.is_deassertion => Some(Health::Ok),
             health => Some(health),
         }
     }
@@ -70,25 +77,25 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_state_that_ended_is_fine_unless_it_was_a_good_one() {
-        let input_lost = Event::new(0x08, 0x6f | OVER, 3);
+    fn deassertion_is_ok_unless_a_required_state_ended() {
+        let input_lost = Event::new(0x08, 0x6f | DEASSERTION_BIT, 3);
         assert_eq!(input_lost.message(), "power supply: no longer input lost");
         assert_eq!(input_lost.severity(), Some(Health::Ok));
         assert_eq!(
-            Event::new(0x08, 0x6f | OVER, 0).severity(),
+            Event::new(0x08, 0x6f | DEASSERTION_BIT, 0).severity(),
             Some(Health::Warning),
             "the supply was taken out"
         );
     }
 
     #[test]
-    fn a_log_that_was_cleared_is_no_alarm_and_a_supply_that_failed_is_one() {
+    fn cleared_log_is_ok_and_failed_supply_is_critical() {
         assert_eq!(Event::new(0x10, 0x6f, 2).severity(), Some(Health::Ok));
         assert_eq!(Event::new(0x08, 0x6f, 1).severity(), Some(Health::Critical));
     }
 
     #[test]
-    fn what_only_the_maker_knows_is_told_by_its_numbers() {
+    fn describes_oem_events_by_number() {
         let event = Event::new(0xc0, 0x70, 0xa3);
         assert_eq!(event.message(), "sensor of type 0xc0: state 3 of type 0x70");
         assert_eq!(event.severity(), None);
@@ -96,9 +103,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn logs_and_traps_have_one_code(sensor_type: u8, event: u8, data: u8) {
+        fn sel_events_round_trip_through_trap_numbers(sensor_type: u8, event: u8, data: u8) {
             let event = Event::new(sensor_type, event, data);
-            prop_assert_eq!(Event::of_trap(event.code()), event);
+            prop_assert_eq!(Event::from_trap_number(event.code()), event);
             prop_assert!(!event.message().is_empty());
         }
     }

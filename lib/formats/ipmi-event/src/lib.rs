@@ -1,26 +1,26 @@
-//! What sensors of a machine say, in words: the states they are in, the entries of its event log
-//! (SEL) and the platform event traps (PET) it sends.
+//! Decodes IPMI sensor states, system event log (SEL) entries and platform event traps (PET) into messages
+//! and severities.
 //!
-//! IPMI has one way to say that something happened: the type of a sensor, the type of its states,
-//! and the number of one of them. Log entries carry these three as bytes, traps as the number of
-//! the trap. [`Event`] is what they have in common, [`Entry`] one of the log, [`Trap`] one that was
-//! sent.
+//! IPMI identifies an event by three numbers: the sensor type, the event type and the state offset. SEL
+//! entries carry them as bytes, and traps carry them in the specific trap number. [`Event`] holds these
+//! numbers, [`SelEntry`] is a log entry, and [`Trap`] is a received trap. Unknown and OEM codes are reported
+//! as numbers rather than rejected.
 //!
 //! ```
 //! // Enterprise 1.3.6.1.4.1.3183.1.1, specific trap 65801.
-//! let event = ipmi_event::Event::of_trap(65801);
+//! let event = ipmi_event::Event::from_trap_number(65801);
 //! assert_eq!(event.message(), "temperature: upper critical going high");
 //! assert_eq!(event.severity(), Some(monitoring_records::Health::Critical));
 //! ```
 
 mod entry;
 mod event;
-mod kind;
+mod sensor_type;
 mod state;
 mod trap;
 
-pub use entry::{Entry, Source, What};
+pub use entry::{SelEntry, SelRecord, SensorAddress};
 pub use event::Event;
-pub use kind::kind;
-pub use state::{State, state};
-pub use trap::{ENTERPRISE, TooShort, Trap};
+pub use sensor_type::sensor_type_name;
+pub use state::{SensorState, lookup_state};
+pub use trap::{ENTERPRISE_OID, Trap, TrapTooShort};

@@ -1,38 +1,43 @@
-//! The states a sensor may be in, and how bad each is.
+//! Names and severities of sensor states.
 //!
-//! The numbers are those of the IPMI specification 2.0, tables 42-2 and 42-3. It does not say how
-//! bad a state is: that is our judgement. Critical is what stops a machine, loses data or leaves it
-//! without a reserve it needs now; a warning is what somebody should mend in working hours.
+//! The codes come from tables 42-2 and 42-3 of the IPMI 2.0 specification. It defines no severities, so this
+//! crate assigns them. A state is critical if it stops the host, loses data or removes a reserve that is
+//! needed immediately. It is a warning if an operator should fix it during working hours.
 
 use monitoring_records::Health::{self, Critical as C, Ok as K, Warning as W};
 
-/// A state a sensor may be in.
+/// A discrete or threshold state of a sensor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct State {
-    /// Lower case, with underscores.
-    pub word: &'static str,
-    /// How bad it is; `None` if that depends on what the sensor is for.
+pub struct SensorState {
+    /// The name of the state, in snake case.
+    pub name: &'static str,
+    /// The severity, or `None` if it depends on the purpose of the sensor.
     pub health: Option<Health>,
 }
 
-type States = &'static [(&'static str, Health)];
+type StateTable = &'static [(&'static str, Health)];
 
-/// What stands where a number has no meaning.
+/// The table entry for a reserved offset.
 const RESERVED: (&str, Health) = ("", K);
 
-/// The event type of states that depend on the sensor type.
-const SPECIFIC: u8 = 0x6f;
+/// The event type whose states are defined per sensor type.
+const SENSOR_SPECIFIC: u8 = 0x6f;
 
-/// The state with this number, of sensors of these types; `None` if only their maker knows.
-pub fn state(sensor_type: u8, event_type: u8, number: u8) -> Option<State> {
-    let states = if event_type == SPECIFIC { specific(sensor_type) } else { generic(event_type) };
-    let &(word, health) = states.get(usize::from(number)).filter(|state| **state != RESERVED)?;
-    // Asserted is bad for what is measured, and anything for the rest.
-    let depends = event_type == 0x03 && !(0x01..=0x0d).contains(&sensor_type);
-    Some(State { word, health: (!depends).then_some(health) })
+/// Looks up a state by sensor type, event type and offset. Returns `None` for a reserved or OEM code.
+pub fn lookup_state(sensor_type: u8, event_type: u8, offset: u8) -> Option<SensorState> {
+    let states = if event_type == SENSOR_SPECIFIC {
+        sensor_specific_states(sensor_type)
+    } else {
+        generic_states(event_type)
+    };
+    let &(name, health) = states.get(usize::from(offset)).filter(|state| **state != RESERVED)?;
+    // "State asserted" is a warning for sensor types 0x01 to 0x0d, which measure something. For other types
+    // its severity is unknown.
+    let is_severity_unknown = event_type == 0x03 && !(0x01..=0x0d).contains(&sensor_type);
+    Some(SensorState { name, health: (!is_severity_unknown).then_some(health) })
 }
 
-fn generic(event_type: u8) -> States {
+fn generic_states(event_type: u8) -> StateTable {
     match event_type {
         0x01 => &[
             ("lower_caution_going_low", W),
@@ -93,7 +98,7 @@ fn generic(event_type: u8) -> States {
 }
 
 #[expect(clippy::too_many_lines, reason = "a table")]
-fn specific(sensor_type: u8) -> States {
+fn sensor_specific_states(sensor_type: u8) -> StateTable {
     match sensor_type {
         0x05 => &[
             ("chassis_intrusion", W),
@@ -342,23 +347,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lost_redundancy_is_not_fine() {
-        let lost = state(0x08, 0x0b, 1).unwrap();
-        assert_eq!((lost.word, lost.health), ("redundancy_lost", Some(W)));
+    fn lost_redundancy_is_a_warning() {
+        let lost = lookup_state(0x08, 0x0b, 1).unwrap();
+        assert_eq!((lost.name, lost.health), ("redundancy_lost", Some(W)));
     }
 
     #[test]
-    fn an_asserted_state_is_bad_only_where_something_is_measured() {
-        assert_eq!(state(0x07, 0x03, 1).unwrap().health, Some(W), "a processor that is too hot");
-        assert_eq!(state(0x14, 0x03, 1).unwrap().health, None, "a button, or a jumper");
+    fn asserted_state_is_a_warning_only_for_measuring_sensors() {
+        assert_eq!(lookup_state(0x07, 0x03, 1).unwrap().health, Some(W), "a processor that is too hot");
+        assert_eq!(lookup_state(0x14, 0x03, 1).unwrap().health, None, "a button, or a jumper");
     }
 
     #[test]
-    fn what_only_the_maker_knows_has_no_words() {
-        for (sensor_type, event_type, number) in
-            [(0xc1, SPECIFIC, 0), (0x08, 0x70, 1), (0x23, SPECIFIC, 4), (0x08, SPECIFIC, 14)]
-        {
-            assert_eq!(state(sensor_type, event_type, number), None);
+    fn oem_and_reserved_states_are_unknown() {
+        for (sensor_type, event_type, offset) in [
+            (0xc1, SENSOR_SPECIFIC, 0),
+            (0x08, 0x70, 1),
+            (0x23, SENSOR_SPECIFIC, 4),
+            (0x08, SENSOR_SPECIFIC, 14),
+        ] {
+            assert_eq!(lookup_state(sensor_type, event_type, offset), None);
         }
     }
 }

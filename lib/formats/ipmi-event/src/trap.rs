@@ -1,70 +1,70 @@
-//! Platform event traps (PET), as machines send them over SNMP whose operating system is gone.
+//! Decodes platform event traps (PET), which a BMC sends over SNMP even when the operating system is down.
 //!
-//! The octets are those of the Platform Event Trap Format Specification 1.0, table 6.
+//! The layout follows table 6 of the Platform Event Trap Format Specification 1.0.
 
 use monitoring_records::{HardwareEvent, Health};
 
 use crate::Event;
 
-/// The enterprise of these traps; the octets are its variable 1.
-pub const ENTERPRISE: &str = "1.3.6.1.4.1.3183.1.1";
+/// The enterprise OID of platform event traps. Variable 1 under it holds the event's octets.
+pub const ENTERPRISE_OID: &str = "1.3.6.1.4.1.3183.1.1";
 
 /// A platform event trap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trap {
-    /// What happened.
+    /// The sensor event.
     pub event: Event,
-    /// The machine's own identity, in the order sent; `None` if it has none.
+    /// The system GUID, with its bytes in wire order. `None` if it is unset.
     pub guid: Option<String>,
-    /// Counts the events of a machine: a trap that was sent again has the same number.
+    /// The sequence number of the event. A retransmitted trap has the same number.
     pub sequence: u16,
-    /// Seconds since 1970, by the machine's clock; `None` if it does not say.
+    /// Seconds since the Unix epoch by the BMC's clock, if the trap has a timestamp.
     pub time: Option<i64>,
-    /// How bad the machine finds it; `None` if it does not say.
+    /// The severity that the BMC reports, if any.
     pub severity: Option<Health>,
-    /// The number of the sensor; `None` if it was none.
+    /// The sensor number, if the trap specifies one.
     pub sensor: Option<u8>,
-    /// The event's data; the first three are those of a log entry.
+    /// The event data. The first three bytes are the same as in a SEL entry.
     pub data: [u8; 8],
-    /// The maker's number at IANA.
-    pub maker: u32,
+    /// The manufacturer's IANA enterprise number.
+    pub manufacturer_id: u32,
 }
 
-/// The octets are no platform event.
+/// The error for a trap whose variable is too short. Holds the actual length.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TooShort(usize);
+pub struct TrapTooShort(usize);
 
-impl std::fmt::Display for TooShort {
+impl std::fmt::Display for TrapTooShort {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "a platform event has {FIXED} octets or more, this one {}", self.0)
+        write!(f, "a platform event has {FIXED_FIELDS_BYTES} octets or more, this one {}", self.0)
     }
 }
 
-impl std::error::Error for TooShort {}
+impl std::error::Error for TrapTooShort {}
 
-/// The octets every trap has; what its maker adds follows them.
-const FIXED: usize = 46;
-/// 1998 began so many seconds after 1970; these traps count from there.
-const EPOCH: i64 = 883_612_800;
+/// The length of the fields that every trap has. OEM fields follow them.
+const FIXED_FIELDS_BYTES: usize = 46;
+/// The Unix time of 1998-01-01, from which trap timestamps count.
+const PET_EPOCH: i64 = 883_612_800;
 
 impl Trap {
-    /// Takes a trap apart: its specific number, and the octets of its variable.
+    /// Decodes a trap from its specific trap number and the octets of its variable.
     ///
     /// # Errors
     /// Fails if there are too few octets.
-    pub fn parse(specific: u32, octets: &[u8]) -> Result<Self, TooShort> {
-        let fixed: &[u8; FIXED] = octets.first_chunk().ok_or(TooShort(octets.len()))?;
-        let word = |at: usize| u16::from_be_bytes([fixed[at], fixed[at + 1]]);
-        let long = |at: usize| (u32::from(word(at)) << 16) | u32::from(word(at + 2));
+    pub fn parse(specific: u32, octets: &[u8]) -> Result<Self, TrapTooShort> {
+        let fixed: &[u8; FIXED_FIELDS_BYTES] = octets.first_chunk().ok_or(TrapTooShort(octets.len()))?;
+        let u16_at = |offset: usize| u16::from_be_bytes([fixed[offset], fixed[offset + 1]]);
+        let u32_at = |offset: usize| (u32::from(u16_at(offset)) << 16) | u32::from(u16_at(offset + 2));
         let mut data = [0; 8];
         data.copy_from_slice(&fixed[31..39]);
         let guid = &fixed[..16];
-        let is_known = guid.iter().any(|&octet| octet != 0) && guid.iter().any(|&octet| octet != 0xff);
+        let has_guid = guid.iter().any(|&octet| octet != 0) && guid.iter().any(|&octet| octet != 0xff);
         Ok(Self {
-            event: Event::of_trap(specific),
-            guid: is_known.then(|| uuid(guid)),
-            sequence: word(16),
-            time: time(long(18), word(22)),
+            event: Event::from_trap_number(specific),
+            guid: has_guid.then(|| format_uuid(guid)),
+            sequence: u16_at(16),
+            time: unix_time(u32_at(18), u16_at(22)),
             severity: match fixed[26] {
                 0x01 | 0x02 | 0x04 => Some(Health::Ok),
                 0x08 => Some(Health::Warning),
@@ -73,20 +73,20 @@ impl Trap {
             },
             sensor: Some(fixed[28]).filter(|&number| number != 0 && number != 0xff),
             data,
-            maker: long(40),
+            manufacturer_id: u32_at(40),
         })
     }
 
-    /// How bad it is: what the machine says, else what we think of such events.
+    /// Returns the severity that the BMC reports, or else the default severity of the event.
     pub fn severity(&self) -> Option<Health> {
         self.severity.or_else(|| self.event.severity())
     }
 
-    /// The same as an entry of the machine's log; whoever received it fills in the target.
+    /// Converts the trap to the same output record as a SEL entry. The caller fills in the target.
     pub fn hardware_event(&self) -> HardwareEvent {
         HardwareEvent {
             id: self.sequence.to_string(),
-            time: self.time.map(crate::entry::written),
+            time: self.time.map(crate::entry::format_timestamp),
             severity: self.severity(),
             message: self.event.message(),
             part: self.sensor.map(|number| format!("{number:#04x}")),
@@ -96,16 +96,18 @@ impl Trap {
     }
 }
 
-/// A time of the machine's own zone, and by how many minutes that is before UTC.
-fn time(local: u32, zone: u16) -> Option<i64> {
-    let minutes = if zone == u16::MAX { 0 } else { i64::from(zone.cast_signed()) };
-    (local != 0).then(|| EPOCH + i64::from(local) - 60 * minutes)
+/// Converts a trap's local timestamp and UTC offset to Unix time. Returns `None` if the timestamp is
+/// unspecified.
+fn unix_time(local: u32, utc_offset_minutes: u16) -> Option<i64> {
+    let minutes =
+        if utc_offset_minutes == u16::MAX { 0 } else { i64::from(utc_offset_minutes.cast_signed()) };
+    (local != 0).then(|| PET_EPOCH + i64::from(local) - 60 * minutes)
 }
 
-fn uuid(octets: &[u8]) -> String {
+fn format_uuid(octets: &[u8]) -> String {
     let mut text = String::with_capacity(36);
-    for (at, octet) in octets.iter().enumerate() {
-        if matches!(at, 4 | 6 | 8 | 10) {
+    for (index, octet) in octets.iter().enumerate() {
+        if matches!(index, 4 | 6 | 8 | 10) {
             text.push('-');
         }
         text += &format!("{octet:02x}");
@@ -119,7 +121,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn octets() -> Vec<u8> {
-        let mut octets = vec![0; FIXED + 3];
+        let mut octets = vec![0; FIXED_FIELDS_BYTES + 3];
         octets[..16].copy_from_slice(&[0xa1; 16]);
         octets[16..18].copy_from_slice(&[0x01, 0x02]);
         // A day and an hour after the epoch, an hour east of Greenwich.
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trap_tells_the_same_as_the_log() {
+    fn trap_gives_the_same_record_as_a_sel_entry() {
         let trap = Trap::parse(65801, &octets()).unwrap();
         assert_eq!(trap.guid.as_deref(), Some("a1a1a1a1-a1a1-a1a1-a1a1-a1a1a1a1a1a1"));
         let event = trap.hardware_event();
@@ -145,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_does_not_say_how_bad_it_is_is_judged_by_us() {
+    fn unspecified_severity_falls_back_to_the_event_default() {
         let mut octets = octets();
         octets[26] = 0;
         octets[18..22].fill(0);
@@ -159,10 +161,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_octets_are_a_trap_or_too_short(specific: u32, octets in prop::collection::vec(any::<u8>(), 0..80)) {
+        fn arbitrary_octets_parse_or_are_too_short(specific: u32, octets in prop::collection::vec(any::<u8>(), 0..80)) {
             match Trap::parse(specific, &octets) {
-                Ok(trap) => prop_assert!(octets.len() >= FIXED && !trap.hardware_event().message.is_empty()),
-                Err(error) => prop_assert_eq!(error, TooShort(octets.len())),
+                Ok(trap) => prop_assert!(octets.len() >= FIXED_FIELDS_BYTES && !trap.hardware_event().message.is_empty()),
+                Err(error) => prop_assert_eq!(error, TrapTooShort(octets.len())),
             }
         }
     }

@@ -23,7 +23,7 @@ const DECODERS: &[Decoder] = &[platform_event];
 
 /// What management controllers tell of a machine whose system is gone.
 fn platform_event(enterprise: &Oid, specific: u32, octets: &[u8]) -> Option<HardwareEvent> {
-    let is_ours = enterprise.to_string() == ipmi_event::ENTERPRISE;
+    let is_ours = enterprise.to_string() == ipmi_event::ENTERPRISE_OID;
     is_ours
         .then(|| ipmi_event::Trap::parse(specific, octets).ok())
         .flatten()

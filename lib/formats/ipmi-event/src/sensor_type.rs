@@ -1,7 +1,7 @@
-//! What a sensor watches.
+//! Names of the IPMI sensor types.
 
-/// The sensor types of the IPMI specification 2.0, table 42-3, from 1 on.
-const KINDS: [&str; 44] = [
+/// The sensor types in table 42-3 of the IPMI 2.0 specification, starting at code 1.
+const SENSOR_TYPE_NAMES: [&str; 44] = [
     "temperature",
     "voltage",
     "current",
@@ -48,7 +48,7 @@ const KINDS: [&str; 44] = [
     "part_state",
 ];
 
-/// What sensors of this type watch; `None` if only their maker knows.
-pub fn kind(sensor_type: u8) -> Option<&'static str> {
-    KINDS.get(usize::from(sensor_type).checked_sub(1)?).copied()
+/// Returns the name of a sensor type, or `None` for a reserved or OEM code.
+pub fn sensor_type_name(sensor_type: u8) -> Option<&'static str> {
+    SENSOR_TYPE_NAMES.get(usize::from(sensor_type).checked_sub(1)?).copied()
 }
