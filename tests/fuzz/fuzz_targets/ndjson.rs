@@ -2,12 +2,12 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|line: &[u8]| {
-    let mut fields = ndjson::Fields::new();
+    let mut fields = ndjson::FieldSelector::new();
     for path in ["a", "a.b", "c"] {
-        fields.want(path).unwrap();
+        fields.select(path).unwrap();
     }
-    let mut found = fields.none();
-    let ours = fields.find(line, &mut found);
+    let mut found = fields.empty_slots();
+    let ours = fields.extract(line, &mut found);
     let theirs = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
     // The largest doubles are out of its range if they have no exponent.
     let in_range = theirs.as_ref().err().is_none_or(|why| !why.to_string().contains("out of range"));
@@ -18,10 +18,10 @@ libfuzzer_sys::fuzz_target!(|line: &[u8]| {
     }
     // Lines after lines that look like them are read as if they stood alone.
     let Ok(text) = std::str::from_utf8(line) else { return };
-    let (mut habit, mut rest, mut in_a_row) = (ndjson::Habit::default(), text, fields.none());
+    let (mut habit, mut rest, mut in_a_row) = (ndjson::ShapeCache::default(), text, fields.empty_slots());
     for line in text.split('\n') {
-        let (length, read) = fields.first(rest, &mut habit, &mut in_a_row);
-        assert_eq!((length, read), (line.len(), fields.find(line.as_bytes(), &mut found)));
+        let (length, read) = fields.extract_first_line(rest, &mut habit, &mut in_a_row);
+        assert_eq!((length, read), (line.len(), fields.extract(line.as_bytes(), &mut found)));
         assert!(read.is_err() || in_a_row == found);
         rest = rest.get(length + 1..).unwrap_or_default();
     }

@@ -124,14 +124,14 @@ fn id_first(row: &[u8]) -> Cow<'_, [u8]> {
         return row.into();
     }
     let (mut id, mut rest) = (None, Vec::new());
-    let read = ndjson::each(row, |name, value| {
+    let read = ndjson::for_each_field(row, |name, value| {
         let written = match value {
             Value::Missing | Value::Null => "null",
             Value::Bool(is) => ["false", "true"][usize::from(is)],
             Value::Text(text) => text.quoted(),
             Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
         };
-        match (name.unescaped(), value) {
+        match (name.as_plain_str(), value) {
             (Some("_id"), Value::Text(text)) => id = Some(text.quoted().to_owned()),
             (Some("_id"), Value::Number(text)) => id = Some(format!("\"{text}\"")),
             _ => rest.extend([",", name.quoted(), ":", written]),

@@ -5,7 +5,7 @@ use std::io;
 use std::marker::PhantomData;
 
 use http_client::Response;
-use ndjson::Lines;
+use ndjson::LineReader;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub enum Event<T> {
 /// [`Client::watch`](crate::Client::watch).
 #[derive(Debug)]
 pub struct Events<T> {
-    lines: Lines<http_client::Reader>,
+    lines: LineReader<http_client::Reader>,
     ready: VecDeque<Result<Event<T>>>,
     of: PhantomData<T>,
 }
@@ -44,13 +44,13 @@ struct Told {
 
 impl<T: DeserializeOwned> Events<T> {
     pub(crate) fn new(answer: Response) -> Self {
-        Self { lines: Lines::new(answer.reader(), EVENT_BYTES), ready: VecDeque::new(), of: PhantomData }
+        Self { lines: LineReader::new(answer.reader(), EVENT_BYTES), ready: VecDeque::new(), of: PhantomData }
     }
 
     /// Reads until an event has come; false at the end.
     fn fill(&mut self) -> Result<bool> {
         let more = self.lines.fill().map_err(broken)?;
-        while let Some(line) = self.lines.take() {
+        while let Some(line) = self.lines.next_line() {
             self.ready.extend(event(line.bytes).transpose());
         }
         Ok(more)

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::OnceLock;
 use std::time::SystemTime;
 
-use ndjson::Named;
+use ndjson::FieldNameChecker;
 use process::Piped;
 use records::Finding;
 
@@ -49,8 +49,8 @@ pub fn warn_hint(message: impl AsRef<str>, hint: impl AsRef<str>) {
 }
 
 /// Says which fields somebody named that no row had.
-pub fn warn_of_missing(named: &Named) {
-    for (by, field) in named.missing() {
+pub fn warn_of_missing(named: &FieldNameChecker) {
+    for (by, field) in named.missing_fields() {
         warn(format!("{by}: no row had a field {field}"));
     }
 }

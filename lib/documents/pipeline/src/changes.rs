@@ -45,7 +45,8 @@ impl Pipeline {
 }
 
 fn is_in_envelope(path: &str) -> bool {
-    ndjson::names(path).is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE.contains(&name.as_str())))
+    ndjson::path_segments(path)
+        .is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE.contains(&name.as_str())))
 }
 
 impl Source {

@@ -55,7 +55,7 @@ impl FieldPath {
         &self.0.below
     }
 
-    /// As [`ndjson::Named`] looks for it.
+    /// As [`ndjson::FieldNameChecker`] looks for it.
     pub fn wanted(&self) -> String {
         if self.0.insists { self.pointer() } else { self.to_string() }
     }
@@ -97,7 +97,7 @@ impl FromStr for FieldPath {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut names = ndjson::names(text).map_err(|error| error.to_string())?;
+        let mut names = ndjson::path_segments(text).map_err(|error| error.to_string())?;
         if !names.iter().all(|name| crate::rules::is_field(name)) {
             let shown = shown(text);
             return Err(format!("`{shown}`: a field's name is 1 to 256 bytes without control characters"));

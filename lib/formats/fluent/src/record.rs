@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use memchr::memchr2;
-use ndjson::{Broken, Fields, Value};
+use ndjson::{FieldSelector, ScanError, Value};
 
 use crate::{TAG, TIME, Time, number, pack};
 
@@ -20,15 +20,15 @@ pub struct Event<'a> {
 /// Reads events.
 #[derive(Debug)]
 pub struct Reader {
-    fields: Fields,
+    fields: FieldSelector,
 }
 
 impl Default for Reader {
     fn default() -> Self {
-        let mut fields = Fields::new();
+        let mut fields = FieldSelector::new();
         for name in [TIME, TAG] {
             // With a slash in front a dot is part of the name.
-            let known = fields.want(&format!("/{name}"));
+            let known = fields.select(&format!("/{name}"));
             debug_assert!(known.is_ok(), "{name} is a name");
         }
         Self { fields }
@@ -40,12 +40,12 @@ impl Reader {
     ///
     /// # Errors
     /// Fails if the line is no JSON object.
-    pub fn read<'a>(&self, line: &'a [u8]) -> Result<Event<'a>, Broken> {
+    pub fn read<'a>(&self, line: &'a [u8]) -> Result<Event<'a>, ScanError> {
         let mut found = [Value::Missing; 2];
-        self.fields.find(line, &mut found)?;
+        self.fields.extract(line, &mut found)?;
         let [time, tag] = found;
         let time = match time {
-            Value::Text(text) => Time::of_text(&text.plain()),
+            Value::Text(text) => Time::of_text(&text.decode()),
             Value::Number(number) => Time::of_number(number),
             _ => None,
         };

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use logging_records::LogLines;
-use ndjson::Habit;
+use ndjson::ShapeCache;
 use serde::{Deserialize, Serialize};
 use values::time::TimestampParser;
 
@@ -81,7 +81,7 @@ struct Log {
     open: Open,
     /// The end of each stream's rows.
     ends: [Vec<u8>; 3],
-    habits: [Habit; 3],
+    habits: [ShapeCache; 3],
 }
 
 impl Log {
@@ -267,7 +267,7 @@ impl Events {
     /// Writes the fields of a line of a known form, and keeps its time where nobody else tells; false, and
     /// nothing written, if it has none.
     #[inline]
-    fn read(&mut self, habit: &mut Habit, line: &str, is_timed: bool, to: &mut Vec<u8>) -> bool {
+    fn read(&mut self, habit: &mut ShapeCache, line: &str, is_timed: bool, to: &mut Vec<u8>) -> bool {
         let start = to.len();
         if !self.rules.rules.is_empty()
             && let Some((rule, time)) = self.rules.read(line, to)

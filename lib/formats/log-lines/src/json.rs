@@ -1,6 +1,6 @@
 //! Lines of JSON: what everybody looks for is lifted out, and all of it stays as it was.
 
-use ndjson::{Fields, Habit, Value};
+use ndjson::{FieldSelector, ShapeCache, Value};
 use values::time::TimestampParser;
 
 use crate::{row, time};
@@ -18,15 +18,15 @@ const FIELDS: usize = 18;
 /// Reads lines of JSON.
 #[derive(Debug)]
 pub(crate) struct Json {
-    fields: Fields,
+    fields: FieldSelector,
     /// Of each of [`NAMES`] where its fields are found.
     slots: [Vec<usize>; 3],
 }
 
 impl Default for Json {
     fn default() -> Self {
-        let mut fields = Fields::new();
-        let slots = NAMES.map(|names| names.iter().filter_map(|name| fields.want(name).ok()).collect());
+        let mut fields = FieldSelector::new();
+        let slots = NAMES.map(|names| names.iter().filter_map(|name| fields.select(name).ok()).collect());
         Self { fields, slots }
     }
 }
@@ -37,13 +37,13 @@ impl Json {
     pub(crate) fn read(
         &self,
         line: &str,
-        habit: &mut Habit,
+        habit: &mut ShapeCache,
         at: Option<(&mut TimestampParser, &mut Vec<u8>)>,
         to: &mut Vec<u8>,
     ) -> bool {
         let mut found = [Value::Missing; FIELDS];
         let line = line.trim_end();
-        let (length, read) = self.fields.first(line, habit, &mut found);
+        let (length, read) = self.fields.extract_first_line(line, habit, &mut found);
         if read.is_err() || length < line.len() {
             return false;
         }
@@ -61,7 +61,7 @@ impl Json {
         if let Some((clock, at)) = at {
             match first(2) {
                 Some(Value::Text(text)) => {
-                    let text = text.plain();
+                    let text = text.decode();
                     _ = time::utc(&text, clock, at) || time::since_1970(&text, at);
                 }
                 Some(Value::Number(number)) => _ = time::since_1970(number, at),
@@ -81,7 +81,7 @@ mod tests {
         let (mut row, mut at) = (Vec::new(), Vec::new());
         let read = Json::default().read(
             line,
-            &mut Habit::default(),
+            &mut ShapeCache::default(),
             Some((&mut TimestampParser::default(), &mut at)),
             &mut row,
         );

@@ -12,7 +12,7 @@
 //! ```
 
 use memchr::memmem::Finder;
-use ndjson::{Fields, PathError, Value};
+use ndjson::{FieldSelector, PathError, Value};
 
 /// The fields of both envelopes.
 pub const FIELDS: [&str; 11] = [
@@ -80,7 +80,10 @@ struct Members<'a>(Vec<(&'a str, Value<'a>)>);
 impl<'a> Members<'a> {
     fn parse(json: &'a [u8]) -> Option<Self> {
         let mut members = Vec::new();
-        ndjson::each(json, |name, value| members.push((name.unescaped().unwrap_or_default(), value))).ok()?;
+        ndjson::for_each_field(json, |name, value| {
+            members.push((name.as_plain_str().unwrap_or_default(), value))
+        })
+        .ok()?;
         Some(Self(members))
     }
 
@@ -156,13 +159,13 @@ impl NotPlain {
 #[derive(Clone, Debug)]
 pub struct PlainFields {
     paths: Vec<(String, usize)>,
-    fields: Fields,
+    fields: FieldSelector,
     op: Finder<'static>,
 }
 
 impl Default for PlainFields {
     fn default() -> Self {
-        Self { paths: Vec::new(), fields: Fields::new(), op: Finder::new(b"\"op\"") }
+        Self { paths: Vec::new(), fields: FieldSelector::new(), op: Finder::new(b"\"op\"") }
     }
 }
 
@@ -172,7 +175,7 @@ impl<'a> FromIterator<&'a str> for PlainFields {
         let mut plain = Self::default();
         for name in names {
             let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
-            plain.paths.extend(plain.fields.want(&pointer).map(|slot| (name.to_owned(), slot)));
+            plain.paths.extend(plain.fields.select(&pointer).map(|slot| (name.to_owned(), slot)));
         }
         plain
     }
@@ -184,7 +187,7 @@ impl PlainFields {
     /// # Errors
     /// Fails if the path is invalid.
     pub fn add(&mut self, path: &str) -> Result<(), PathError> {
-        self.paths.push((path.to_owned(), self.fields.want(path)?));
+        self.paths.push((path.to_owned(), self.fields.select(path)?));
         Ok(())
     }
 
@@ -201,9 +204,9 @@ impl PlainFields {
         };
         let value = Members::parse(line).and_then(|message| object(message.get("value")));
         let record = value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
-        let (mut outside, mut inside) = (self.fields.none(), self.fields.none());
+        let (mut outside, mut inside) = (self.fields.empty_slots(), self.fields.empty_slots());
         // Both were parsed above.
-        let _ = (self.fields.find(record, &mut outside), self.fields.find(row.as_bytes(), &mut inside));
+        let _ = (self.fields.extract(record, &mut outside), self.fields.extract(row.as_bytes(), &mut inside));
         let is_inside = |slot: usize| outside[slot] == Value::Missing && inside[slot] != Value::Missing;
         self.paths
             .iter()

@@ -29,9 +29,9 @@ fn of(line: &[u8]) -> Result<Message<'static>, Wrong> {
     let mut message = Message::default();
     let mut payload = None;
     let mut wrong = None;
-    ndjson::each(line, |name, found| {
+    ndjson::for_each_field(line, |name, found| {
         let mut set = || -> Result<(), Wrong> {
-            match name.unescaped() {
+            match name.as_plain_str() {
                 Some("topic") => message.topic = found.text().map(|text| Cow::Owned(text.into_owned())),
                 Some("partition") => message.partition = integer("partition", &found)?,
                 Some("offset") => message.offset = integer("offset", &found)?,
@@ -66,7 +66,7 @@ fn integer<T: std::str::FromStr>(name: &'static str, found: &Value) -> Result<Op
 fn bytes(name: &'static str, found: &Value) -> Result<Option<Name<'static>>, Wrong> {
     match found {
         Value::Null => Ok(None),
-        Value::Text(text) => Ok(Some(narrow(&text.plain()))),
+        Value::Text(text) => Ok(Some(narrow(&text.decode()))),
         _ => Err(Wrong::Field(name, "neither a string nor null")),
     }
 }

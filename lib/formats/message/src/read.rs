@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use data_encoding::BASE64;
-use ndjson::{Text, Value};
+use ndjson::{RawString, Value};
 
 /// The bytes of a name, key or value: the line's own where nothing was escaped.
 pub type Name<'a> = Cow<'a, [u8]>;
@@ -32,7 +32,7 @@ pub struct Message<'a> {
 pub enum Wrong {
     /// It is no JSON object.
     #[error("{0}")]
-    Broken(#[from] ndjson::Broken),
+    Broken(#[from] ndjson::ScanError),
     /// It is another record, or a user's row.
     #[error("not a record of type message")]
     Other,
@@ -60,8 +60,8 @@ pub fn read(line: &[u8]) -> Result<Message<'_>, Wrong> {
     let mut record = false;
     let mut value: Option<Option<Name>> = None;
     let mut wrong = None;
-    ndjson::each(line, |name, found| {
-        let done = name.unescaped().map_or(Ok(()), |name| match name {
+    ndjson::for_each_field(line, |name, found| {
+        let done = name.as_plain_str().map_or(Ok(()), |name| match name {
             "record" => {
                 record = found.text().as_deref() == Some("message");
                 Ok(())
@@ -128,7 +128,7 @@ fn integer<T: std::str::FromStr>(found: &Value) -> Option<T> {
 
 fn time(found: &Value) -> Option<i64> {
     let time_ms = match found {
-        Value::Text(text) => values::time::parse_micros(&text.plain())?.div_euclid(1000),
+        Value::Text(text) => values::time::parse_micros(&text.decode())?.div_euclid(1000),
         found => integer(found)?,
     };
     (time_ms >= 0).then_some(time_ms)
@@ -146,8 +146,8 @@ fn json<'a>(found: &Value<'a>) -> Option<Name<'a>> {
     Some(Cow::Borrowed(text.as_bytes()))
 }
 
-fn bytes(text: Text<'_>) -> Name<'_> {
-    match text.plain() {
+fn bytes(text: RawString<'_>) -> Name<'_> {
+    match text.decode() {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
         Cow::Owned(text) => Cow::Owned(text.into_bytes()),
     }

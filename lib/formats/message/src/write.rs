@@ -109,7 +109,7 @@ fn payload(value: &[u8], line: &mut Vec<u8>) {
         line.push(b'}');
         line[comma] = b'{';
         let mut whole = false;
-        let fine = ndjson::each(&line[comma..], |name, found| {
+        let fine = ndjson::for_each_field(&line[comma..], |name, found| {
             whole = name.quoted() == "\"value\"" && raw(&found) == Some(value.len());
         });
         if fine.is_ok() && whole {

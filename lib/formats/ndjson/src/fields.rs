@@ -1,178 +1,178 @@
-//! The paths that are wanted, as a tree.
+//! Selects fields by path. The paths are stored as a tree that the scanner follows.
 
-use crate::scan::{Broken, Scan};
-use crate::shape::Habit;
-use crate::value::{Value, unescaped};
+use crate::scan::{ScanError, Scanner};
+use crate::shape::ShapeCache;
+use crate::value::{Value, unescape};
 
-/// Why a path makes no sense.
+/// The reason why a field path is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
-    /// A name in it is empty.
+    /// A segment of the path is empty.
     #[error("`{0}` has an empty name; write a.b, or /a/b where a name holds a dot")]
-    Empty(String),
-    /// `~` stands for `~0` and `/` for `~1` in the form that begins with a slash.
+    EmptySegment(String),
+    /// A JSON Pointer has a `~` that is neither `~0` (a tilde) nor `~1` (a slash).
     #[error("`{0}` has a ~ that is neither ~0 nor ~1")]
-    Tilde(String),
+    InvalidEscape(String),
 }
 
-/// The fields a step needs.
+/// A set of field paths to extract from JSON lines.
 #[derive(Clone, Debug, Default)]
-pub struct Fields {
-    root: Node,
-    count: usize,
+pub struct FieldSelector {
+    root: PathNode,
+    slot_count: usize,
 }
 
-/// A name on the way to wanted values.
+/// A path segment in the tree of selected fields.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Node {
+pub(crate) struct PathNode {
     name: String,
+    /// The index of this field's value in the output, if the field itself is selected.
     pub(crate) slot: Option<usize>,
-    pub(crate) children: Vec<Node>,
-    /// A bit for each length a child's name has: most names are passed over by it.
-    lengths: u64,
+    pub(crate) children: Vec<PathNode>,
+    /// A bitmask of the children's name lengths, which rejects most other names without comparing them.
+    child_name_lengths: u64,
 }
 
-impl Fields {
-    /// Wants nothing yet; lines are checked nonetheless.
+impl FieldSelector {
+    /// Creates a selector without paths. It still validates lines.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Wants one more field and tells its place among those found; the same
-    /// path has the same place. `meta.country` and `/meta/country` are the same;
-    /// the second form (RFC 6901) also writes names that hold a dot. Lists are
-    /// not entered.
+    /// Selects a field and returns its slot: the index of its value in the output. The same path always gets
+    /// the same slot. `meta.country` and `/meta/country` are equivalent; the second form (JSON Pointer,
+    /// RFC 6901) also allows names that contain a dot. Paths do not descend into arrays.
     ///
     /// # Errors
-    /// Fails if the path makes no sense.
-    pub fn want(&mut self, path: &str) -> Result<usize, PathError> {
+    /// Fails if the path is invalid.
+    pub fn select(&mut self, path: &str) -> Result<usize, PathError> {
         let mut node = &mut self.root;
-        for name in names(path)? {
-            node = node.grow(&name);
+        for name in path_segments(path)? {
+            node = node.get_or_insert_child(&name);
         }
-        let slot = *node.slot.get_or_insert(self.count);
-        self.count = self.count.max(slot + 1);
+        let slot = *node.slot.get_or_insert(self.slot_count);
+        self.slot_count = self.slot_count.max(slot + 1);
         Ok(slot)
     }
 
-    /// Room for what is found in a line.
-    pub fn none<'a>(&self) -> Vec<Value<'a>> {
-        vec![Value::Missing; self.count]
+    /// Allocates the output buffer for [`FieldSelector::extract`], with every slot set to [`Value::Missing`].
+    pub fn empty_slots<'a>(&self) -> Vec<Value<'a>> {
+        vec![Value::Missing; self.slot_count]
     }
 
-    /// Goes over a line, checks all of it, and puts what is wanted into `found`,
-    /// which comes from [`Fields::none`].
+    /// Validates the entire line and stores the selected values in `slots`, which comes from
+    /// [`FieldSelector::empty_slots`].
     ///
     /// # Errors
-    /// Fails if the line is not one JSON object; `found` then means nothing.
-    pub fn find<'a>(&self, line: &'a [u8], found: &mut [Value<'a>]) -> Result<(), Broken> {
-        found.fill(Value::Missing);
-        Scan::new(line)?.line(&self.root, found)
+    /// Fails if the line is not exactly one JSON object. The content of `slots` is then unspecified.
+    pub fn extract<'a>(&self, line: &'a [u8], slots: &mut [Value<'a>]) -> Result<(), ScanError> {
+        slots.fill(Value::Missing);
+        Scanner::new(line)?.scan_line(&self.root, slots)
     }
 
-    /// Does the same with the first line of a text, and tells its length: much faster if it has
-    /// the names of lines before it in the same order.
+    /// Extracts from the first line of `text` like [`FieldSelector::extract`], and returns the length of that
+    /// line too. This is much faster if the line has the same keys in the same order as earlier lines.
     ///
     /// # Errors
-    /// Fails if the line is not one JSON object; `found` then means nothing.
+    /// Fails if the line is not exactly one JSON object. The content of `slots` is then unspecified.
     #[inline]
-    pub fn first<'a>(
+    pub fn extract_first_line<'a>(
         &self,
         text: &'a str,
-        habit: &mut Habit,
-        found: &mut [Value<'a>],
-    ) -> (usize, Result<(), Broken>) {
-        found.fill(Value::Missing);
-        let shape = habit.shape.as_ref();
-        match shape.map_or(Err(0), |shape| Scan::of_text(text).alike(shape, found)) {
+        cache: &mut ShapeCache,
+        slots: &mut [Value<'a>],
+    ) -> (usize, Result<(), ScanError>) {
+        slots.fill(Value::Missing);
+        let shape = cache.shape.as_ref();
+        match shape.map_or(Err(0), |shape| Scanner::from_text(text).match_shape(shape, slots)) {
             Ok(length) => (length, Ok(())),
-            Err(upto) => self.otherwise(text, upto, habit, found),
+            Err(matched_len) => self.extract_after_mismatch(text, matched_len, cache, slots),
         }
     }
 
-    /// Goes over a line that is like the ones before it only up to there.
-    fn otherwise<'a>(
+    /// Scans the rest of a line of which only the first `matched_len` bytes match the cached shape.
+    fn extract_after_mismatch<'a>(
         &self,
         text: &'a str,
-        upto: usize,
-        habit: &mut Habit,
-        found: &mut [Value<'a>],
-    ) -> (usize, Result<(), Broken>) {
-        let end = memchr::memchr(b'\n', &text.as_bytes()[upto..]);
-        let length = end.map_or(text.len(), |end| upto + end);
+        matched_len: usize,
+        cache: &mut ShapeCache,
+        slots: &mut [Value<'a>],
+    ) -> (usize, Result<(), ScanError>) {
+        let end = memchr::memchr(b'\n', &text.as_bytes()[matched_len..]);
+        let length = end.map_or(text.len(), |end| matched_len + end);
         let line = &text[..length];
-        if upto == 0 {
-            found.fill(Value::Missing);
+        if matched_len == 0 {
+            slots.fill(Value::Missing);
         }
-        let read = Scan::of_text(line).from(upto, &self.root, found);
-        if read.is_ok()
-            && habit.is_new()
-            && let Some(shape) = Scan::of_text(line).shape(&self.root)
+        let result = Scanner::from_text(line).scan_from(matched_len, &self.root, slots);
+        if result.is_ok()
+            && cache.record_miss()
+            && let Some(shape) = Scanner::from_text(line).learn_shape(&self.root)
         {
-            habit.shape = Some(shape);
+            cache.shape = Some(shape);
         }
-        (length, read)
+        (length, result)
     }
 }
 
-impl Node {
-    /// One with nothing wanted below it.
-    pub(crate) const NOTHING: Self =
-        Self { name: String::new(), slot: None, children: Vec::new(), lengths: 0 };
+impl PathNode {
+    /// A node under which no field is selected.
+    pub(crate) const EMPTY: Self =
+        Self { name: String::new(), slot: None, children: Vec::new(), child_name_lengths: 0 };
 
-    fn grow(&mut self, name: &str) -> &mut Node {
-        let at = self.children.iter().position(|child| child.name == name).unwrap_or_else(|| {
-            self.children.push(Node { name: name.into(), ..Node::default() });
-            self.lengths |= bit(name.len());
+    fn get_or_insert_child(&mut self, name: &str) -> &mut PathNode {
+        let index = self.children.iter().position(|child| child.name == name).unwrap_or_else(|| {
+            self.children.push(PathNode { name: name.into(), ..PathNode::default() });
+            self.child_name_lengths |= length_bit(name.len());
             self.children.len() - 1
         });
-        &mut self.children[at]
+        &mut self.children[index]
     }
 
-    /// The child of that name, as it stands in the line.
-    pub(crate) fn child(&self, raw: &str, escaped: bool) -> Option<&Node> {
-        if escaped {
-            let name = unescaped(raw);
+    /// Returns the child for a key as written in the line, without its quotes.
+    pub(crate) fn child(&self, raw: &str, has_escapes: bool) -> Option<&PathNode> {
+        if has_escapes {
+            let name = unescape(raw);
             return self.children.iter().find(|child| child.name == *name);
         }
-        if self.lengths & bit(raw.len()) == 0 {
+        if self.child_name_lengths & length_bit(raw.len()) == 0 {
             return None;
         }
         self.children.iter().find(|child| child.name == *raw)
     }
 
-    /// Forgets what was found here and below: the field stands once more.
-    pub(crate) fn forget(&self, found: &mut [Value]) {
+    /// Resets the slots of this node and its descendants, so that a duplicate key replaces the earlier value.
+    pub(crate) fn clear_slots(&self, slots: &mut [Value]) {
         if let Some(slot) = self.slot {
-            found[slot] = Value::Missing;
+            slots[slot] = Value::Missing;
         }
-        self.children.iter().for_each(|child| child.forget(found));
+        self.children.iter().for_each(|child| child.clear_slots(slots));
     }
 }
 
-fn bit(length: usize) -> u64 {
+fn length_bit(length: usize) -> u64 {
     1 << length.min(63)
 }
 
-/// The names on the way to a field: of `meta.country` and of `/meta/country` the same.
+/// Splits a field path into its segments. `meta.country` and `/meta/country` give the same result.
 ///
 /// # Errors
-/// Fails if the path makes no sense.
-pub fn names(path: &str) -> Result<Vec<String>, PathError> {
+/// Fails if the path is invalid.
+pub fn path_segments(path: &str) -> Result<Vec<String>, PathError> {
     let Some(pointer) = path.strip_prefix('/') else {
-        let names: Vec<_> = path.split('.').map(str::to_owned).collect();
-        let empty = names.iter().any(String::is_empty);
-        return if empty { Err(PathError::Empty(path.to_owned())) } else { Ok(names) };
+        let segments: Vec<_> = path.split('.').map(str::to_owned).collect();
+        let has_empty_segment = segments.iter().any(String::is_empty);
+        return if has_empty_segment { Err(PathError::EmptySegment(path.to_owned())) } else { Ok(segments) };
     };
-    let plain = |name: &str| {
-        let stray = name.split('~').skip(1).any(|after| !after.starts_with(['0', '1']));
-        if stray {
-            Err(PathError::Tilde(path.to_owned()))
+    let unescape_segment = |name: &str| {
+        let has_invalid_escape = name.split('~').skip(1).any(|after| !after.starts_with(['0', '1']));
+        if has_invalid_escape {
+            Err(PathError::InvalidEscape(path.to_owned()))
         } else {
             Ok(name.replace("~1", "/").replace("~0", "~"))
         }
     };
-    pointer.split('/').map(plain).collect()
+    pointer.split('/').map(unescape_segment).collect()
 }
 
 #[cfg(test)]
@@ -180,40 +180,40 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_of_a_path_are_the_same_field() {
-        let mut fields = Fields::new();
-        assert_eq!(fields.want("meta.country"), Ok(0));
-        assert_eq!(fields.want("/meta/country"), Ok(0));
-        assert_eq!(fields.want("/a.b/c~1d"), Ok(1));
-        let mut found = fields.none();
-        fields.find(br#"{"a.b":{"c/d":7}}"#, &mut found).unwrap();
-        assert_eq!(found, [Value::Missing, Value::Number("7")]);
+    fn dotted_paths_and_json_pointers_share_a_slot() {
+        let mut fields = FieldSelector::new();
+        assert_eq!(fields.select("meta.country"), Ok(0));
+        assert_eq!(fields.select("/meta/country"), Ok(0));
+        assert_eq!(fields.select("/a.b/c~1d"), Ok(1));
+        let mut slots = fields.empty_slots();
+        fields.extract(br#"{"a.b":{"c/d":7}}"#, &mut slots).unwrap();
+        assert_eq!(slots, [Value::Missing, Value::Number("7")]);
     }
 
     #[test]
-    fn a_path_without_sense_is_refused() {
+    fn rejects_invalid_paths() {
         for path in ["", "a..b", ".a", "a."] {
-            assert!(matches!(Fields::new().want(path), Err(PathError::Empty(_))), "{path}");
+            assert!(matches!(FieldSelector::new().select(path), Err(PathError::EmptySegment(_))), "{path}");
         }
-        assert!(matches!(Fields::new().want("/a~2"), Err(PathError::Tilde(_))));
+        assert!(matches!(FieldSelector::new().select("/a~2"), Err(PathError::InvalidEscape(_))));
     }
 
     #[test]
-    fn an_object_and_a_field_in_it_are_both_found() {
-        let mut fields = Fields::new();
-        let (all, one) = (fields.want("m").unwrap(), fields.want("m.x").unwrap());
-        let mut found = fields.none();
-        fields.find(br#"{"m": {"x": "1"} }"#, &mut found).unwrap();
-        assert_eq!(found[all], Value::Object(r#"{"x": "1"}"#));
-        assert_eq!(found[one].text().as_deref(), Some("1"));
+    fn extracts_an_object_and_a_field_inside_it() {
+        let mut fields = FieldSelector::new();
+        let (object_slot, nested_slot) = (fields.select("m").unwrap(), fields.select("m.x").unwrap());
+        let mut slots = fields.empty_slots();
+        fields.extract(br#"{"m": {"x": "1"} }"#, &mut slots).unwrap();
+        assert_eq!(slots[object_slot], Value::Object(r#"{"x": "1"}"#));
+        assert_eq!(slots[nested_slot].text().as_deref(), Some("1"));
     }
 
     #[test]
-    fn of_fields_that_stand_twice_the_last_wins_with_all_below_it() {
-        let mut fields = Fields::new();
-        let (x, y) = (fields.want("m.x").unwrap(), fields.want("y").unwrap());
-        let mut found = fields.none();
-        fields.find(br#"{"y":1,"m":{"x":1},"\u0079":2,"m":{"z":3}}"#, &mut found).unwrap();
-        assert_eq!((found[x], found[y]), (Value::Missing, Value::Number("2")));
+    fn the_last_duplicate_key_replaces_the_value_and_its_nested_fields() {
+        let mut fields = FieldSelector::new();
+        let (x, y) = (fields.select("m.x").unwrap(), fields.select("y").unwrap());
+        let mut slots = fields.empty_slots();
+        fields.extract(br#"{"y":1,"m":{"x":1},"\u0079":2,"m":{"z":3}}"#, &mut slots).unwrap();
+        assert_eq!((slots[x], slots[y]), (Value::Missing, Value::Number("2")));
     }
 }

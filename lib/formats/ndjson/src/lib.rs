@@ -1,38 +1,38 @@
-//! Finds the fields a step needs in lines of JSON, and refuses what is broken.
+//! Validates newline-delimited JSON (NDJSON) and extracts selected fields without copying.
 //!
-//! [`Fields`] holds the paths that are wanted. [`Fields::find`] goes over a
-//! line once: it checks that the whole line is one JSON object, as strictly as
-//! `serde_json` does, and borrows the wanted values from it. Nothing is copied,
-//! numbers keep their exact text, and of fields that stand twice the last wins.
-//! [`each`] hands out all fields of a row, wanted or not, and [`quote`] writes a text.
-//! [`Lines`] splits input into lines without holding more than a bound, and [`Named`] tells of fields
-//! that somebody named and no row has.
+//! A [`FieldSelector`] holds the paths to extract. [`FieldSelector::extract`] scans a line once: it checks
+//! that the line is exactly one JSON object, as strictly as `serde_json` does, and borrows each selected
+//! [`Value`] from it. Numbers keep their exact text, and the last of duplicate keys wins. [`for_each_field`]
+//! visits all fields of a row, and [`quote`] writes a JSON string.
+//!
+//! [`LineReader`] splits input into lines in bounded memory. [`FieldNameChecker`] reports field names that
+//! the user specified but no row contains.
 //!
 //! ```
-//! let mut fields = ndjson::Fields::new();
-//! let country = fields.want("meta.country")?;
-//! let mut found = fields.none();
-//! fields.find(br#"{"id":1,"meta":{"country":"SE"}}"#, &mut found).unwrap();
+//! let mut fields = ndjson::FieldSelector::new();
+//! let country = fields.select("meta.country")?;
+//! let mut found = fields.empty_slots();
+//! fields.extract(br#"{"id":1,"meta":{"country":"SE"}}"#, &mut found).unwrap();
 //! assert_eq!(found[country].text().as_deref(), Some("SE"));
 //!
-//! let broken = fields.find(br#"{"id":01}"#, &mut found).unwrap_err();
-//! assert_eq!(broken.to_string(), "column 8: expected a comma or the end of the object");
+//! let error = fields.extract(br#"{"id":01}"#, &mut found).unwrap_err();
+//! assert_eq!(error.to_string(), "column 8: expected a comma or the end of the object");
 //! # Ok::<(), ndjson::PathError>(())
 //! ```
 
 mod fields;
 mod lines;
-mod named;
+mod name_check;
 mod scan;
 mod shape;
 mod value;
 
-pub use fields::{Fields, PathError, names};
-pub use lines::{Block, Line, Lines};
-pub use named::{Mistaken, Named};
-pub use scan::{Broken, Why, each, items};
-pub use shape::Habit;
-pub use value::{Text, Value, emptied, escape, quote};
+pub use fields::{FieldSelector, PathError, path_segments};
+pub use lines::{Line, LineBlock, LineReader};
+pub use name_check::{FieldNameChecker, MisspelledField};
+pub use scan::{ScanError, ScanErrorKind, array_items, for_each_field};
+pub use shape::ShapeCache;
+pub use value::{RawString, Value, escape, quote, recycle_slots};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

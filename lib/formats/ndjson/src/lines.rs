@@ -1,209 +1,215 @@
-//! Lines of any input, in bounded memory.
+//! Splits any input into lines, in bounded memory.
 
 use std::io::{self, ErrorKind, Read};
 
 use fault::HintedError;
 
-use crate::Named;
+use crate::FieldNameChecker;
 
-/// What is kept of a line that is too long.
-const HEAD_BYTES: usize = 1024;
+/// The length of the prefix that is kept of a line over the limit.
+const TRUNCATED_LINE_BYTES: usize = 1024;
 
-/// The longest name of a field, in quotes.
-const NAME_BYTES: usize = 258;
+/// The length of the longest field name, with its quotes, that is still found across two reads.
+const MAX_QUOTED_NAME_BYTES: usize = 258;
 
-/// Splits input into lines; a line is a slice of the buffer it was read into.
+/// Splits input into lines, which are slices of the read buffer.
 ///
-/// [`Lines::take`] hands out what is there, [`Lines::fill`] reads more: between
-/// the two a caller can flush, or save its place, before it waits.
+/// [`LineReader::next_line`] returns buffered lines and [`LineReader::fill`] reads more. Between the two, the
+/// caller can flush or save a checkpoint before it blocks.
 #[derive(Debug)]
-pub struct Lines<R> {
+pub struct LineReader<R> {
     input: R,
     buffer: Vec<u8>,
-    /// What is not handed out yet lies from `start` to `end`.
+    /// `start..end` is the part of the buffer that has not been returned yet.
     start: usize,
     end: usize,
-    /// Before it there is no line's end.
-    searched: usize,
-    limit_bytes: usize,
+    /// The buffer has no newline between `start` and this index.
+    search_start: usize,
+    max_line_bytes: usize,
     offset: u64,
-    number: u64,
-    /// The beginning of a line that turned out too long, and its length so far.
-    head: Vec<u8>,
+    line_count: u64,
+    /// The kept prefix of a line over the limit. `dropped_bytes` is that line's length so far.
+    truncated_line: Vec<u8>,
     dropped_bytes: u64,
-    named: Named,
+    name_checker: FieldNameChecker,
 }
 
-/// Whole lines, to be gone over elsewhere.
+/// An owned batch of complete lines, which can be processed on another thread.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Block {
-    /// Its lines lie from `start` to `end`.
+pub struct LineBlock {
+    /// The buffer; the lines occupy `start..end`.
     bytes: Vec<u8>,
     start: usize,
     end: usize,
     offset: u64,
-    number: u64,
-    limit_bytes: usize,
+    preceding_lines: u64,
+    max_line_bytes: usize,
 }
 
-impl Block {
-    /// Its lines.
+impl LineBlock {
+    /// Iterates over the lines of the block.
     pub fn lines(&self) -> impl Iterator<Item = Line<'_>> {
         let mut start = 0;
         memchr::memchr_iter(b'\n', self.bytes()).enumerate().map(move |(index, end)| {
-            let from = start;
+            let line_start = start;
             start = end + 1;
-            self.line(index, from, end - from)
+            self.line(index, line_start, end - line_start)
         })
     }
 
-    /// The line of that number, from 0, which begins at that byte and is so long.
+    /// Returns the line with the zero-based `index`, given its byte position and length in the block.
     #[inline]
     pub fn line(&self, index: usize, start: usize, length: usize) -> Line<'_> {
-        let kept = if length > self.limit_bytes { HEAD_BYTES } else { length };
+        let kept_len = if length > self.max_line_bytes { TRUNCATED_LINE_BYTES } else { length };
         Line {
-            bytes: &self.bytes()[start..start + kept],
-            number: self.number + index as u64 + 1,
+            bytes: &self.bytes()[start..start + kept_len],
+            number: self.preceding_lines + index as u64 + 1,
             offset: self.offset + start as u64,
             length_bytes: length as u64,
         }
     }
 
-    /// The bytes of its lines, their ends among them.
+    /// Returns the bytes of all lines, including their newlines.
     #[inline]
     pub fn bytes(&self) -> &[u8] {
         &self.bytes[self.start..self.end]
     }
 
-    /// The same as text, if all of it is UTF-8.
+    /// Returns the block as a string, or `None` if any of it is not UTF-8.
     pub fn text(&self) -> Option<&str> {
         std::str::from_utf8(self.bytes()).ok()
     }
 
-    /// Where the next line begins in the input, and how many lines there are up to there.
-    pub fn end(&self, lines: u64) -> (u64, u64) {
-        (self.offset + self.bytes().len() as u64, self.number + lines)
+    /// Returns the input's byte offset and line count after this block, which has `line_count` lines.
+    pub fn end_position(&self, line_count: u64) -> (u64, u64) {
+        (self.offset + self.bytes().len() as u64, self.preceding_lines + line_count)
     }
 }
 
-/// A line without its end.
+/// A line of input, without its newline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line<'a> {
-    /// The line; of one that is too long its first kilobyte.
+    /// The content. A line over the limit is truncated to its first 1024 bytes.
     pub bytes: &'a [u8],
-    /// Its number, from 1.
+    /// The line number, starting at 1.
     pub number: u64,
-    /// Where it begins in the input, bytes.
+    /// The byte offset of the line in the input.
     pub offset: u64,
-    /// Its length, bytes.
+    /// The length in bytes before any truncation.
     pub length_bytes: u64,
 }
 
 impl Line<'_> {
-    /// Whether it was longer than the bound, so that the rest of it is gone.
+    /// Returns whether the line exceeded the limit and was truncated.
     pub fn is_too_long(&self) -> bool {
         self.bytes.len() as u64 != self.length_bytes
     }
 }
 
-impl<R: Read> Lines<R> {
-    /// Lines of `input`, each at most `limit_bytes` long.
-    pub fn new(input: R, limit_bytes: usize) -> Self {
-        Self::resumed(input, limit_bytes, 0, 0)
+impl<R: Read> LineReader<R> {
+    /// Creates a reader that truncates lines longer than `max_line_bytes`.
+    pub fn new(input: R, max_line_bytes: usize) -> Self {
+        Self::resume_at(input, max_line_bytes, 0, 0)
     }
 
-    /// The same from `offset` bytes on, `number` lines of which are gone; the input is there already.
-    pub fn resumed(input: R, limit_bytes: usize, offset: u64, number: u64) -> Self {
-        let limit_bytes = limit_bytes.max(HEAD_BYTES);
+    /// Creates a reader that resumes after `offset` bytes and `line_count` lines. The caller must already
+    /// have positioned `input` there.
+    pub fn resume_at(input: R, max_line_bytes: usize, offset: u64, line_count: u64) -> Self {
+        let max_line_bytes = max_line_bytes.max(TRUNCATED_LINE_BYTES);
         Self {
             input,
             buffer: Vec::new(),
             start: 0,
             end: 0,
-            searched: 0,
-            limit_bytes,
+            search_start: 0,
+            max_line_bytes,
             offset,
-            number,
-            head: Vec::new(),
+            line_count,
+            truncated_line: Vec::new(),
             dropped_bytes: 0,
-            named: Named::new(),
+            name_checker: FieldNameChecker::new(),
         }
     }
 
-    /// Looks whether rows have these fields: reading fails before the first row is handed out if one
-    /// is mistaken.
+    /// Checks the rows for the given fields. If a name is misspelled, reading fails before the first row is
+    /// returned.
     #[must_use]
-    pub fn naming(self, named: Named) -> Self {
-        Self { named, ..self }
+    pub fn with_name_checker(self, name_checker: FieldNameChecker) -> Self {
+        Self { name_checker, ..self }
     }
 
-    /// The fields that were looked for.
-    pub fn named(&self) -> &Named {
-        &self.named
+    /// Returns the checker, which knows the fields that no row has had so far.
+    pub fn name_checker(&self) -> &FieldNameChecker {
+        &self.name_checker
     }
 
-    /// The next line, if its end has been read.
+    /// Returns the next complete line in the buffer, without reading from the input.
     #[inline]
-    pub fn take(&mut self) -> Option<Line<'_>> {
-        let Some(at) = memchr::memchr(b'\n', &self.buffer[self.searched..self.end]) else {
-            self.searched = self.end;
-            if self.dropped_bytes > 0 || self.end - self.start > self.limit_bytes {
-                self.drop_read();
+    pub fn next_line(&mut self) -> Option<Line<'_>> {
+        let Some(newline) = memchr::memchr(b'\n', &self.buffer[self.search_start..self.end]) else {
+            self.search_start = self.end;
+            if self.dropped_bytes > 0 || self.end - self.start > self.max_line_bytes {
+                self.discard_oversized();
             }
             return None;
         };
-        let end = self.searched + at;
-        Some(self.hand_out(end, 1))
+        let end = self.search_start + newline;
+        Some(self.consume_line(end, 1))
     }
 
-    /// All lines whose ends have been read, in the room of an earlier block; the others are
-    /// for [`Lines::take`]: there are none, or one that is too long.
-    pub fn block(&mut self, room: Block) -> Option<Block> {
-        let read = &self.buffer[self.start..self.end];
-        let length = memchr::memrchr(b'\n', read).filter(|_| self.dropped_bytes == 0)? + 1;
-        // The block takes the buffer; what is left of a line goes over to its room.
+    /// Returns all complete lines in the buffer, reusing the allocation of `recycled`. Returns `None` if
+    /// there is no complete line or if a line is being truncated; call [`LineReader::next_line`] then.
+    pub fn next_block(&mut self, recycled: LineBlock) -> Option<LineBlock> {
+        let buffered = &self.buffer[self.start..self.end];
+        let length = memchr::memrchr(b'\n', buffered).filter(|_| self.dropped_bytes == 0)? + 1;
+        // The block takes over the buffer, and the trailing partial line moves to the recycled one.
         let (start, end) = (self.start, self.start + length);
-        let left = self.end - end;
-        let mut bytes = room.bytes;
-        bytes.resize(bytes.len().max(left), 0);
-        bytes[..left].copy_from_slice(&self.buffer[end..self.end]);
+        let partial_len = self.end - end;
+        let mut bytes = recycled.bytes;
+        bytes.resize(bytes.len().max(partial_len), 0);
+        bytes[..partial_len].copy_from_slice(&self.buffer[end..self.end]);
         std::mem::swap(&mut self.buffer, &mut bytes);
-        (self.start, self.end, self.searched) = (0, left, left);
-        let (offset, number, limit_bytes) = (self.offset, self.number, self.limit_bytes);
-        let block = Block { bytes, start, end, offset, number, limit_bytes };
-        self.number += memchr::memchr_iter(b'\n', block.bytes()).count() as u64;
+        (self.start, self.end, self.search_start) = (0, partial_len, partial_len);
+        let (offset, preceding_lines, max_line_bytes) = (self.offset, self.line_count, self.max_line_bytes);
+        let block = LineBlock { bytes, start, end, offset, preceding_lines, max_line_bytes };
+        self.line_count += memchr::memchr_iter(b'\n', block.bytes()).count() as u64;
         self.offset += length as u64;
         Some(block)
     }
 
-    /// Reads more; false at the input's end.
+    /// Reads more input into the buffer. Returns `false` at the end of the input.
     ///
     /// # Errors
-    /// Fails if the input does.
+    /// Fails if reading fails, or if the name checker finds a misspelled field.
     pub fn fill(&mut self) -> io::Result<bool> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
             self.end -= self.start;
-            self.searched -= self.start;
+            self.search_start -= self.start;
             self.start = 0;
         }
-        // Little enough at a time for the processor's cache to keep it until it is gone over; the
-        // buffer grows only for lines that need it.
-        let room = self.end + (128 << 10);
-        if self.buffer.len() < room {
-            self.buffer.resize(room, 0);
+        // Read little enough at a time for the data to stay in the CPU cache until it is scanned. The buffer
+        // grows only for long lines.
+        let min_buffer_len = self.end + (128 << 10);
+        if self.buffer.len() < min_buffer_len {
+            self.buffer.resize(min_buffer_len, 0);
         }
         loop {
             match self.input.read(&mut self.buffer[self.end..]) {
-                Ok(read) => {
-                    // A name may have begun in what was read before.
-                    let from = if self.named.has_begun() { self.end.saturating_sub(NAME_BYTES) } else { 0 };
-                    self.end += read;
-                    let looked = self.named.look(&self.buffer[from..self.end], read == 0);
-                    looked.map_err(|wrong| {
-                        io::Error::new(ErrorKind::InvalidData, HintedError::from_fault(&wrong))
+                Ok(bytes_read) => {
+                    // Overlap with the previous read, because a field name may span both.
+                    let check_start = if self.name_checker.has_checked_rows() {
+                        self.end.saturating_sub(MAX_QUOTED_NAME_BYTES)
+                    } else {
+                        0
+                    };
+                    self.end += bytes_read;
+                    let checked =
+                        self.name_checker.check_lines(&self.buffer[check_start..self.end], bytes_read == 0);
+                    checked.map_err(|error| {
+                        io::Error::new(ErrorKind::InvalidData, HintedError::from_fault(&error))
                     })?;
-                    return Ok(read > 0);
+                    return Ok(bytes_read > 0);
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
@@ -211,57 +217,58 @@ impl<R: Read> Lines<R> {
         }
     }
 
-    /// What stands after the last line's end; to be asked for at the input's end.
-    pub fn last(&mut self) -> Option<Line<'_>> {
+    /// Returns the final line if it has no trailing newline. Call this only at the end of the input.
+    pub fn unterminated_line(&mut self) -> Option<Line<'_>> {
         if self.start == self.end && self.dropped_bytes == 0 {
             return None;
         }
-        Some(self.hand_out(self.end, 0))
+        Some(self.consume_line(self.end, 0))
     }
 
-    /// Where the next line begins, bytes from the input's start.
+    /// Returns the byte offset of the next line in the input.
     pub fn offset(&self) -> u64 {
         self.offset
     }
 
-    /// How many lines were handed out.
-    pub fn number(&self) -> u64 {
-        self.number
+    /// Returns the number of lines consumed so far.
+    pub fn line_count(&self) -> u64 {
+        self.line_count
     }
 
-    /// What is read from.
+    /// Returns the underlying reader.
     pub fn input(&mut self) -> &mut R {
         &mut self.input
     }
 
-    fn hand_out(&mut self, end: usize, gap: usize) -> Line<'_> {
+    fn consume_line(&mut self, end: usize, newline_len: usize) -> Line<'_> {
         let start = self.start;
-        let read = end - start;
-        let length_bytes = self.dropped_bytes + read as u64;
+        let buffered_len = end - start;
+        let length_bytes = self.dropped_bytes + buffered_len as u64;
         let offset = self.offset;
-        self.offset += length_bytes + gap as u64;
-        self.number += 1;
-        self.start = end + gap;
-        self.searched = self.start;
+        self.offset += length_bytes + newline_len as u64;
+        self.line_count += 1;
+        self.start = end + newline_len;
+        self.search_start = self.start;
         let bytes = if self.dropped_bytes > 0 {
             self.dropped_bytes = 0;
-            &self.head[..]
-        } else if read > self.limit_bytes {
-            &self.buffer[start..start + HEAD_BYTES]
+            &self.truncated_line[..]
+        } else if buffered_len > self.max_line_bytes {
+            &self.buffer[start..start + TRUNCATED_LINE_BYTES]
         } else {
             &self.buffer[start..end]
         };
-        Line { bytes, number: self.number, offset, length_bytes }
+        Line { bytes, number: self.line_count, offset, length_bytes }
     }
 
-    /// Lets go of a line that is too long as far as it was read.
-    fn drop_read(&mut self) {
+    /// Discards the buffered part of a line over the limit, keeping only its prefix.
+    fn discard_oversized(&mut self) {
         if self.dropped_bytes == 0 {
-            self.head.clear();
-            self.head.extend_from_slice(&self.buffer[self.start..self.start + HEAD_BYTES]);
+            self.truncated_line.clear();
+            self.truncated_line
+                .extend_from_slice(&self.buffer[self.start..self.start + TRUNCATED_LINE_BYTES]);
         }
         self.dropped_bytes += (self.end - self.start) as u64;
-        (self.start, self.end, self.searched) = (0, 0, 0);
+        (self.start, self.end, self.search_start) = (0, 0, 0);
     }
 }
 
@@ -269,103 +276,106 @@ impl<R: Read> Lines<R> {
 mod tests {
     use super::*;
 
-    /// Reads a few bytes at a time.
-    struct Slow<'a>(&'a [u8], usize);
+    /// A reader that returns at most the given number of bytes per call.
+    struct ChunkedReader<'a>(&'a [u8], usize);
 
-    impl Read for Slow<'_> {
-        fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-            let step = self.1.min(into.len());
-            self.0.read(&mut into[..step])
+    impl Read for ChunkedReader<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            let step = self.1.min(buffer.len());
+            self.0.read(&mut buffer[..step])
         }
     }
 
-    fn all(text: &[u8], step: usize, limit: usize) -> Vec<(u64, u64, u64, Vec<u8>)> {
-        let mut lines = Lines::new(Slow(text, step), limit);
-        let mut seen = Vec::new();
-        let mut keep = |line: Line| {
-            seen.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
+    fn read_all_lines(text: &[u8], step: usize, limit: usize) -> Vec<(u64, u64, u64, Vec<u8>)> {
+        let mut lines = LineReader::new(ChunkedReader(text, step), limit);
+        let mut collected = Vec::new();
+        let mut collect = |line: Line| {
+            collected.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
         };
         loop {
-            while let Some(line) = lines.take() {
-                keep(line);
+            while let Some(line) = lines.next_line() {
+                collect(line);
             }
             if !lines.fill().unwrap() {
                 break;
             }
         }
-        if let Some(line) = lines.last() {
-            keep(line);
+        if let Some(line) = lines.unterminated_line() {
+            collect(line);
         }
         assert_eq!(lines.offset(), text.len() as u64);
-        seen
+        collected
     }
 
     #[test]
-    fn lines_come_whole_however_they_are_read() {
+    fn lines_do_not_depend_on_the_read_size() {
         let text = b"one\n\nthree\r\nfour";
         let expected: Vec<_> = [(1, 0, "one"), (2, 4, ""), (3, 5, "three\r"), (4, 12, "four")]
             .map(|(number, offset, line)| (number, offset, line.len() as u64, line.as_bytes().to_vec()))
             .to_vec();
         for step in [1, 2, 3, 5, 100] {
-            assert_eq!(all(text, step, 1 << 20), expected, "{step} bytes at a time");
+            assert_eq!(read_all_lines(text, step, 1 << 20), expected, "{step} bytes at a time");
         }
     }
 
     #[test]
-    fn a_line_too_long_is_told_with_its_length_and_the_next_one_is_whole() {
+    fn truncates_a_long_line_and_keeps_the_next_line_intact() {
         let mut text = vec![b'x'; 3_000_000];
         text.extend_from_slice(b"\nnext\n");
         for step in [1000, 4096, 10_000_000] {
-            let seen = all(&text, step, 2000);
-            assert_eq!((seen[0].2, seen[0].3.len()), (3_000_000, 1024));
-            assert_eq!(seen[1], (2, 3_000_001, 4, b"next".to_vec()));
+            let lines = read_all_lines(&text, step, 2000);
+            assert_eq!((lines[0].2, lines[0].3.len()), (3_000_000, 1024));
+            assert_eq!(lines[1], (2, 3_000_001, 4, b"next".to_vec()));
         }
     }
 
     #[test]
-    fn blocks_hold_the_same_lines() {
+    fn blocks_yield_the_same_lines_as_single_reads() {
         let mut text = b"one\n\nthree\r\n".to_vec();
         text.extend_from_slice(&[b'x'; 5000]);
         text.extend_from_slice(b"\nfive\nsix");
         for step in [1, 2, 3, 5, 100, 6000] {
-            let mut lines = Lines::new(Slow(&text, step), 2000);
-            let (mut seen, mut room) = (Vec::new(), Block::default());
-            let mut keep = |line: Line| {
-                seen.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
+            let mut lines = LineReader::new(ChunkedReader(&text, step), 2000);
+            let (mut collected, mut recycled) = (Vec::new(), LineBlock::default());
+            let mut collect = |line: Line| {
+                collected.push((line.number, line.offset, line.length_bytes, line.bytes.to_vec()));
             };
             loop {
-                if let Some(block) = lines.block(room) {
-                    block.lines().for_each(&mut keep);
-                    assert_eq!(block.end(block.lines().count() as u64), (lines.offset(), lines.number()));
-                    room = block;
+                if let Some(block) = lines.next_block(recycled) {
+                    block.lines().for_each(&mut collect);
+                    assert_eq!(
+                        block.end_position(block.lines().count() as u64),
+                        (lines.offset(), lines.line_count())
+                    );
+                    recycled = block;
                 } else {
-                    room = Block::default();
+                    recycled = LineBlock::default();
                 }
-                while let Some(line) = lines.take() {
-                    keep(line);
+                while let Some(line) = lines.next_line() {
+                    collect(line);
                 }
                 if !lines.fill().unwrap() {
                     break;
                 }
             }
-            lines.last().map(keep);
-            assert_eq!(seen, all(&text, step, 2000), "{step} bytes at a time");
+            lines.unterminated_line().map(collect);
+            assert_eq!(collected, read_all_lines(&text, step, 2000), "{step} bytes at a time");
         }
     }
 
     #[test]
-    fn memory_stays_bounded_while_a_line_has_no_end() {
-        let mut lines = Lines::new(io::repeat(b'x').take(50 << 20), 1 << 20);
+    fn memory_stays_bounded_without_a_newline() {
+        let mut lines = LineReader::new(io::repeat(b'x').take(50 << 20), 1 << 20);
         while lines.fill().unwrap() {
-            assert!(lines.take().is_none());
+            assert!(lines.next_line().is_none());
         }
         assert!(lines.buffer.len() <= 2 << 20, "{}", lines.buffer.len());
-        assert!(lines.last().unwrap().is_too_long());
+        assert!(lines.unterminated_line().unwrap().is_too_long());
     }
 
     #[test]
-    fn a_line_too_long_at_the_very_end_is_told() {
-        let seen = all(&[b'x'; 5000], 5000, 2000);
-        assert_eq!((seen.len(), seen[0].2, seen[0].3.len()), (1, 5000, 1024));
+    fn reports_a_long_line_at_the_end_of_the_input() {
+        let lines = read_all_lines(&[b'x'; 5000], 5000, 2000);
+        assert_eq!((lines.len(), lines[0].2, lines[0].3.len()), (1, 5000, 1024));
     }
 }

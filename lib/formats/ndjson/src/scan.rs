@@ -1,834 +1,882 @@
-//! One pass over a line, which checks all of it.
+//! The JSON scanner: validates a line and extracts the selected fields in a single pass.
 
-use crate::fields::Node;
-use crate::shape::{Literal, Shape, Step};
-use crate::value::{Text, Value};
+use crate::fields::PathNode;
+use crate::shape::{Literal, Shape, ShapeStep};
+use crate::value::{RawString, Value};
 
-/// Why a line is no record, and where.
+/// The error for a line that is not a valid JSON object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("column {column}: {why}")]
-pub struct Broken {
-    /// The byte of the line, from 1.
+#[error("column {column}: {kind}")]
+pub struct ScanError {
+    /// The byte position in the line, starting at 1.
     pub column: usize,
-    /// What is wrong there.
-    pub why: Why,
+    /// The kind of error.
+    pub kind: ScanErrorKind,
 }
 
-/// What is wrong with a line.
+/// The kind of a [`ScanError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Why {
-    /// Bytes that are not UTF-8.
+pub enum ScanErrorKind {
+    /// The line is not valid UTF-8.
     #[error("not UTF-8")]
     NotUtf8,
-    /// The line's value is something else.
+    /// The top-level value is not an object.
     #[error("not an object")]
     NotAnObject,
     /// The line ends too early.
     #[error("the line is cut off")]
-    Cut,
-    /// Something follows the object.
+    UnexpectedEnd,
+    /// Text follows the object.
     #[error("extra text after the object")]
-    Trailing,
-    /// No name where one should be.
+    TrailingText,
+    /// A quoted key was expected.
     #[error("expected a name in quotes")]
-    NoName,
-    /// No colon after a name.
+    ExpectedKey,
+    /// A colon was expected after a key.
     #[error("expected a colon")]
-    NoColon,
-    /// Neither a comma nor the end of the object.
+    ExpectedColon,
+    /// A comma or the end of the object was expected.
     #[error("expected a comma or the end of the object")]
-    NoCommaInObject,
-    /// Neither a comma nor the end of the list.
+    ExpectedCommaInObject,
+    /// A comma or the end of the array was expected.
     #[error("expected a comma or the end of the list")]
-    NoCommaInArray,
-    /// What begins here is no value.
+    ExpectedCommaInArray,
+    /// A JSON value was expected.
     #[error("not a JSON value")]
-    NoValue,
-    /// A number JSON does not know.
+    ExpectedValue,
+    /// A digit was expected in a number.
     #[error("expected a digit")]
-    NoDigit,
-    /// Farther from zero than a double can be.
+    ExpectedDigit,
+    /// A number exceeds the range of `f64`.
     #[error("a number out of range")]
-    OutOfRange,
-    /// A control character in a string.
+    NumberOutOfRange,
+    /// A string contains an unescaped control character.
     #[error("a control character in a string")]
-    Control,
-    /// A backslash before something JSON does not know.
+    ControlCharacter,
+    /// A string contains an invalid escape sequence.
     #[error("invalid escape")]
-    Escape,
-    /// Half of a pair of surrogates.
+    InvalidEscape,
+    /// A string contains an unpaired UTF-16 surrogate.
     #[error("half a surrogate pair")]
-    Surrogate,
-    /// More than 127 levels.
+    LoneSurrogate,
+    /// Values are nested more than 127 levels deep.
     #[error("nested more than 127 levels deep")]
-    Deep,
+    TooDeep,
 }
 
-/// Nobody wants what is in it.
-static NOTHING: Node = Node::NOTHING;
+/// The path node for an object in which no field is selected.
+static UNSELECTED: PathNode = PathNode::EMPTY;
 
-/// As many levels as `serde_json` takes.
-const LEVELS: u32 = 127;
+/// The nesting limit, the same as in `serde_json`.
+const MAX_DEPTH: u32 = 127;
 
-pub(crate) struct Scan<'a> {
+/// A cursor over one line of JSON.
+pub(crate) struct Scanner<'a> {
     text: &'a str,
     bytes: &'a [u8],
-    at: usize,
-    why: Why,
+    pos: usize,
+    error_kind: ScanErrorKind,
 }
 
-/// Hands out all fields of a line, as they stand in it: name and value. A
-/// name may come twice.
+/// Calls `visit` with the key and value of each top-level field, in order. Keys may repeat.
 ///
 /// # Errors
-/// Fails if the line is not one JSON object; what was handed out then means nothing.
+/// Fails if the line is not exactly one JSON object. The caller must then discard the visited fields.
 #[inline]
-pub fn each<'a>(line: &'a [u8], mut take: impl FnMut(Text<'a>, Value<'a>)) -> Result<(), Broken> {
-    let mut scan = Scan::new(line)?;
-    scan.each(&mut take).map_err(|Stopped| Broken { column: scan.at + 1, why: scan.why })
+pub fn for_each_field<'a>(
+    line: &'a [u8],
+    mut visit: impl FnMut(RawString<'a>, Value<'a>),
+) -> Result<(), ScanError> {
+    let mut scanner = Scanner::new(line)?;
+    scanner
+        .visit_fields(&mut visit)
+        .map_err(|ScanFailed| ScanError { column: scanner.pos + 1, kind: scanner.error_kind })
 }
 
-/// The values of a list, as it was written.
+/// Parses a JSON array into its items.
 ///
 /// # Errors
-/// Fails if the text is not one list.
-pub fn items(list: &str) -> Result<Vec<Value<'_>>, Broken> {
-    let mut scan = Scan::of_text(list);
+/// Fails if the text is not exactly one array.
+pub fn array_items(array: &str) -> Result<Vec<Value<'_>>, ScanError> {
+    let mut scanner = Scanner::from_text(array);
     let mut items = Vec::new();
-    scan.items(&mut items).map_err(|Stopped| Broken { column: scan.at + 1, why: scan.why })?;
+    scanner
+        .scan_items(&mut items)
+        .map_err(|ScanFailed| ScanError { column: scanner.pos + 1, kind: scanner.error_kind })?;
     Ok(items)
 }
 
-/// The scan ended at `at`, for the reason in `why`: small enough for a register,
-/// since every step answers with it.
-struct Stopped;
+/// Signals that the scan failed at `pos` with `error_kind`. It carries no data, so that the result of every
+/// step fits in a register.
+struct ScanFailed;
 
-impl<'a> Scan<'a> {
-    pub(crate) fn new(line: &'a [u8]) -> Result<Self, Broken> {
+impl<'a> Scanner<'a> {
+    pub(crate) fn new(line: &'a [u8]) -> Result<Self, ScanError> {
         match std::str::from_utf8(line) {
-            Ok(text) => Ok(Self { text, bytes: line, at: 0, why: Why::Cut }),
-            Err(error) => Err(Broken { column: error.valid_up_to() + 1, why: Why::NotUtf8 }),
+            Ok(text) => Ok(Self { text, bytes: line, pos: 0, error_kind: ScanErrorKind::UnexpectedEnd }),
+            Err(error) => Err(ScanError { column: error.valid_up_to() + 1, kind: ScanErrorKind::NotUtf8 }),
         }
     }
 
-    pub(crate) fn of_text(text: &'a str) -> Self {
-        Self { text, bytes: text.as_bytes(), at: 0, why: Why::Cut }
+    pub(crate) fn from_text(text: &'a str) -> Self {
+        Self { text, bytes: text.as_bytes(), pos: 0, error_kind: ScanErrorKind::UnexpectedEnd }
     }
 
-    pub(crate) fn line(self, root: &Node, found: &mut [Value<'a>]) -> Result<(), Broken> {
-        self.from(0, root, found)
+    pub(crate) fn scan_line(self, root: &PathNode, slots: &mut [Value<'a>]) -> Result<(), ScanError> {
+        self.scan_from(0, root, slots)
     }
 
-    fn whole(&mut self, root: &Node, found: &mut [Value<'a>]) -> Result<(), Stopped> {
-        self.open()?;
-        self.object(root, 1, found)?;
-        self.close()
+    fn scan_root(&mut self, root: &PathNode, slots: &mut [Value<'a>]) -> Result<(), ScanFailed> {
+        self.expect_object_start()?;
+        self.scan_object(root, 1, slots)?;
+        self.expect_end()
     }
 
-    /// The line's object begins.
-    fn open(&mut self) -> Result<(), Stopped> {
-        self.space();
+    /// Consumes the opening brace of the top-level object.
+    fn expect_object_start(&mut self) -> Result<(), ScanFailed> {
+        self.skip_whitespace();
         match self.peek() {
             Some(b'{') => {
-                self.at += 1;
+                self.pos += 1;
                 Ok(())
             }
-            Some(_) => self.broken(Why::NotAnObject),
-            None => self.broken(Why::Cut),
+            Some(_) => self.fail(ScanErrorKind::NotAnObject),
+            None => self.fail(ScanErrorKind::UnexpectedEnd),
         }
     }
 
-    /// Nothing follows it.
-    fn close(&mut self) -> Result<(), Stopped> {
-        self.space();
-        if self.at < self.bytes.len() { self.broken(Why::Trailing) } else { Ok(()) }
+    /// Checks that only whitespace remains.
+    fn expect_end(&mut self) -> Result<(), ScanFailed> {
+        self.skip_whitespace();
+        if self.pos < self.bytes.len() { self.fail(ScanErrorKind::TrailingText) } else { Ok(()) }
     }
 
-    /// The line this text begins with, as long as it has the shape of another: its length if all
-    /// of it has, else where the last field of the line that has ends. What is wanted of the
-    /// shape is found so far.
+    /// Matches the first line of the text against a cached shape, filling `slots` along the way. Returns `Ok`
+    /// with the line's length if all of it matches, otherwise `Err` with the end offset of the last top-level
+    /// field that matched.
     #[inline]
-    pub(crate) fn alike(&mut self, shape: &Shape, found: &mut [Value<'a>]) -> Result<usize, usize> {
-        let mut upto = 0;
+    pub(crate) fn match_shape(&mut self, shape: &Shape, slots: &mut [Value<'a>]) -> Result<usize, usize> {
+        let mut matched_len = 0;
         for step in &shape.steps {
-            if !step.between.begins(&self.bytes[self.at..]) {
-                return Err(upto);
+            if !step.prefix.is_prefix_of(&self.bytes[self.pos..]) {
+                return Err(matched_len);
             }
-            self.at += step.between.len();
-            if let Some(end) = plain_value(self.bytes, self.at) {
-                if let Some(found) = step.slot.and_then(|slot| found.get_mut(slot)) {
-                    let written = &self.text[self.at..end];
-                    *found = match written.as_bytes().first() {
-                        Some(b'"') => Value::Text(Text { quoted: written, escaped: false }),
-                        _ => Value::Number(written),
+            self.pos += step.prefix.len();
+            if let Some(end) = simple_value_end(self.bytes, self.pos) {
+                if let Some(target) = step.slot.and_then(|slot| slots.get_mut(slot)) {
+                    let raw = &self.text[self.pos..end];
+                    *target = match raw.as_bytes().first() {
+                        Some(b'"') => Value::Text(RawString { quoted: raw, has_escapes: false }),
+                        _ => Value::Number(raw),
                     };
                 }
-                self.at = end;
-            } else if !self.any_value(step, found) {
-                return Err(upto);
+                self.pos = end;
+            } else if !self.match_step_value(step, slots) {
+                return Err(matched_len);
             }
             if step.level == 1 {
-                upto = self.at;
+                matched_len = self.pos;
             }
         }
-        let rest = &self.bytes[self.at..];
-        if shape.end.begins(rest) || shape.end.is_all_but_one(rest) {
-            Ok(self.at + shape.end.len() - 1)
+        let rest = &self.bytes[self.pos..];
+        if shape.suffix.is_prefix_of(rest) || shape.suffix.equals_without_last_byte(rest) {
+            Ok(self.pos + shape.suffix.len() - 1)
         } else {
-            Err(upto)
+            Err(matched_len)
         }
     }
 
-    /// Passes over any value of a line that has a shape; whether the line still has it.
-    fn any_value(&mut self, step: &Step, found: &mut [Value<'a>]) -> bool {
-        let start = self.at;
+    /// Scans a value that the fast path cannot handle. Returns whether the line still matches the shape.
+    fn match_step_value(&mut self, step: &ShapeStep, slots: &mut [Value<'a>]) -> bool {
+        let start = self.pos;
         let first = self.peek();
         if first == Some(b'{') {
             return false;
         }
-        let went = match step.slot.and_then(|slot| found.get_mut(slot)) {
-            None => self.skip(step.level),
-            Some(found) => self.value(step.level).map(|value| *found = value),
+        let result = match step.slot.and_then(|slot| slots.get_mut(slot)) {
+            None => self.skip_value(step.level),
+            Some(target) => self.scan_value(step.level).map(|value| *target = value),
         };
-        // To a list an end of line is space like any other.
-        let ends = || first == Some(b'[') && memchr::memchr(b'\n', &self.bytes[start..self.at]).is_some();
-        went.is_ok() && !ends()
+        // Skipping an array treats a newline as whitespace, so it may have run into the next line.
+        let crosses_newline =
+            || first == Some(b'[') && memchr::memchr(b'\n', &self.bytes[start..self.pos]).is_some();
+        result.is_ok() && !crosses_newline()
     }
 
-    /// The rest of a line some fields of which were gone over, up to that place.
-    pub(crate) fn from(mut self, upto: usize, root: &Node, found: &mut [Value<'a>]) -> Result<(), Broken> {
-        let mut went = || {
-            if upto == 0 {
-                return self.whole(root, found);
+    /// Scans the rest of a line whose first `matched_len` bytes are already processed.
+    pub(crate) fn scan_from(
+        mut self,
+        matched_len: usize,
+        root: &PathNode,
+        slots: &mut [Value<'a>],
+    ) -> Result<(), ScanError> {
+        let mut scan_rest = || {
+            if matched_len == 0 {
+                return self.scan_root(root, slots);
             }
-            self.at = upto;
-            self.more(root, 1, found)?;
-            self.close()
+            self.pos = matched_len;
+            self.scan_remaining_fields(root, 1, slots)?;
+            self.expect_end()
         };
-        went().map_err(|Stopped| Broken { column: self.at + 1, why: self.why })
+        scan_rest().map_err(|ScanFailed| ScanError { column: self.pos + 1, kind: self.error_kind })
     }
 
-    /// The shape of a line, if all that is wanted in it are plain values that stand once.
-    pub(crate) fn shape(mut self, root: &Node) -> Option<Shape> {
+    /// Derives the shape of a line. Returns `None` if a selected field is an object or occurs twice.
+    pub(crate) fn learn_shape(mut self, root: &PathNode) -> Option<Shape> {
         let mut shape = Shape::default();
-        self.open().ok()?;
-        let end = self.shape_of(root, 1, 0, &mut shape)?;
-        self.close().ok()?;
-        shape.end = Literal::new(&[&self.bytes[end..], b"\n"].concat());
+        self.expect_object_start().ok()?;
+        let end = self.learn_object_shape(root, 1, 0, &mut shape)?;
+        self.expect_end().ok()?;
+        shape.suffix = Literal::new(&[&self.bytes[end..], b"\n"].concat());
         Some(shape)
     }
 
-    /// Adds an object to a shape, from after its brace; `from` is where the value before it ended.
-    fn shape_of(&mut self, node: &Node, level: u32, mut from: usize, shape: &mut Shape) -> Option<usize> {
-        let mut once: Vec<*const Node> = Vec::new();
-        self.space();
-        if self.took(b'}') {
-            return Some(from);
+    /// Adds an object to `shape`, starting after its opening brace. `prev_end` is the end offset of the
+    /// previous value; returns the end offset of the last value.
+    fn learn_object_shape(
+        &mut self,
+        node: &PathNode,
+        level: u32,
+        mut prev_end: usize,
+        shape: &mut Shape,
+    ) -> Option<usize> {
+        let mut visited: Vec<*const PathNode> = Vec::new();
+        self.skip_whitespace();
+        if self.consume_if(b'}') {
+            return Some(prev_end);
         }
         loop {
-            if !self.took(b'"') {
+            if !self.consume_if(b'"') {
                 return None;
             }
-            let start = self.at;
-            let escaped = self.string().ok()?;
-            let child = node.child(&self.text[start..self.at - 1], escaped);
-            self.colon().ok()?;
+            let start = self.pos;
+            let has_escapes = self.scan_string().ok()?;
+            let child = node.child(&self.text[start..self.pos - 1], has_escapes);
+            self.expect_colon().ok()?;
             if let Some(child) = child {
-                if once.contains(&std::ptr::from_ref(child)) {
+                if visited.contains(&std::ptr::from_ref(child)) {
                     return None;
                 }
-                once.push(child);
+                visited.push(child);
             }
             let slot = child.and_then(|child| child.slot);
             if self.peek() == Some(b'{') {
-                if slot.is_some() || level == LEVELS {
+                if slot.is_some() || level == MAX_DEPTH {
                     return None;
                 }
-                self.at += 1;
-                from = self.shape_of(child.unwrap_or(&NOTHING), level + 1, from, shape)?;
+                self.pos += 1;
+                prev_end =
+                    self.learn_object_shape(child.unwrap_or(&UNSELECTED), level + 1, prev_end, shape)?;
             } else {
-                let between = Literal::new(&self.bytes[from..self.at]);
-                shape.steps.push(Step { between, slot, level });
-                self.skip(level).ok()?;
-                from = self.at;
+                let prefix = Literal::new(&self.bytes[prev_end..self.pos]);
+                shape.steps.push(ShapeStep { prefix, slot, level });
+                self.skip_value(level).ok()?;
+                prev_end = self.pos;
             }
-            self.space();
+            self.skip_whitespace();
             match self.peek()? {
-                b',' => self.at += 1,
+                b',' => self.pos += 1,
                 b'}' => {
-                    self.at += 1;
-                    return Some(from);
+                    self.pos += 1;
+                    return Some(prev_end);
                 }
                 _ => return None,
             }
-            self.space();
+            self.skip_whitespace();
         }
     }
 
-    /// An object whose fields may be wanted, from after its brace.
-    fn object(&mut self, node: &Node, level: u32, found: &mut [Value<'a>]) -> Result<(), Stopped> {
-        self.space();
-        if self.took(b'}') {
+    /// Scans an object that may contain selected fields, starting after its opening brace.
+    fn scan_object(
+        &mut self,
+        node: &PathNode,
+        level: u32,
+        slots: &mut [Value<'a>],
+    ) -> Result<(), ScanFailed> {
+        self.skip_whitespace();
+        if self.consume_if(b'}') {
             return Ok(());
         }
-        self.field(node, level, found)?;
-        self.more(node, level, found)
+        self.scan_field(node, level, slots)?;
+        self.scan_remaining_fields(node, level, slots)
     }
 
-    /// The rest of an object, from after one of its fields.
-    fn more(&mut self, node: &Node, level: u32, found: &mut [Value<'a>]) -> Result<(), Stopped> {
+    /// Scans the rest of an object, starting after one of its fields.
+    fn scan_remaining_fields(
+        &mut self,
+        node: &PathNode,
+        level: u32,
+        slots: &mut [Value<'a>],
+    ) -> Result<(), ScanFailed> {
         loop {
-            self.space();
+            self.skip_whitespace();
             match self.peek() {
-                Some(b',') => self.at += 1,
+                Some(b',') => self.pos += 1,
                 Some(b'}') => {
-                    self.at += 1;
+                    self.pos += 1;
                     return Ok(());
                 }
-                _ => return self.missing(Why::NoCommaInObject),
+                _ => return self.fail_expected(ScanErrorKind::ExpectedCommaInObject),
             }
-            self.space();
-            self.field(node, level, found)?;
+            self.skip_whitespace();
+            self.scan_field(node, level, slots)?;
         }
     }
 
     #[inline]
-    fn field(&mut self, node: &Node, level: u32, found: &mut [Value<'a>]) -> Result<(), Stopped> {
-        if !self.took(b'"') {
-            return self.missing(Why::NoName);
+    fn scan_field(&mut self, node: &PathNode, level: u32, slots: &mut [Value<'a>]) -> Result<(), ScanFailed> {
+        if !self.consume_if(b'"') {
+            return self.fail_expected(ScanErrorKind::ExpectedKey);
         }
-        let start = self.at;
-        let escaped = self.string()?;
-        let name = &self.text[start..self.at - 1];
-        self.colon()?;
-        match node.child(name, escaped) {
-            None => self.skip(level),
-            Some(child) => self.wanted(child, level, found),
+        let start = self.pos;
+        let has_escapes = self.scan_string()?;
+        let name = &self.text[start..self.pos - 1];
+        self.expect_colon()?;
+        match node.child(name, has_escapes) {
+            None => self.skip_value(level),
+            Some(child) => self.scan_selected(child, level, slots),
         }
     }
 
-    /// A name nobody wants, with its colon.
+    /// Skips an unselected key and its colon.
     #[inline]
-    fn name(&mut self) -> Result<(), Stopped> {
-        if !self.took(b'"') {
-            return self.missing(Why::NoName);
+    fn skip_key(&mut self) -> Result<(), ScanFailed> {
+        if !self.consume_if(b'"') {
+            return self.fail_expected(ScanErrorKind::ExpectedKey);
         }
-        self.string()?;
-        self.colon()
+        self.scan_string()?;
+        self.expect_colon()
     }
 
-    /// A colon and the space around it.
+    /// Consumes a colon and the whitespace around it.
     #[inline]
-    fn colon(&mut self) -> Result<(), Stopped> {
-        self.space();
-        if !self.took(b':') {
-            return self.missing(Why::NoColon);
+    fn expect_colon(&mut self) -> Result<(), ScanFailed> {
+        self.skip_whitespace();
+        if !self.consume_if(b':') {
+            return self.fail_expected(ScanErrorKind::ExpectedColon);
         }
-        self.space();
+        self.skip_whitespace();
         Ok(())
     }
 
-    fn wanted(&mut self, node: &Node, level: u32, found: &mut [Value<'a>]) -> Result<(), Stopped> {
-        node.forget(found);
-        let start = self.at;
+    fn scan_selected(
+        &mut self,
+        node: &PathNode,
+        level: u32,
+        slots: &mut [Value<'a>],
+    ) -> Result<(), ScanFailed> {
+        node.clear_slots(slots);
+        let start = self.pos;
         let value = if self.peek() == Some(b'{') && !node.children.is_empty() {
-            if level == LEVELS {
-                return self.broken(Why::Deep);
+            if level == MAX_DEPTH {
+                return self.fail(ScanErrorKind::TooDeep);
             }
-            self.at += 1;
-            self.object(node, level + 1, found)?;
-            Value::Object(&self.text[start..self.at])
+            self.pos += 1;
+            self.scan_object(node, level + 1, slots)?;
+            Value::Object(&self.text[start..self.pos])
         } else {
-            self.value(level)?
+            self.scan_value(level)?
         };
         if let Some(slot) = node.slot {
-            found[slot] = value;
+            slots[slot] = value;
         }
         Ok(())
     }
 
-    /// A value, taken whole.
+    /// Scans and returns a complete value.
     #[inline]
-    fn value(&mut self, level: u32) -> Result<Value<'a>, Stopped> {
-        let start = self.at;
-        if self.took(b'"') {
-            let escaped = self.string()?;
-            return Ok(Value::Text(Text { quoted: &self.text[start..self.at], escaped }));
+    fn scan_value(&mut self, level: u32) -> Result<Value<'a>, ScanFailed> {
+        let start = self.pos;
+        if self.consume_if(b'"') {
+            let has_escapes = self.scan_string()?;
+            return Ok(Value::Text(RawString { quoted: &self.text[start..self.pos], has_escapes }));
         }
         let first = self.peek();
-        self.skip(level)?;
-        let written = &self.text[start..self.at];
+        self.skip_value(level)?;
+        let raw = &self.text[start..self.pos];
         Ok(match first {
-            Some(b'{') => Value::Object(written),
-            Some(b'[') => Value::Array(written),
+            Some(b'{') => Value::Object(raw),
+            Some(b'[') => Value::Array(raw),
             Some(b't') => Value::Bool(true),
             Some(b'f') => Value::Bool(false),
             Some(b'n') => Value::Null,
-            _ => Value::Number(written),
+            _ => Value::Number(raw),
         })
     }
 
-    /// The fields of the line's object, one after the other.
-    fn each(&mut self, take: &mut impl FnMut(Text<'a>, Value<'a>)) -> Result<(), Stopped> {
-        self.open()?;
-        self.space();
-        if !self.took(b'}') {
+    /// Calls `visit` for each field of the top-level object.
+    fn visit_fields(&mut self, visit: &mut impl FnMut(RawString<'a>, Value<'a>)) -> Result<(), ScanFailed> {
+        self.expect_object_start()?;
+        self.skip_whitespace();
+        if !self.consume_if(b'}') {
             loop {
-                let start = self.at;
-                if !self.took(b'"') {
-                    return self.missing(Why::NoName);
+                let start = self.pos;
+                if !self.consume_if(b'"') {
+                    return self.fail_expected(ScanErrorKind::ExpectedKey);
                 }
-                let escaped = self.string()?;
-                let name = Text { quoted: &self.text[start..self.at], escaped };
-                self.colon()?;
-                take(name, self.value(1)?);
-                self.space();
+                let has_escapes = self.scan_string()?;
+                let name = RawString { quoted: &self.text[start..self.pos], has_escapes };
+                self.expect_colon()?;
+                visit(name, self.scan_value(1)?);
+                self.skip_whitespace();
                 match self.peek() {
-                    Some(b',') => self.at += 1,
+                    Some(b',') => self.pos += 1,
                     Some(b'}') => {
-                        self.at += 1;
+                        self.pos += 1;
                         break;
                     }
-                    _ => return self.missing(Why::NoCommaInObject),
+                    _ => return self.fail_expected(ScanErrorKind::ExpectedCommaInObject),
                 }
-                self.space();
+                self.skip_whitespace();
             }
         }
-        self.close()
+        self.expect_end()
     }
 
-    /// The values of a list that is all there is.
-    fn items(&mut self, items: &mut Vec<Value<'a>>) -> Result<(), Stopped> {
-        self.space();
-        if !self.took(b'[') {
-            return self.missing(Why::NoValue);
+    /// Scans text that is exactly one array and collects its items.
+    fn scan_items(&mut self, items: &mut Vec<Value<'a>>) -> Result<(), ScanFailed> {
+        self.skip_whitespace();
+        if !self.consume_if(b'[') {
+            return self.fail_expected(ScanErrorKind::ExpectedValue);
         }
-        self.space();
-        if !self.took(b']') {
+        self.skip_whitespace();
+        if !self.consume_if(b']') {
             loop {
-                items.push(self.value(1)?);
-                self.space();
-                if self.took(b']') {
+                items.push(self.scan_value(1)?);
+                self.skip_whitespace();
+                if self.consume_if(b']') {
                     break;
                 }
-                if !self.took(b',') {
-                    return self.missing(Why::NoCommaInArray);
+                if !self.consume_if(b',') {
+                    return self.fail_expected(ScanErrorKind::ExpectedCommaInArray);
                 }
-                self.space();
+                self.skip_whitespace();
             }
         }
-        self.close()
+        self.expect_end()
     }
 
-    /// Passes over a value nobody wants; containers by a bit each, not by recursion.
+    /// Validates and skips a value. Nested containers are tracked in a bit stack, without recursion.
     #[inline]
-    fn skip(&mut self, level: u32) -> Result<(), Stopped> {
+    fn skip_value(&mut self, level: u32) -> Result<(), ScanFailed> {
         match self.peek() {
             Some(b'{' | b'[') => self.skip_container(level),
-            Some(first) => self.scalar(first),
-            None => self.broken(Why::Cut),
+            Some(first) => self.skip_scalar(first),
+            None => self.fail(ScanErrorKind::UnexpectedEnd),
         }
     }
 
-    fn skip_container(&mut self, level: u32) -> Result<(), Stopped> {
-        // The containers that are open, the innermost in the lowest bit: 1 is an object.
-        let mut open = 0_u128;
+    fn skip_container(&mut self, level: u32) -> Result<(), ScanFailed> {
+        // A bit stack of the open containers, the innermost in the lowest bit: 1 is an object, 0 an array.
+        let mut stack = 0_u128;
         let mut depth = 0;
         loop {
-            // A value begins here.
-            let Some(first) = self.peek() else { return self.broken(Why::Cut) };
+            // At the start of a value.
+            let Some(first) = self.peek() else { return self.fail(ScanErrorKind::UnexpectedEnd) };
             if first == b'{' || first == b'[' {
-                if level + depth == LEVELS {
-                    return self.broken(Why::Deep);
+                if level + depth == MAX_DEPTH {
+                    return self.fail(ScanErrorKind::TooDeep);
                 }
-                self.at += 1;
+                self.pos += 1;
                 depth += 1;
-                open = open << 1 | u128::from(first == b'{');
-                self.space();
-                if !self.took(if first == b'{' { b'}' } else { b']' }) {
+                stack = stack << 1 | u128::from(first == b'{');
+                self.skip_whitespace();
+                if !self.consume_if(if first == b'{' { b'}' } else { b']' }) {
                     if first == b'{' {
-                        self.name()?;
+                        self.skip_key()?;
                     }
                     continue;
                 }
-                open >>= 1;
+                stack >>= 1;
                 depth -= 1;
             } else {
-                self.scalar(first)?;
+                self.skip_scalar(first)?;
             }
-            // A value ends here.
+            // At the end of a value.
             loop {
                 if depth == 0 {
                     return Ok(());
                 }
-                self.space();
-                let object = open & 1 == 1;
-                if self.took(b',') {
-                    self.space();
-                    if object {
-                        self.name()?;
+                self.skip_whitespace();
+                let is_object = stack & 1 == 1;
+                if self.consume_if(b',') {
+                    self.skip_whitespace();
+                    if is_object {
+                        self.skip_key()?;
                     }
                     break;
                 }
-                if !self.took(if object { b'}' } else { b']' }) {
-                    return self.missing(if object { Why::NoCommaInObject } else { Why::NoCommaInArray });
+                if !self.consume_if(if is_object { b'}' } else { b']' }) {
+                    return self.fail_expected(if is_object {
+                        ScanErrorKind::ExpectedCommaInObject
+                    } else {
+                        ScanErrorKind::ExpectedCommaInArray
+                    });
                 }
-                open >>= 1;
+                stack >>= 1;
                 depth -= 1;
             }
         }
     }
 
     #[inline]
-    fn scalar(&mut self, first: u8) -> Result<(), Stopped> {
+    fn skip_scalar(&mut self, first: u8) -> Result<(), ScanFailed> {
         match first {
             b'"' => {
-                self.at += 1;
-                self.string().map(|_| ())
+                self.pos += 1;
+                self.scan_string().map(|_| ())
             }
-            b'-' | b'0'..=b'9' => self.number(),
-            b't' => self.word("true"),
-            b'f' => self.word("false"),
-            b'n' => self.word("null"),
-            _ => self.broken(Why::NoValue),
+            b'-' | b'0'..=b'9' => self.skip_number(),
+            b't' => self.expect_keyword("true"),
+            b'f' => self.expect_keyword("false"),
+            b'n' => self.expect_keyword("null"),
+            _ => self.fail(ScanErrorKind::ExpectedValue),
         }
     }
 
     #[inline]
-    fn word(&mut self, word: &str) -> Result<(), Stopped> {
-        if self.bytes[self.at..].starts_with(word.as_bytes()) {
-            self.at += word.len();
+    fn expect_keyword(&mut self, expect_keyword: &str) -> Result<(), ScanFailed> {
+        if self.bytes[self.pos..].starts_with(expect_keyword.as_bytes()) {
+            self.pos += expect_keyword.len();
             return Ok(());
         }
-        for expected in word.bytes() {
-            if !self.took(expected) {
-                return self.missing(Why::NoValue);
+        for expected in expect_keyword.bytes() {
+            if !self.consume_if(expected) {
+                return self.fail_expected(ScanErrorKind::ExpectedValue);
             }
         }
         Ok(())
     }
 
     #[inline]
-    fn number(&mut self) -> Result<(), Stopped> {
-        let start = self.at;
+    fn skip_number(&mut self) -> Result<(), ScanFailed> {
+        let start = self.pos;
         if self.peek() == Some(b'-') {
-            self.at += 1;
+            self.pos += 1;
         }
         if self.peek() == Some(b'0') {
-            self.at += 1;
+            self.pos += 1;
         } else {
-            self.digits()?;
+            self.skip_digits()?;
         }
         if self.peek() == Some(b'.') {
-            self.at += 1;
-            self.digits()?;
+            self.pos += 1;
+            self.skip_digits()?;
         }
         let has_exponent = matches!(self.peek(), Some(b'e' | b'E'));
         if has_exponent {
-            self.at += 1;
-            let _sign = self.took(b'+') || self.took(b'-');
-            self.digits()?;
+            self.pos += 1;
+            let _sign = self.consume_if(b'+') || self.consume_if(b'-');
+            self.skip_digits()?;
         }
-        if has_exponent || self.at - start > 300 { self.in_range(start) } else { Ok(()) }
+        if has_exponent || self.pos - start > 300 { self.check_number_range(start) } else { Ok(()) }
     }
 
-    /// A double ends at 1.8e308; what is written farther out is refused, as `serde_json` does, which
-    /// also refuses the last few before the end where they are written without an exponent.
+    /// Rejects a number beyond the range of `f64` (1.8e308), as `serde_json` does. `serde_json` also rejects
+    /// the last few values below that limit if they are written without an exponent.
     #[cold]
-    fn in_range(&mut self, start: usize) -> Result<(), Stopped> {
-        if self.text[start..self.at].parse::<f64>().is_ok_and(f64::is_finite) {
+    fn check_number_range(&mut self, start: usize) -> Result<(), ScanFailed> {
+        if self.text[start..self.pos].parse::<f64>().is_ok_and(f64::is_finite) {
             return Ok(());
         }
-        self.at = start;
-        self.broken(Why::OutOfRange)
+        self.pos = start;
+        self.fail(ScanErrorKind::NumberOutOfRange)
     }
 
     #[inline]
-    fn digits(&mut self) -> Result<(), Stopped> {
-        let start = self.at;
-        while let Some(eight) = self.eight() {
-            let count = digits(eight);
-            self.at += count;
+    fn skip_digits(&mut self) -> Result<(), ScanFailed> {
+        let start = self.pos;
+        while let Some(word) = self.peek_word() {
+            let count = leading_digits(word);
+            self.pos += count;
             if count < 8 {
-                return if self.at == start { self.missing(Why::NoDigit) } else { Ok(()) };
+                return if self.pos == start {
+                    self.fail_expected(ScanErrorKind::ExpectedDigit)
+                } else {
+                    Ok(())
+                };
             }
         }
         while self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
-            self.at += 1;
+            self.pos += 1;
         }
-        if self.at == start { self.missing(Why::NoDigit) } else { Ok(()) }
+        if self.pos == start { self.fail_expected(ScanErrorKind::ExpectedDigit) } else { Ok(()) }
     }
 
-    /// A string, from after its quote to after its other quote; whether it has escapes.
+    /// Scans a string from after its opening quote to after its closing quote. Returns whether it has
+    /// escapes.
     #[inline]
-    fn string(&mut self) -> Result<bool, Stopped> {
-        self.plain();
-        if self.took(b'"') { Ok(false) } else { self.odd_string() }
+    fn scan_string(&mut self) -> Result<bool, ScanFailed> {
+        self.skip_plain_bytes();
+        if self.consume_if(b'"') { Ok(false) } else { self.scan_string_slow() }
     }
 
-    /// The rest of a string, from a byte that may be anything.
-    fn odd_string(&mut self) -> Result<bool, Stopped> {
-        let mut escaped = false;
+    /// Scans the rest of a string on the slow path, which handles escapes and errors.
+    fn scan_string_slow(&mut self) -> Result<bool, ScanFailed> {
+        let mut has_escapes = false;
         loop {
             match self.peek() {
                 Some(b'"') => {
-                    self.at += 1;
-                    return Ok(escaped);
+                    self.pos += 1;
+                    return Ok(has_escapes);
                 }
                 Some(b'\\') => {
-                    escaped = true;
-                    self.escape()?;
+                    has_escapes = true;
+                    self.skip_escape()?;
                 }
-                Some(0..=0x1f) => return self.broken(Why::Control),
-                Some(_) => self.at += 1,
-                None => return self.broken(Why::Cut),
+                Some(0..=0x1f) => return self.fail(ScanErrorKind::ControlCharacter),
+                Some(_) => self.pos += 1,
+                None => return self.fail(ScanErrorKind::UnexpectedEnd),
             }
-            self.plain();
+            self.skip_plain_bytes();
         }
     }
 
-    /// Passes over bytes of a string that mean themselves, but perhaps for the line's last.
+    /// Skips ordinary string bytes, eight at a time. May stop early within the last seven bytes of the text.
     #[inline]
-    fn plain(&mut self) {
-        while let Some(eight) = self.eight() {
-            let special = special(eight);
-            if special != 0 {
-                self.at += (special.trailing_zeros() / 8) as usize;
+    fn skip_plain_bytes(&mut self) {
+        while let Some(word) = self.peek_word() {
+            let mask = special_byte_mask(word);
+            if mask != 0 {
+                self.pos += (mask.trailing_zeros() / 8) as usize;
                 return;
             }
-            self.at += 8;
+            self.pos += 8;
         }
     }
 
-    /// An escape, from its backslash.
-    fn escape(&mut self) -> Result<(), Stopped> {
-        let start = self.at;
-        self.at += 1;
+    /// Validates an escape sequence, starting at its backslash.
+    fn skip_escape(&mut self) -> Result<(), ScanFailed> {
+        let start = self.pos;
+        self.pos += 1;
         match self.peek() {
-            Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => self.at += 1,
+            Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => self.pos += 1,
             Some(b'u') => {
-                self.at += 1;
-                let half = self.hex()?;
-                let paired = match half {
+                self.pos += 1;
+                let code_unit = self.scan_hex4()?;
+                let is_valid = match code_unit {
                     0xd800..=0xdbff => {
-                        self.took(b'\\') && self.took(b'u') && (0xdc00..=0xdfff).contains(&self.hex()?)
+                        self.consume_if(b'\\')
+                            && self.consume_if(b'u')
+                            && (0xdc00..=0xdfff).contains(&self.scan_hex4()?)
                     }
                     0xdc00..=0xdfff => false,
                     _ => true,
                 };
-                if !paired {
-                    self.at = start;
-                    return self.broken(Why::Surrogate);
+                if !is_valid {
+                    self.pos = start;
+                    return self.fail(ScanErrorKind::LoneSurrogate);
                 }
             }
-            _ => return self.missing(Why::Escape),
+            _ => return self.fail_expected(ScanErrorKind::InvalidEscape),
         }
         Ok(())
     }
 
-    fn hex(&mut self) -> Result<u32, Stopped> {
+    fn scan_hex4(&mut self) -> Result<u32, ScanFailed> {
         let mut value = 0;
         for _ in 0..4 {
             let Some(digit) = self.peek().and_then(|byte| char::from(byte).to_digit(16)) else {
-                return self.missing(Why::Escape);
+                return self.fail_expected(ScanErrorKind::InvalidEscape);
             };
             value = value << 4 | digit;
-            self.at += 1;
+            self.pos += 1;
         }
         Ok(value)
     }
 
     #[inline]
-    fn space(&mut self) {
-        // Most lines have none.
+    fn skip_whitespace(&mut self) {
+        // Fast path: most lines have no whitespace between tokens.
         if self.peek().is_some_and(|byte| byte > b' ') {
             return;
         }
         while let Some(b' ' | b'\t' | b'\r' | b'\n') = self.peek() {
-            self.at += 1;
+            self.pos += 1;
         }
     }
 
     #[inline]
-    fn eight(&self) -> Option<u64> {
-        eight(self.bytes, self.at)
+    fn peek_word(&self) -> Option<u64> {
+        load_word(self.bytes, self.pos)
     }
 
     #[inline]
     fn peek(&self) -> Option<u8> {
-        self.bytes.get(self.at).copied()
+        self.bytes.get(self.pos).copied()
     }
 
+    /// Consumes the next byte if it equals `byte`, and returns whether it did.
     #[inline]
-    fn took(&mut self, byte: u8) -> bool {
-        let there = self.peek() == Some(byte);
-        self.at += usize::from(there);
-        there
+    fn consume_if(&mut self, byte: u8) -> bool {
+        let is_match = self.peek() == Some(byte);
+        self.pos += usize::from(is_match);
+        is_match
     }
 
-    /// What should be here is not, perhaps because the line ends.
+    /// Fails with `kind`, or with `UnexpectedEnd` if the scanner is at the end of the line.
     #[cold]
-    fn missing<T>(&mut self, why: Why) -> Result<T, Stopped> {
-        self.broken(if self.at < self.bytes.len() { why } else { Why::Cut })
+    fn fail_expected<T>(&mut self, kind: ScanErrorKind) -> Result<T, ScanFailed> {
+        self.fail(if self.pos < self.bytes.len() { kind } else { ScanErrorKind::UnexpectedEnd })
     }
 
     #[cold]
-    fn broken<T>(&mut self, why: Why) -> Result<T, Stopped> {
-        self.why = why;
-        Err(Stopped)
+    fn fail<T>(&mut self, kind: ScanErrorKind) -> Result<T, ScanFailed> {
+        self.error_kind = kind;
+        Err(ScanFailed)
     }
 }
 
-/// Where a value ends that is a string without escapes, or a number without a sign, an exponent or many
-/// digits: most are. `None` says nothing but that another way has to be taken.
+/// Returns the end offset of the most common kinds of value: a string without escapes, or a short number
+/// without sign or exponent. `None` only means that the caller must use the general scanner.
 #[inline]
-fn plain_value(bytes: &[u8], start: usize) -> Option<usize> {
-    let first = eight(bytes, start)?;
+fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
+    let first = load_word(bytes, start)?;
     if bytes[start] == b'"' {
-        let mut at = start + 1;
+        let mut pos = start + 1;
         loop {
-            let special = special(eight(bytes, at)?);
-            if special != 0 {
-                at += (special.trailing_zeros() / 8) as usize;
-                return (bytes[at] == b'"').then_some(at + 1);
+            let mask = special_byte_mask(load_word(bytes, pos)?);
+            if mask != 0 {
+                pos += (mask.trailing_zeros() / 8) as usize;
+                return (bytes[pos] == b'"').then_some(pos + 1);
             }
-            at += 8;
+            pos += 8;
         }
     }
-    let whole = digits(first);
-    if whole == 0 || whole == 8 || (bytes[start] == b'0' && whole > 1) {
+    let integer_digits = leading_digits(first);
+    if integer_digits == 0 || integer_digits == 8 || (bytes[start] == b'0' && integer_digits > 1) {
         return None;
     }
-    let mut end = start + whole;
+    let mut end = start + integer_digits;
     if bytes[end] == b'.' {
-        let part = digits(eight(bytes, end + 1)?);
-        if part == 0 || part == 8 {
+        let fraction_digits = leading_digits(load_word(bytes, end + 1)?);
+        if fraction_digits == 0 || fraction_digits == 8 {
             return None;
         }
-        end += 1 + part;
+        end += 1 + fraction_digits;
     }
     (!matches!(bytes[end], b'e' | b'E')).then_some(end)
 }
 
-/// Eight bytes, the first one lowest.
+/// Loads the eight bytes at `pos` as a little-endian word.
 #[inline]
-fn eight(bytes: &[u8], at: usize) -> Option<u64> {
-    bytes.get(at..).and_then(|rest| rest.first_chunk()).map(|eight| u64::from_le_bytes(*eight))
+fn load_word(bytes: &[u8], pos: usize) -> Option<u64> {
+    bytes.get(pos..).and_then(|rest| rest.first_chunk()).map(|chunk| u64::from_le_bytes(*chunk))
 }
 
-/// How many of eight bytes are digits before the first that is none.
+/// Counts the leading ASCII digits in a word of eight bytes.
 #[inline]
-fn digits(eight: u64) -> usize {
-    const HIGH: u64 = 0xf0f0_f0f0_f0f0_f0f0;
-    const THREE: u64 = 0x3030_3030_3030_3030;
-    // 0x30 to 0x39 begin with a 3, and do so when six is added. What a byte carries into the
-    // next one does no harm: it is no digit itself, and the first of those counts.
-    let six_more = eight.wrapping_add(0x0606_0606_0606_0606);
-    let other = ((eight & HIGH) ^ THREE) | ((six_more & HIGH) ^ THREE);
-    (other.trailing_zeros() / 8) as usize
+fn leading_digits(word: u64) -> usize {
+    const HIGH_BITS: u64 = 0xf0f0_f0f0_f0f0_f0f0;
+    const DIGIT_NIBBLES: u64 = 0x3030_3030_3030_3030;
+    // The digits 0x30 to 0x39 have the high nibble 3, also after adding 6. A carry into the next byte is
+    // harmless: it comes from a non-digit, and only the first non-digit matters.
+    let plus_six = word.wrapping_add(0x0606_0606_0606_0606);
+    let non_digits = ((word & HIGH_BITS) ^ DIGIT_NIBBLES) | ((plus_six & HIGH_BITS) ^ DIGIT_NIBBLES);
+    (non_digits.trailing_zeros() / 8) as usize
 }
 
-/// The first byte that is a quote, a backslash or a control character.
+/// Returns the index of the first quote, backslash or control character.
 #[inline]
-pub(crate) fn first_special(bytes: &[u8]) -> Option<usize> {
-    let mut at = 0;
-    while let Some(eight) = bytes[at..].first_chunk() {
-        let special = special(u64::from_le_bytes(*eight));
-        if special != 0 {
-            return Some(at + (special.trailing_zeros() / 8) as usize);
+pub(crate) fn find_special_byte(bytes: &[u8]) -> Option<usize> {
+    let mut pos = 0;
+    while let Some(chunk) = bytes[pos..].first_chunk() {
+        let mask = special_byte_mask(u64::from_le_bytes(*chunk));
+        if mask != 0 {
+            return Some(pos + (mask.trailing_zeros() / 8) as usize);
         }
-        at += 8;
+        pos += 8;
     }
-    if at == bytes.len() {
+    if pos == bytes.len() {
         return None;
     }
-    // The last eight once more: nothing is special before `at`.
+    // Check the last eight bytes. The overlap is safe, because no byte before `pos` is special.
     if let Some(last) = bytes.last_chunk() {
-        let special = special(u64::from_le_bytes(*last));
-        return (special != 0).then(|| bytes.len() - 8 + (special.trailing_zeros() / 8) as usize);
+        let mask = special_byte_mask(u64::from_le_bytes(*last));
+        return (mask != 0).then(|| bytes.len() - 8 + (mask.trailing_zeros() / 8) as usize);
     }
     bytes.iter().position(|byte| *byte < 0x20 || matches!(byte, b'"' | b'\\'))
 }
 
-/// The high bit of bytes that are a quote, a backslash or a control character.
-/// Bytes above such a one may be marked wrongly; the lowest mark is right.
+/// Returns a mask with the high bit set in each byte that is a quote, backslash or control character. Only
+/// the lowest set bit is reliable: higher bytes may be false positives.
 #[inline]
-fn special(eight: u64) -> u64 {
+fn special_byte_mask(word: u64) -> u64 {
     const ONES: u64 = 0x0101_0101_0101_0101;
-    const HIGH: u64 = 0x8080_8080_8080_8080;
-    let quote = eight ^ (ONES * u64::from(b'"'));
-    let backslash = eight ^ (ONES * u64::from(b'\\'));
+    const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
+    let quote = word ^ (ONES * u64::from(b'"'));
+    let backslash = word ^ (ONES * u64::from(b'\\'));
     let quote = quote.wrapping_sub(ONES) & !quote;
     let backslash = backslash.wrapping_sub(ONES) & !backslash;
-    let control = eight.wrapping_sub(ONES * 0x20) & !eight;
-    (quote | backslash | control) & HIGH
+    let control = word.wrapping_sub(ONES * 0x20) & !word;
+    (quote | backslash | control) & HIGH_BITS
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Fields;
+    use crate::FieldSelector;
 
-    fn why(line: &str) -> (usize, Why) {
-        let broken = Fields::new().find(line.as_bytes(), &mut []).unwrap_err();
-        (broken.column, broken.why)
+    fn scan_error(line: &str) -> (usize, ScanErrorKind) {
+        let error = FieldSelector::new().extract(line.as_bytes(), &mut []).unwrap_err();
+        (error.column, error.kind)
     }
 
     #[test]
-    fn broken_lines_say_where_and_why() {
-        assert_eq!(why(""), (1, Why::Cut));
-        assert_eq!(why("[1]"), (1, Why::NotAnObject));
-        assert_eq!(why(r#"{"a":1"#), (7, Why::Cut));
-        assert_eq!(why(r#"{"a":1} x"#), (9, Why::Trailing));
-        assert_eq!(why(r#"{"a" 1}"#), (6, Why::NoColon));
-        assert_eq!(why(r#"{"a":1,}"#), (8, Why::NoName));
-        assert_eq!(why(r#"{"a":[1,]}"#), (9, Why::NoValue));
-        assert_eq!(why(r#"{"a":[1 2]}"#), (9, Why::NoCommaInArray));
-        assert_eq!(why(r#"{"a":NaN}"#), (6, Why::NoValue));
-        assert_eq!(why(r#"{"a":-}"#), (7, Why::NoDigit));
-        assert_eq!(why(r#"{"a":1.}"#), (8, Why::NoDigit));
-        assert_eq!(why(r#"{"a":1e999}"#), (6, Why::OutOfRange));
-        assert_eq!(why("{\"a\":\"\t\"}"), (7, Why::Control));
-        assert_eq!(why(r#"{"a":"\x"}"#), (8, Why::Escape));
-        assert_eq!(why(r#"{"a":"\ud800"}"#), (7, Why::Surrogate));
-        assert_eq!(why(r#"{"a":nul}"#), (9, Why::NoValue));
+    fn errors_report_column_and_kind() {
+        assert_eq!(scan_error(""), (1, ScanErrorKind::UnexpectedEnd));
+        assert_eq!(scan_error("[1]"), (1, ScanErrorKind::NotAnObject));
+        assert_eq!(scan_error(r#"{"a":1"#), (7, ScanErrorKind::UnexpectedEnd));
+        assert_eq!(scan_error(r#"{"a":1} x"#), (9, ScanErrorKind::TrailingText));
+        assert_eq!(scan_error(r#"{"a" 1}"#), (6, ScanErrorKind::ExpectedColon));
+        assert_eq!(scan_error(r#"{"a":1,}"#), (8, ScanErrorKind::ExpectedKey));
+        assert_eq!(scan_error(r#"{"a":[1,]}"#), (9, ScanErrorKind::ExpectedValue));
+        assert_eq!(scan_error(r#"{"a":[1 2]}"#), (9, ScanErrorKind::ExpectedCommaInArray));
+        assert_eq!(scan_error(r#"{"a":NaN}"#), (6, ScanErrorKind::ExpectedValue));
+        assert_eq!(scan_error(r#"{"a":-}"#), (7, ScanErrorKind::ExpectedDigit));
+        assert_eq!(scan_error(r#"{"a":1.}"#), (8, ScanErrorKind::ExpectedDigit));
+        assert_eq!(scan_error(r#"{"a":1e999}"#), (6, ScanErrorKind::NumberOutOfRange));
+        assert_eq!(scan_error("{\"a\":\"\t\"}"), (7, ScanErrorKind::ControlCharacter));
+        assert_eq!(scan_error(r#"{"a":"\x"}"#), (8, ScanErrorKind::InvalidEscape));
+        assert_eq!(scan_error(r#"{"a":"\ud800"}"#), (7, ScanErrorKind::LoneSurrogate));
+        assert_eq!(scan_error(r#"{"a":nul}"#), (9, ScanErrorKind::ExpectedValue));
     }
 
     #[test]
-    fn a_number_may_be_the_largest_there_is() {
+    fn accepts_the_extremes_of_f64() {
         for number in [f64::MAX, f64::MIN, f64::MIN_POSITIVE, 5e-324] {
             for text in [format!("{number:e}"), format!("{number:?}"), format!("{number}")] {
                 let line = format!("{{\"a\":{text}}}");
-                assert_eq!(Fields::new().find(line.as_bytes(), &mut []), Ok(()), "{line}");
+                assert_eq!(FieldSelector::new().extract(line.as_bytes(), &mut []), Ok(()), "{line}");
             }
         }
     }
 
     #[test]
-    fn bytes_that_are_not_utf8_are_refused_even_where_nobody_looks() {
-        let broken = Fields::new().find(b"{\"a\":\"\xff\"}", &mut []).unwrap_err();
-        assert_eq!(broken, Broken { column: 7, why: Why::NotUtf8 });
+    fn rejects_invalid_utf8_in_unselected_fields() {
+        let error = FieldSelector::new().extract(b"{\"a\":\"\xff\"}", &mut []).unwrap_err();
+        assert_eq!(error, ScanError { column: 7, kind: ScanErrorKind::NotUtf8 });
     }
 
     #[test]
     fn digits_are_counted_up_to_the_first_other_byte() {
         for byte in 0..=255_u8 {
-            for at in 0..8 {
-                let mut eight = *b"01234567";
-                eight[at] = byte;
-                let expected = if byte.is_ascii_digit() { 8 } else { at };
-                assert_eq!(digits(u64::from_le_bytes(eight)), expected, "{byte} at {at}");
+            for index in 0..8 {
+                let mut word = *b"01234567";
+                word[index] = byte;
+                let expected = if byte.is_ascii_digit() { 8 } else { index };
+                assert_eq!(leading_digits(u64::from_le_bytes(word)), expected, "{byte} at {index}");
             }
         }
     }
 
     #[test]
-    fn a_plain_value_ends_where_any_value_does() {
+    fn the_fast_path_agrees_with_the_general_scanner() {
         let numbers = ["0", "7", "12.5", "1234567", "12345678", "0.25", "3.1234567", "3.12345678"];
         let strings =
             [r#""""#, r#""SE""#, r#""2026-01-01T00:00:00.000Z""#, r#""a\"b""#, "\"\u{1}\"", r#""é""#];
         let others = ["00", "01.5", "1.", "1.x", ".5", "-1", "1e5", "1.5E3", "true", "null", "[1]", "{}", ""];
-        for (value, is_plain) in numbers
+        for (value, is_simple) in numbers
             .iter()
             .chain(&strings)
             .map(|value| (value, true))
@@ -836,56 +884,60 @@ mod tests {
         {
             for after in [",\"b\":12345678", "}\n{\"a\":1234567", " ,\"b\":12345678", "x1234567890", ""] {
                 let text = [*value, after].concat();
-                let mut scan = Scan::of_text(&text);
-                let ends = scan.value(1).is_ok().then_some(scan.at);
-                let plain = plain_value(text.as_bytes(), 0);
-                assert!(plain.is_none() || plain == ends, "{text}");
-                let few = !value.contains(['\\', '\u{1}']) && !value.contains("12345678");
+                let mut scanner = Scanner::from_text(&text);
+                let general_end = scanner.scan_value(1).is_ok().then_some(scanner.pos);
+                let fast_end = simple_value_end(text.as_bytes(), 0);
+                assert!(fast_end.is_none() || fast_end == general_end, "{text}");
+                let fits_fast_path = !value.contains(['\\', '\u{1}']) && !value.contains("12345678");
                 assert!(
-                    plain.is_some() || !is_plain || !few || after.is_empty(),
-                    "{text} takes the longer way"
+                    fast_end.is_some() || !is_simple || !fits_fast_path || after.is_empty(),
+                    "{text} misses the fast path"
                 );
             }
         }
     }
 
     #[test]
-    fn every_byte_of_a_string_is_looked_at() {
+    fn validates_every_byte_of_a_string() {
         for byte in 0..=127_u8 {
-            for at in 0..40 {
+            for index in 0..40 {
                 let mut line = format!("{{\"a\":\"{}\",\"b\":1}}", "x".repeat(40)).into_bytes();
-                line[6 + at] = byte;
-                let theirs = serde_json::from_slice::<serde_json::Value>(&line);
-                let ours = Fields::new().find(&line, &mut []);
-                assert_eq!(ours.is_ok(), theirs.is_ok(), "{byte} at {at}");
+                line[6 + index] = byte;
+                let expected = serde_json::from_slice::<serde_json::Value>(&line);
+                let actual = FieldSelector::new().extract(&line, &mut []);
+                assert_eq!(actual.is_ok(), expected.is_ok(), "{byte} at {index}");
             }
         }
     }
 
     #[test]
-    fn every_field_is_handed_out_as_it_stands() {
-        let mut seen = Vec::new();
+    fn visits_every_field_as_written() {
+        let mut visited = Vec::new();
         let line = br#" { "a" : 1 , "\u0062":"x\ty","a":[ {} ] } "#;
-        each(line, |name, value| seen.push(format!("{} {value:?}", name.plain()))).unwrap();
-        assert_eq!(seen.len(), 3);
-        assert_eq!((&*seen[0], &*seen[2]), ("a Number(\"1\")", "a Array(\"[ {} ]\")"));
-        assert!(seen[1].starts_with("b Text"));
-        for broken in ["", "[1]", "{\"a\":1} x", "{\"a\":1,}", "{\"a\":}", "{\"a\":[1}"] {
-            let found = Fields::new().find(broken.as_bytes(), &mut []);
-            assert_eq!(each(broken.as_bytes(), |_, _| ()), found, "{broken}");
+        for_each_field(line, |name, value| visited.push(format!("{} {value:?}", name.decode()))).unwrap();
+        assert_eq!(visited.len(), 3);
+        assert_eq!((&*visited[0], &*visited[2]), ("a Number(\"1\")", "a Array(\"[ {} ]\")"));
+        assert!(visited[1].starts_with("b Text"));
+        for invalid in ["", "[1]", "{\"a\":1} x", "{\"a\":1,}", "{\"a\":}", "{\"a\":[1}"] {
+            let expected = FieldSelector::new().extract(invalid.as_bytes(), &mut []);
+            assert_eq!(for_each_field(invalid.as_bytes(), |_, _| ()), expected, "{invalid}");
         }
     }
 
     #[test]
-    fn it_goes_as_deep_as_serde_json() {
-        for (levels, fits) in [(127, true), (128, false), (100_000, false)] {
+    fn has_the_same_depth_limit_as_serde_json() {
+        for (levels, is_accepted) in [(127, true), (128, false), (100_000, false)] {
             let line = format!("{{\"a\":{}{}}}", "[".repeat(levels - 1), "]".repeat(levels - 1));
-            let mut wanting = Fields::new();
-            wanting.want("a").unwrap();
-            for fields in [Fields::new(), wanting] {
-                assert_eq!(fields.find(line.as_bytes(), &mut fields.none()).is_ok(), fits, "{levels}");
+            let mut with_path = FieldSelector::new();
+            with_path.select("a").unwrap();
+            for fields in [FieldSelector::new(), with_path] {
+                assert_eq!(
+                    fields.extract(line.as_bytes(), &mut fields.empty_slots()).is_ok(),
+                    is_accepted,
+                    "{levels}"
+                );
             }
-            assert_eq!(serde_json::from_str::<serde_json::Value>(&line).is_ok(), fits, "{levels}");
+            assert_eq!(serde_json::from_str::<serde_json::Value>(&line).is_ok(), is_accepted, "{levels}");
         }
     }
 }

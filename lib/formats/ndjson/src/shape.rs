@@ -1,59 +1,62 @@
-//! What lines have in common with the ones before them.
+//! Caches the shape of a line: everything except its values.
 //!
-//! Those who write rows write the same names in the same order, row after row. So what stands
-//! between the values is remembered from one line, and only compared in the next.
+//! Producers usually write the same keys in the same order in every row. The bytes between the values are
+//! therefore recorded from one line, and only compared in the following lines.
 
-/// What lines have had in common so far, for [`Fields::first`](crate::Fields::first).
+/// The cached shape of earlier lines, for
+/// [`FieldSelector::extract_first_line`](crate::FieldSelector::extract_first_line).
 #[derive(Clone, Debug, Default)]
-pub struct Habit {
+pub struct ShapeCache {
     pub(crate) shape: Option<Shape>,
-    /// How many lines looked otherwise.
-    others: u64,
+    /// The number of lines that did not match the cached shape.
+    miss_count: u64,
 }
 
-impl Habit {
-    /// A line looks otherwise: whether to remember it in place of the one before. Seldomer
-    /// and seldomer, so that lines which have no shape in common cost little.
-    pub(crate) fn is_new(&mut self) -> bool {
-        self.others += 1;
-        self.others.is_power_of_two()
+impl ShapeCache {
+    /// Counts a cache miss and returns whether to replace the cached shape. Backs off exponentially, so that
+    /// input without a common shape costs little.
+    pub(crate) fn record_miss(&mut self) -> bool {
+        self.miss_count += 1;
+        self.miss_count.is_power_of_two()
     }
 }
 
-/// All of a line but its values.
+/// The bytes of a line except its values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shape {
-    pub(crate) steps: Vec<Step>,
-    /// What follows the last value, the line's end included.
-    pub(crate) end: Literal,
+    pub(crate) steps: Vec<ShapeStep>,
+    /// The bytes after the last value, including the newline.
+    pub(crate) suffix: Literal,
 }
 
-/// What stands before a value, which is no object.
+/// One non-object value of a shape, with the bytes that precede it.
 #[derive(Clone, Debug)]
-pub(crate) struct Step {
-    pub(crate) between: Literal,
-    /// Where the value goes.
+pub(crate) struct ShapeStep {
+    pub(crate) prefix: Literal,
+    /// The output slot of the value, if the field is selected.
     pub(crate) slot: Option<usize>,
-    /// How deep it lies.
+    /// The nesting depth of the value; 1 is the top level.
     pub(crate) level: u32,
 }
 
-/// Bytes that are expected.
+/// An expected byte sequence, prepared for fast comparison.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Literal {
     bytes: Vec<u8>,
-    /// The same as numbers, with ones where it has bytes, if it has at most 32.
+    /// The bytes as two `(value, mask)` words, if there are at most 32.
     words: Option<[(u128, u128); 2]>,
 }
 
 impl Literal {
     pub(crate) fn new(bytes: &[u8]) -> Self {
-        let word = |from: usize, byte: fn(u8) -> u8| {
+        let word = |start: usize, map_byte: fn(u8) -> u8| {
             let mut word = [0; 16];
-            word.iter_mut().zip(bytes.iter().skip(from)).for_each(|(to, from)| *to = byte(*from));
+            word.iter_mut()
+                .zip(bytes.iter().skip(start))
+                .for_each(|(target, source)| *target = map_byte(*source));
             u128::from_le_bytes(word)
         };
-        let masked = |from| (word(from, |byte| byte), word(from, |_| u8::MAX));
+        let masked = |start| (word(start, |map_byte| map_byte), word(start, |_| u8::MAX));
         Self { bytes: bytes.to_vec(), words: (bytes.len() <= 32).then(|| [masked(0), masked(16)]) }
     }
 
@@ -61,23 +64,24 @@ impl Literal {
         self.bytes.len()
     }
 
-    /// Whether a text is all of it but the last byte.
-    pub(crate) fn is_all_but_one(&self, text: &[u8]) -> bool {
-        self.bytes.split_last().is_some_and(|(_, most)| text == most)
+    /// Returns whether `text` equals the literal without its last byte.
+    pub(crate) fn equals_without_last_byte(&self, text: &[u8]) -> bool {
+        self.bytes.split_last().is_some_and(|(_, head)| text == head)
     }
 
-    /// Whether a text begins with it.
+    /// Returns whether `text` starts with the literal.
     #[inline]
-    pub(crate) fn begins(&self, text: &[u8]) -> bool {
-        let same = |word: &[u8; 16], (expected, mask)| u128::from_le_bytes(*word) & mask == expected;
-        let (Some([one, other]), Some((low, rest))) = (self.words, text.split_first_chunk()) else {
+    pub(crate) fn is_prefix_of(&self, text: &[u8]) -> bool {
+        let word_matches = |word: &[u8; 16], (expected, mask)| u128::from_le_bytes(*word) & mask == expected;
+        let (Some([low_pattern, high_pattern]), Some((low, rest))) = (self.words, text.split_first_chunk())
+        else {
             return text.starts_with(&self.bytes);
         };
         if self.bytes.len() <= 16 {
-            return same(low, one);
+            return word_matches(low, low_pattern);
         }
         match rest.first_chunk() {
-            Some(high) => same(low, one) & same(high, other),
+            Some(high) => word_matches(low, low_pattern) & word_matches(high, high_pattern),
             None => text.starts_with(&self.bytes),
         }
     }
@@ -88,16 +92,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_begins_with_what_it_begins_with() {
+    fn a_literal_matches_exactly_the_texts_that_start_with_it() {
         let text: Vec<u8> = (b'0'..b'~').collect();
         for length in 0..50 {
             let literal = Literal::new(&text[..length]);
-            assert!((length..60).all(|upto| literal.begins(&text[..upto])), "{length}");
-            assert!((0..length).all(|upto| !literal.begins(&text[..upto])), "{length}");
-            for at in 0..60 {
-                let mut other = text.clone();
-                other[at] = b' ';
-                assert_eq!(literal.begins(&other), at >= length, "{length} {at}");
+            assert!((length..60).all(|end| literal.is_prefix_of(&text[..end])), "{length}");
+            assert!((0..length).all(|end| !literal.is_prefix_of(&text[..end])), "{length}");
+            for index in 0..60 {
+                let mut changed = text.clone();
+                changed[index] = b' ';
+                assert_eq!(literal.is_prefix_of(&changed), index >= length, "{length} {index}");
             }
         }
     }

@@ -1,38 +1,38 @@
-//! A value, borrowed from its line.
+//! JSON values borrowed from a line, and string escaping.
 
 use std::borrow::Cow;
 
-/// What stands at a path of a line.
+/// The JSON value at a field path, borrowed from the line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Value<'a> {
-    /// Nothing does.
+    /// The line has no such field.
     #[default]
     Missing,
     /// `null`.
     Null,
     /// `true` or `false`.
     Bool(bool),
-    /// A number, as it was written.
+    /// A number, as raw JSON text.
     Number(&'a str),
     /// A string.
-    Text(Text<'a>),
-    /// A list, as it was written.
+    Text(RawString<'a>),
+    /// An array, as raw JSON text.
     Array(&'a str),
-    /// An object, as it was written.
+    /// An object, as raw JSON text.
     Object(&'a str),
 }
 
 impl<'a> Value<'a> {
-    /// The string, with its escapes resolved; `None` if it is something else.
+    /// Returns the unescaped string, or `None` if the value is not a string.
     pub fn text(&self) -> Option<Cow<'a, str>> {
         match self {
-            Self::Text(text) => Some(text.plain()),
+            Self::Text(text) => Some(text.decode()),
             _ => None,
         }
     }
 
-    /// What kind of value it is, as a word for messages.
-    pub fn kind(&self) -> &'static str {
+    /// Describes the type of the value, for error messages.
+    pub fn type_name(&self) -> &'static str {
         match self {
             Self::Missing => "missing",
             Self::Null => "null",
@@ -45,68 +45,69 @@ impl<'a> Value<'a> {
     }
 }
 
-/// The same room, for a line that lives elsewhere: no memory is asked for.
-pub fn emptied<'b>(found: Vec<Value>) -> Vec<Value<'b>> {
+/// Resets the slots and changes their lifetime, so that the allocation can be reused for another line.
+pub fn recycle_slots<'b>(slots: Vec<Value>) -> Vec<Value<'b>> {
     // Collecting in place keeps the allocation.
-    found.into_iter().map(|_| Value::Missing).collect()
+    slots.into_iter().map(|_| Value::Missing).collect()
 }
 
-/// A string as it was written.
+/// A JSON string as written in the line, unescaped on demand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Text<'a> {
+pub struct RawString<'a> {
     pub(crate) quoted: &'a str,
-    pub(crate) escaped: bool,
+    pub(crate) has_escapes: bool,
 }
 
-impl<'a> Text<'a> {
-    /// What it says, with its escapes resolved; borrowed if it has none.
+impl<'a> RawString<'a> {
+    /// Returns the unescaped content. It is borrowed if the string has no escapes.
     #[inline]
-    pub fn plain(&self) -> Cow<'a, str> {
-        if self.escaped { Cow::Owned(unescaped(self.raw())) } else { Cow::Borrowed(self.raw()) }
+    pub fn decode(&self) -> Cow<'a, str> {
+        if self.has_escapes { Cow::Owned(unescape(self.raw())) } else { Cow::Borrowed(self.raw()) }
     }
 
-    /// What stands between its quotes, if no escape does: the text itself.
+    /// Returns the content if the string has no escapes, otherwise `None`.
     #[inline]
-    pub fn unescaped(&self) -> Option<&'a str> {
-        (!self.escaped).then(|| self.raw())
+    pub fn as_plain_str(&self) -> Option<&'a str> {
+        (!self.has_escapes).then(|| self.raw())
     }
 
-    /// As it was written, quotes and escapes included.
+    /// Returns the raw JSON text, including quotes and escapes.
     #[inline]
     pub fn quoted(&self) -> &'a str {
         self.quoted
     }
 
-    /// What stands between the quotes.
+    /// Returns the raw text between the quotes.
     #[inline]
     pub(crate) fn raw(&self) -> &'a str {
         &self.quoted[1..self.quoted.len() - 1]
     }
 }
 
-/// Resolves the escapes of a string the scanner has let through.
-pub(crate) fn unescaped(raw: &str) -> String {
+/// Resolves the escapes of a string that the scanner has validated.
+pub(crate) fn unescape(raw: &str) -> String {
     let mut text = String::with_capacity(raw.len());
     let mut rest = raw;
-    while let Some(at) = rest.find('\\') {
-        text.push_str(&rest[..at]);
-        let (said, length) = escaped(&rest[at + 1..]);
-        text.push(said);
-        rest = &rest[at + 1 + length..];
+    while let Some(backslash) = rest.find('\\') {
+        text.push_str(&rest[..backslash]);
+        let (decoded, length) = decode_escape(&rest[backslash + 1..]);
+        text.push(decoded);
+        rest = &rest[backslash + 1 + length..];
     }
     text.push_str(rest);
     text
 }
 
-/// The character an escape stands for, and its length without the backslash.
-fn escaped(after: &str) -> (char, usize) {
-    let unit = |at: usize| after.get(at..at + 4).and_then(|hex| u16::from_str_radix(hex, 16).ok());
-    match after.as_bytes().first() {
+/// Decodes the escape that follows a backslash. Returns the character and the length without the backslash.
+fn decode_escape(sequence: &str) -> (char, usize) {
+    let code_unit =
+        |offset: usize| sequence.get(offset..offset + 4).and_then(|hex| u16::from_str_radix(hex, 16).ok());
+    match sequence.as_bytes().first() {
         Some(b'u') => {
-            let units = [unit(1).unwrap_or_default(), unit(7).unwrap_or_default()];
-            let said = char::decode_utf16(units).next().and_then(Result::ok);
-            let said = said.unwrap_or(char::REPLACEMENT_CHARACTER);
-            (said, if said.len_utf16() == 2 { 11 } else { 5 })
+            let units = [code_unit(1).unwrap_or_default(), code_unit(7).unwrap_or_default()];
+            let decoded = char::decode_utf16(units).next().and_then(Result::ok);
+            let decoded = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);
+            (decoded, if decoded.len_utf16() == 2 { 11 } else { 5 })
         }
         Some(b'n') => ('\n', 1),
         Some(b't') => ('\t', 1),
@@ -118,7 +119,7 @@ fn escaped(after: &str) -> (char, usize) {
     }
 }
 
-/// Puts a text behind `line` as JSON writes it, with the escapes it needs.
+/// Appends `text` to `line` as a JSON string, with quotes and escapes.
 #[inline]
 pub fn quote(text: &str, line: &mut Vec<u8>) {
     line.push(b'"');
@@ -126,28 +127,28 @@ pub fn quote(text: &str, line: &mut Vec<u8>) {
     line.push(b'"');
 }
 
-/// The same without quotes: what stands between them.
+/// Appends `text` to `line` with JSON escapes, but without the surrounding quotes.
 #[inline]
 pub fn escape(text: &str, line: &mut Vec<u8>) {
     let mut rest = text.as_bytes();
-    while let Some(at) = crate::scan::first_special(rest) {
-        line.extend_from_slice(&rest[..at]);
-        let letter = match rest[at] {
+    while let Some(index) = crate::scan::find_special_byte(rest) {
+        line.extend_from_slice(&rest[..index]);
+        let letter = match rest[index] {
             b'\n' => b'n',
             b'\r' => b'r',
             b'\t' => b't',
             8 => b'b',
             12 => b'f',
             0..0x20 => b'u',
-            itself => itself,
+            byte => byte,
         };
         line.extend_from_slice(&[b'\\', letter]);
         if letter == b'u' {
             let hex = b"0123456789abcdef";
-            let byte = rest[at];
+            let byte = rest[index];
             line.extend_from_slice(&[b'0', b'0', hex[usize::from(byte >> 4)], hex[usize::from(byte & 15)]]);
         }
-        rest = &rest[at + 1..];
+        rest = &rest[index + 1..];
     }
     line.extend_from_slice(rest);
 }
@@ -157,11 +158,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_of_a_text_is_written_as_serde_json_does() {
+    fn quotes_every_ascii_byte_like_serde_json() {
         for byte in 0..=127_u8 {
-            for at in 0..20 {
+            for index in 0..20 {
                 let mut text = "é".repeat(10).into_bytes();
-                text.splice(at / 2 * 2..at / 2 * 2, [byte]);
+                text.splice(index / 2 * 2..index / 2 * 2, [byte]);
                 let text = String::from_utf8(text).unwrap();
                 let mut line = Vec::new();
                 quote(&text, &mut line);

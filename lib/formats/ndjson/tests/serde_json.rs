@@ -1,38 +1,38 @@
-//! `serde_json` is the judge: the same lines are taken, the same values found.
+//! Differential tests against `serde_json`: both must accept the same lines and return the same values.
 
-use ndjson::{Fields, Habit, Value};
+use ndjson::{FieldSelector, ShapeCache, Value};
 use proptest::prelude::*;
 
 const PATHS: [&str; 6] = ["ts", "meta", "meta.country", "meta.a.b", "é", "amount"];
 
-fn agrees(line: &[u8]) -> Result<(), TestCaseError> {
-    let mut fields = Fields::new();
-    let slots = PATHS.map(|path| fields.want(path).expect("a path"));
-    let mut found = fields.none();
-    let ours = fields.find(line, &mut found);
-    let theirs = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
-    let shown = String::from_utf8_lossy(line);
-    prop_assert_eq!(ours.is_ok(), theirs.is_ok(), "{} {:?} {:?}", shown, ours, theirs);
-    let Ok(object) = theirs else { return Ok(()) };
+fn check_against_serde_json(line: &[u8]) -> Result<(), TestCaseError> {
+    let mut fields = FieldSelector::new();
+    let slots = PATHS.map(|path| fields.select(path).expect("a path"));
+    let mut values = fields.empty_slots();
+    let actual = fields.extract(line, &mut values);
+    let expected = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
+    let line_text = String::from_utf8_lossy(line);
+    prop_assert_eq!(actual.is_ok(), expected.is_ok(), "{} {:?} {:?}", line_text, actual, expected);
+    let Ok(object) = expected else { return Ok(()) };
     let object = serde_json::Value::Object(object);
     for (path, slot) in PATHS.iter().zip(slots) {
-        let theirs = object.pointer(&format!("/{}", path.replace('.', "/")));
+        let expected = object.pointer(&format!("/{}", path.replace('.', "/")));
         let parsed = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("checked JSON");
-        let ours = match found[slot] {
+        let actual = match values[slot] {
             Value::Missing => None,
             Value::Null => Some(serde_json::Value::Null),
-            Value::Bool(yes) => Some(yes.into()),
-            Value::Text(text) => Some(text.plain().into_owned().into()),
+            Value::Bool(flag) => Some(flag.into()),
+            Value::Text(text) => Some(text.decode().into_owned().into()),
             Value::Number(text) | Value::Array(text) | Value::Object(text) => Some(parsed(text)),
         };
-        prop_assert_eq!(ours.as_ref(), theirs, "{} in {}", path, shown);
+        prop_assert_eq!(actual.as_ref(), expected, "{} in {}", path, line_text);
     }
     Ok(())
 }
 
-/// Pieces of JSON, right and wrong, that meet by chance.
-fn pieces() -> impl Strategy<Value = String> {
-    let piece = prop::sample::select(vec![
+/// Generates random sequences of valid and invalid JSON tokens.
+fn random_tokens() -> impl Strategy<Value = String> {
+    let token = prop::sample::select(vec![
         "{",
         "}",
         "[",
@@ -83,16 +83,16 @@ fn pieces() -> impl Strategy<Value = String> {
         "\u{feff}",
         "\r\n",
     ]);
-    prop::collection::vec(piece, 0..12).prop_map(|pieces| pieces.concat())
+    prop::collection::vec(token, 0..12).prop_map(|tokens| tokens.concat())
 }
 
-/// A value that is right, as text.
-fn value() -> impl Strategy<Value = String> {
+/// Generates the text of a valid JSON value.
+fn valid_value() -> impl Strategy<Value = String> {
     let name =
         || prop::sample::select(vec!["ts", "meta", "country", "a", "b", "é", "m\\u0065ta", "amount", "x"]);
     let leaf = prop_oneof![
         Just("null".to_owned()),
-        any::<bool>().prop_map(|yes| yes.to_string()),
+        any::<bool>().prop_map(|flag| flag.to_string()),
         any::<i64>().prop_map(|number| number.to_string()),
         any::<f64>().prop_filter("finite", |f| f.is_finite()).prop_map(|f| format!("{f:?}")),
         any::<String>().prop_map(|text| serde_json::to_string(&text).expect("text is JSON")),
@@ -102,60 +102,64 @@ fn value() -> impl Strategy<Value = String> {
     leaf.prop_recursive(5, 40, 6, move |inner| {
         prop_oneof![
             prop::collection::vec(inner.clone(), 0..4)
-                .prop_map(move |all| spaced(format!("[{}]", all.join(" , ")))),
-            prop::collection::vec((name(), inner), 0..6).prop_map(move |all| {
-                let fields: Vec<_> = all.iter().map(|(name, value)| format!("\"{name}\":{value}")).collect();
+                .prop_map(move |items| spaced(format!("[{}]", items.join(" , ")))),
+            prop::collection::vec((name(), inner), 0..6).prop_map(move |entries| {
+                let fields: Vec<_> =
+                    entries.iter().map(|(name, value)| format!("\"{name}\":{value}")).collect();
                 format!("{{{}}}", fields.join(","))
             }),
         ]
     })
 }
 
-/// An object with one byte changed, taken away or cut off behind.
-fn damaged() -> impl Strategy<Value = Vec<u8>> {
-    (value(), any::<prop::sample::Index>(), any::<u8>(), 0..4).prop_map(|(value, at, byte, how)| {
-        let mut line = format!("{{\"meta\":{value}}}").into_bytes();
-        let at = at.index(line.len());
-        match how {
-            0 => line[at] = byte,
-            1 => drop(line.remove(at)),
-            2 => line.insert(at, byte),
-            _ => line.truncate(at),
-        }
-        line
-    })
+/// Generates an object with one byte changed, removed or inserted, or with its end truncated.
+fn corrupted_object() -> impl Strategy<Value = Vec<u8>> {
+    (valid_value(), any::<prop::sample::Index>(), any::<u8>(), 0..4).prop_map(
+        |(value, position, byte, mutation)| {
+            let mut line = format!("{{\"meta\":{value}}}").into_bytes();
+            let position = position.index(line.len());
+            match mutation {
+                0 => line[position] = byte,
+                1 => drop(line.remove(position)),
+                2 => line.insert(position, byte),
+                _ => line.truncate(position),
+            }
+            line
+        },
+    )
 }
 
-/// Lines of a text, taken one after the other, are what they are alone.
-fn agrees_in_a_row(text: &str) -> Result<(), TestCaseError> {
-    let mut fields = Fields::new();
-    // Objects that are wanted whole are no part of a shape.
+/// Checks that scanning consecutive lines with a shape cache gives the same results as scanning each alone.
+fn check_cached_against_uncached(text: &str) -> Result<(), TestCaseError> {
+    let mut fields = FieldSelector::new();
+    // A shape is not cached if an entire object is selected.
     for path in PATHS.into_iter().filter(|path| *path != "meta") {
-        fields.want(path).expect("a path");
+        fields.select(path).expect("a path");
     }
-    let (mut habit, mut alone, mut in_a_row) = (Habit::default(), fields.none(), fields.none());
-    let (mut other_habit, mut cut) = (Habit::default(), fields.none());
+    let (mut stream_cache, mut uncached, mut from_stream) =
+        (ShapeCache::default(), fields.empty_slots(), fields.empty_slots());
+    let (mut line_cache, mut from_line) = (ShapeCache::default(), fields.empty_slots());
     let mut rest = text;
     for line in text.split('\n') {
-        let (length, read) = fields.first(rest, &mut habit, &mut in_a_row);
+        let (length, result) = fields.extract_first_line(rest, &mut stream_cache, &mut from_stream);
         prop_assert_eq!(length, line.len(), "{}", text);
-        prop_assert_eq!(read, fields.find(line.as_bytes(), &mut alone), "{} in {}", line, text);
-        if read.is_ok() {
-            prop_assert_eq!(&in_a_row, &alone, "{} in {}", line, text);
+        prop_assert_eq!(result, fields.extract(line.as_bytes(), &mut uncached), "{} in {}", line, text);
+        if result.is_ok() {
+            prop_assert_eq!(&from_stream, &uncached, "{} in {}", line, text);
         }
-        // The same of each line by itself.
-        let first = fields.first(line, &mut other_habit, &mut cut);
-        prop_assert_eq!(&first, &(length, read), "{} in {}", line, text);
-        if first.1.is_ok() {
-            prop_assert_eq!(&cut, &alone, "{} in {}", line, text);
+        // Repeat with only this line as the input.
+        let line_result = fields.extract_first_line(line, &mut line_cache, &mut from_line);
+        prop_assert_eq!(&line_result, &(length, result), "{} in {}", line, text);
+        if line_result.1.is_ok() {
+            prop_assert_eq!(&from_line, &uncached, "{} in {}", line, text);
         }
         rest = rest.get(length + 1..).unwrap_or_default();
     }
     Ok(())
 }
 
-/// A line and others that differ from it in one place.
-fn alike() -> impl Strategy<Value = String> {
+/// Generates lines of one shape, some of them with a single mutation.
+fn similar_lines() -> impl Strategy<Value = String> {
     let shape = prop::sample::select(vec![
         r#"{"ts":*,"x":*,"meta":{"country":*,"a":{"b":*}},"amount":*}"#,
         r#"{"x":{"y":{"z":*,"u":[*,*]}},"ts": * , "é":*,"meta":*}"#,
@@ -165,25 +169,25 @@ fn alike() -> impl Strategy<Value = String> {
         r#" { "m\u0065ta" : {"country": *}, "a rather long name nobody wants to compare": * }"#,
         "*",
     ]);
-    let values = prop::collection::vec((plain_value(), any::<prop::sample::Index>(), 0..12), 12..40);
+    let values = prop::collection::vec((maybe_invalid_value(), any::<prop::sample::Index>(), 0..12), 12..40);
     (shape, values).prop_map(|(shape, values)| {
         let mut text = String::new();
         for values in values.chunks(4) {
             let mut line: String = String::new();
-            for (at, piece) in shape.split('*').enumerate() {
-                if at > 0 {
-                    line.push_str(&values[at % values.len()].0);
+            for (index, literal) in shape.split('*').enumerate() {
+                if index > 0 {
+                    line.push_str(&values[index % values.len()].0);
                 }
-                line.push_str(piece);
+                line.push_str(literal);
             }
-            let (with, at, how) = &values[0];
-            let at = at.index(line.len().max(1));
-            if line.is_char_boundary(at) && line.is_char_boundary(at + 1) {
-                match how {
-                    0 => line.replace_range(at..=at, with),
-                    1 => drop(line.remove(at)),
-                    2 => line.insert(at, '\n'),
-                    3 => line.truncate(at),
+            let (replacement, position, mutation) = &values[0];
+            let position = position.index(line.len().max(1));
+            if line.is_char_boundary(position) && line.is_char_boundary(position + 1) {
+                match mutation {
+                    0 => line.replace_range(position..=position, replacement),
+                    1 => drop(line.remove(position)),
+                    2 => line.insert(position, '\n'),
+                    3 => line.truncate(position),
                     _ => {}
                 }
             }
@@ -195,9 +199,9 @@ fn alike() -> impl Strategy<Value = String> {
     })
 }
 
-/// A value, sometimes a broken one, as text.
-fn plain_value() -> impl Strategy<Value = String> {
-    let known = prop::sample::select(vec![
+/// Generates the text of a value that may be invalid.
+fn maybe_invalid_value() -> impl Strategy<Value = String> {
+    let edge_case = prop::sample::select(vec![
         "1",
         "-0.5",
         "1e5",
@@ -223,34 +227,40 @@ fn plain_value() -> impl Strategy<Value = String> {
         " 1 ",
         "1\r",
     ]);
-    let known = move || known.clone().prop_map(str::to_owned);
-    prop_oneof![known(), known(), known(), any::<u32>().prop_map(|number| number.to_string()), value()]
+    let edge_case = move || edge_case.clone().prop_map(str::to_owned);
+    prop_oneof![
+        edge_case(),
+        edge_case(),
+        edge_case(),
+        any::<u32>().prop_map(|number| number.to_string()),
+        valid_value()
+    ]
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(20_000))]
 
     #[test]
-    fn a_text_is_written_as_it_does(text in "(.|[\\x00-\\x7f])*") {
+    fn quotes_strings_like_serde_json(text in "(.|[\\x00-\\x7f])*") {
         let mut line = Vec::new();
         ndjson::quote(&text, &mut line);
         prop_assert_eq!(line, serde_json::to_vec(&text).expect("a text"));
     }
 
     #[test]
-    fn pieces_that_meet_by_chance(line in pieces()) {
-        agrees(line.as_bytes())?;
-        agrees(format!("{{\"meta\":{line}}}").as_bytes())?;
+    fn agrees_on_random_tokens(line in random_tokens()) {
+        check_against_serde_json(line.as_bytes())?;
+        check_against_serde_json(format!("{{\"meta\":{line}}}").as_bytes())?;
     }
 
     #[test]
-    fn any_bytes(line in prop::collection::vec(any::<u8>(), 0..40)) {
-        agrees(&line)?;
+    fn agrees_on_arbitrary_bytes(line in prop::collection::vec(any::<u8>(), 0..40)) {
+        check_against_serde_json(&line)?;
     }
 
     #[test]
-    fn objects_with_damage(line in damaged()) {
-        agrees(&line)?;
+    fn agrees_on_corrupted_objects(line in corrupted_object()) {
+        check_against_serde_json(&line)?;
     }
 }
 
@@ -258,12 +268,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3_000))]
 
     #[test]
-    fn lines_that_are_alike(text in alike()) {
-        agrees_in_a_row(&text)?;
+    fn the_shape_cache_does_not_change_results(text in similar_lines()) {
+        check_cached_against_uncached(&text)?;
     }
 
     #[test]
-    fn objects(one in value(), other in value()) {
-        agrees(format!("{{\"meta\":{one},\"ts\":{other},\"meta\":{other}}}").as_bytes())?;
+    fn agrees_on_objects_with_duplicate_keys(first in valid_value(), second in valid_value()) {
+        check_against_serde_json(format!("{{\"meta\":{first},\"ts\":{second},\"meta\":{second}}}").as_bytes())?;
     }
 }

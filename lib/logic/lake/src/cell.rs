@@ -42,12 +42,12 @@ impl<'a> Cell<'a> {
                     .map(Self::Decimal)
                     .ok_or_else(|| format!("does not fit into {of}"))
             }
-            (Type::Text, Value::Text(text)) => Ok(Self::Text(text.plain())),
-            (Type::Timestamp, Value::Text(text)) => match text.unescaped() {
+            (Type::Text, Value::Text(text)) => Ok(Self::Text(text.decode())),
+            (Type::Timestamp, Value::Text(text)) => match text.as_plain_str() {
                 Some(text) => micros(text).map(Self::Int),
-                None => micros(&text.plain()).map(Self::Int),
+                None => micros(&text.decode()).map(Self::Int),
             },
-            (Type::Date, Value::Text(text)) => time::parse_days(&text.plain())
+            (Type::Date, Value::Text(text)) => time::parse_days(&text.decode())
                 .map(|days| Self::Int(i64::from(days)))
                 .ok_or_else(|| "not a day such as 2026-01-31".to_owned()),
             (Type::Json, value) => Ok(Self::Text(Cow::Borrowed(match value {
@@ -57,7 +57,7 @@ impl<'a> Cell<'a> {
                 Value::Bool(false) => "false",
                 Value::Missing | Value::Null => "null",
             }))),
-            (of, value) => Err(format!("the column has {of}, this is {}", value.kind())),
+            (of, value) => Err(format!("the column has {of}, this is {}", value.type_name())),
         }
     }
 }
@@ -85,7 +85,7 @@ mod tests {
     fn cell(json: &str, of: &str) -> Result<String, String> {
         let line = format!("{{\"a\":{json}}}");
         let mut told = None;
-        ndjson::each(line.as_bytes(), |_, value| {
+        ndjson::for_each_field(line.as_bytes(), |_, value| {
             told = Some(Cell::of(value, of.parse().unwrap()).map(|cell| format!("{cell:?}")));
         })
         .unwrap();

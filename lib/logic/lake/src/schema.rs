@@ -167,8 +167,8 @@ impl Schema {
     pub fn widened(&self, line: &[u8], fixed: &[&str]) -> Option<Self> {
         let mut columns = self.columns.clone();
         let mut fits = true;
-        ndjson::each(line, |name, value| {
-            let name = name.plain();
+        ndjson::for_each_field(line, |name, value| {
+            let name = name.decode();
             match columns.iter_mut().find(|column| column.name == name) {
                 Some(column) if crate::cell::Cell::of(value, column.of).is_ok() => {}
                 Some(column) => match (column.of.with(&value), fixed.contains(&&*name)) {
@@ -260,15 +260,15 @@ impl Sample {
     ///
     /// # Errors
     /// Fails if it is not one JSON object; it is then left out.
-    pub fn row(&mut self, line: &[u8]) -> Result<(), ndjson::Broken> {
-        ndjson::each(line, |_, _| ())?;
+    pub fn row(&mut self, line: &[u8]) -> Result<(), ndjson::ScanError> {
+        ndjson::for_each_field(line, |_, _| ())?;
         let mut hint = 0;
-        ndjson::each(line, |name, value| {
+        ndjson::for_each_field(line, |name, value| {
             // There is no table of so many: the others need not be told apart.
             if self.columns.len() > COLUMNS {
                 return;
             }
-            let name = name.plain();
+            let name = name.decode();
             let place = match self.columns.get(hint) {
                 Some((known, _)) if *known == name => Some(hint),
                 _ => self.columns.iter().position(|(known, _)| *known == name),
@@ -305,7 +305,7 @@ impl Seen {
             Value::Array(_) | Value::Object(_) => NESTED,
             Value::Number(text) => self.number(text),
             Value::Text(text) => {
-                let text = text.plain();
+                let text = text.decode();
                 if time::parse_days(&text).is_some() {
                     DAY
                 } else if crate::cell::micros(&text).is_ok() && text.as_bytes()[10] == b'T' {

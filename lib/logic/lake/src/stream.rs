@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use ndjson::{Broken, Value};
+use ndjson::{ScanError, Value};
 use parquet::file::writer::SerializedFileWriter;
 
 use crate::cell::Cell;
@@ -69,8 +69,8 @@ impl Bad {
     }
 }
 
-impl From<Broken> for Bad {
-    fn from(broken: Broken) -> Self {
+impl From<ScanError> for Bad {
+    fn from(broken: ScanError) -> Self {
         Self { field: None, why: broken.to_string() }
     }
 }
@@ -302,7 +302,7 @@ impl Stream {
             Ok(()) => self.file(offset, line, &cells),
             Err(bad) => Ok(Taken::Bad(bad)),
         };
-        self.found = ndjson::emptied(found);
+        self.found = ndjson::recycle_slots(found);
         self.cells = cells.into_iter().map(|_| Cell::Null).collect();
         taken
     }
@@ -521,12 +521,12 @@ impl Table {
         // Rows have their fields in one order, mostly.
         let mut next = 0;
         let mut unknown = None;
-        ndjson::each(line, |name, value| {
+        ndjson::for_each_field(line, |name, value| {
             let plain;
-            let name = if let Some(name) = name.unescaped() {
+            let name = if let Some(name) = name.as_plain_str() {
                 name
             } else {
-                plain = name.plain();
+                plain = name.decode();
                 &plain
             };
             let place = match columns.get(next) {

@@ -199,8 +199,8 @@ mod tests {
         let folders = folders.iter().map(|text| text.parse().unwrap()).collect();
         let table = Table::new(schema, folders).map_err(|error| error.to_string())?;
         let mut cells = vec![Cell::Null; table.schema.columns().len()];
-        ndjson::each(row.as_bytes(), |name, value| {
-            let place = table.schema.position(&name.plain()).unwrap();
+        ndjson::for_each_field(row.as_bytes(), |name, value| {
+            let place = table.schema.position(&name.decode()).unwrap();
             cells[place] = Cell::of(value, table.schema.columns()[place].of).unwrap();
         })
         .unwrap();

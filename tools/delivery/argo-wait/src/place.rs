@@ -7,7 +7,7 @@ use fault::FaultKind;
 use http_client::{Reader, Request, percent_encode};
 use http_options::Site;
 use kubernetes::{Client, Event, Events};
-use ndjson::Lines;
+use ndjson::LineReader;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -36,7 +36,7 @@ pub(crate) struct Name {
 
 /// Changes of an application as they come.
 pub(crate) enum Changes {
-    Server(Box<Lines<Reader>>),
+    Server(Box<LineReader<Reader>>),
     Cluster(Box<Events<Application>>),
 }
 
@@ -116,7 +116,7 @@ impl Place {
                 let question = question(&parts.each_ref().map(String::as_str));
                 let request = Request::get(&site.at(&format!("/api/v1/stream/applications{question}")));
                 let reader = site.by(until).send_once(&request, |answer| Ok(answer.success()?.reader()));
-                Some(Changes::Server(Box::new(Lines::new(reader.ok()?, LINE_BYTES))))
+                Some(Changes::Server(Box::new(LineReader::new(reader.ok()?, LINE_BYTES))))
             }
             Self::Cluster(client, _) => {
                 let only = format!("fieldSelector=metadata.name%3D{only}");
@@ -168,7 +168,7 @@ impl Iterator for Changes {
                 Event::Gone => None,
             },
             Self::Server(lines) => loop {
-                if let Some(line) = lines.take() {
+                if let Some(line) = lines.next_line() {
                     let told: Told = serde_json::from_slice(line.bytes).ok()?;
                     return (told.result.kind != "DELETED").then_some(told.result.application);
                 }

@@ -85,9 +85,9 @@ pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
 }
 
 /// The kind of a record, and its other fields.
-fn fields(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::Broken> {
+fn fields(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
     let (mut record, mut fields) = (String::new(), Vec::new());
-    ndjson::each(line, |name, value| match (&*name.plain(), value.text()) {
+    ndjson::for_each_field(line, |name, value| match (&*name.decode(), value.text()) {
         ("record", Some(kind)) => record = kind.into_owned(),
         (name, _) => fields.push((name.to_owned(), cell(&value))),
     })?;
@@ -100,7 +100,7 @@ fn cell(value: &Value) -> Cell {
         Value::Bool(yes) => Cell::Text(if *yes { "yes" } else { "no" }.to_owned()),
         Value::Number(text) => Cell::Number((*text).to_owned()),
         Value::Text(text) => {
-            let text = text.plain();
+            let text = text.decode();
             // A day is no moment to whoever reads a table.
             let time = time::parse_micros(&text).filter(|_| time::parse_days(&text).is_none());
             time.map_or_else(|| Cell::Text(text.into_owned()), Cell::Time)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cli::{Batch, Context, Error, Rejects};
 use elastic::{Bulk, Index, Refused};
 use http_client::Client;
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use process::{Linger, Stop};
 use records::{Reject, RowError};
 
@@ -78,10 +78,10 @@ struct Run {
 impl Run {
     fn all(&mut self, args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
         let doing = format!("reading {}", args.events);
-        let mut lines = Lines::new(args.events.rows(stop)?, LINE_BYTES);
+        let mut lines = LineReader::new(args.events.rows(stop)?, LINE_BYTES);
         let mut went = Ok(true);
         while self.bad.is_none() {
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 self.line(&line)?;
                 if self.bad.is_some() {
                     break;
@@ -98,7 +98,7 @@ impl Run {
         }
         if matches!(went, Ok(false))
             && self.bad.is_none()
-            && let Some(line) = lines.last()
+            && let Some(line) = lines.unterminated_line()
         {
             self.line(&line)?;
         }

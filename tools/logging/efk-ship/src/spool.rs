@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use batch_spool::{Handover, Pipeline, Settings};
 use cli::{Answer, Context, Error};
-use ndjson::Lines;
+use ndjson::LineReader;
 use process::Stop;
 use serde_json::json;
 
@@ -29,11 +29,11 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         Settings { commands: vec![ourselves()?], bytes: BATCH_BYTES, age: BATCH_AGE, variable: cli::BATCH };
     let mut spool =
         Handover::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).doing(SPOOLING)?;
-    let mut lines = Lines::new(args.events.rows(&stop)?, LINE_BYTES);
+    let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
     let doing = format!("reading {}", args.events);
     let mut went = Ok(true);
     while matches!(went, Ok(true)) {
-        while let Some(line) = lines.take() {
+        while let Some(line) = lines.next_line() {
             spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).doing(SPOOLING)?;
         }
         spool.mark(&state).doing(SPOOLING)?;
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         went = lines.fill().doing(&doing);
     }
-    if let Some(line) = lines.last().filter(|_| matches!(went, Ok(false))) {
+    if let Some(line) = lines.unterminated_line().filter(|_| matches!(went, Ok(false))) {
         spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).doing(SPOOLING)?;
         spool.mark(&state).doing(SPOOLING)?;
     }

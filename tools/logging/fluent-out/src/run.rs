@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use cli::{Batch, Context, Error, Rejects};
 use data_encoding::BASE64;
 use fluent::{Chunk, Reader, Time};
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use process::{Linger, Stop};
 use records::{Reject, RowError};
 use sha2::{Digest, Sha256};
@@ -69,12 +69,12 @@ struct Run<'a> {
 impl Run<'_> {
     fn all(&mut self, stop: &Arc<Stop>, is_batch: bool) -> cli::Result<()> {
         let doing = format!("reading {}", self.args.events);
-        let mut lines = Lines::new(self.args.events.rows(stop)?, LINE_BYTES);
+        let mut lines = LineReader::new(self.args.events.rows(stop)?, LINE_BYTES);
         let mut went = Ok(true);
         while self.bad.is_none() && matches!(went, Ok(true)) {
             let now = now();
             while self.bad.is_none()
-                && let Some(line) = lines.take()
+                && let Some(line) = lines.next_line()
             {
                 self.line(&line, now)?;
             }
@@ -88,7 +88,7 @@ impl Run<'_> {
         }
         if matches!(went, Ok(false))
             && self.bad.is_none()
-            && let Some(line) = lines.last()
+            && let Some(line) = lines.unterminated_line()
         {
             self.line(&line, now())?;
         }

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out, State};
 use kube_options::Cluster;
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use process::Stop;
 
 use crate::pods::Pods;
@@ -86,9 +86,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// All events there are. What `rows` holds at the end is still to be written.
 fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
     let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
-    let mut lines = Lines::new(args.events.rows(&stop)?, LINE_BYTES);
+    let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
     loop {
-        while let Some(line) = lines.take() {
+        while let Some(line) = lines.next_line() {
             add(&line, pods, rows)?;
             if rows.len() >= ROWS_BYTES {
                 out.write(rows)?;
@@ -104,7 +104,7 @@ fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> c
             break;
         }
     }
-    lines.last().map_or(Ok(()), |line| add(&line, pods, rows))
+    lines.unterminated_line().map_or(Ok(()), |line| add(&line, pods, rows))
 }
 
 fn add(line: &Line, pods: &mut Pods, rows: &mut Vec<u8>) -> cli::Result<()> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Input, Out, Rejects, Result};
 use monitoring_records::ZabbixItem;
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use process::{Linger, Stop};
 use records::RowError;
 use zabbix::{Sender, Value};
@@ -97,9 +97,9 @@ impl<'a> Post<'a> {
     pub(crate) fn all(&mut self, input: &Input) -> Result<()> {
         self.earlier()?;
         let doing = format!("reading {input}");
-        let mut lines = Lines::new(input.rows(&self.stop)?, LINE_BYTES);
+        let mut lines = LineReader::new(input.rows(&self.stop)?, LINE_BYTES);
         loop {
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 self.line(&line, &doing)?;
             }
             // What comes slowly is sent soon.
@@ -110,7 +110,7 @@ impl<'a> Post<'a> {
                 break;
             }
         }
-        if let Some(line) = lines.last() {
+        if let Some(line) = lines.unterminated_line() {
             self.line(&line, &doing)?;
         }
         self.flush()?;

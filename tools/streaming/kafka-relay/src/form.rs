@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use message::change::Op;
-use ndjson::{Fields, Value};
+use ndjson::{FieldSelector, Value};
 
 use crate::job::{Chooser, Job, What};
 
@@ -89,7 +89,7 @@ pub(crate) fn raw(value: Option<&[u8]>) -> Result<&[u8], Bad> {
 
 /// Gives messages their key, headers and partition.
 pub(crate) struct Dress {
-    fields: Fields,
+    fields: FieldSelector,
     found: Vec<Value<'static>>,
     /// Where the key's fields are found, with their paths.
     keys: Vec<(usize, String)>,
@@ -109,9 +109,9 @@ enum Origin {
 
 impl Dress {
     pub(crate) fn of(job: &Job, partitions: usize) -> Self {
-        let mut fields = Fields::new();
+        let mut fields = FieldSelector::new();
         // Paths were read once already, when arguments were.
-        let mut want = |path: &str| fields.want(path).unwrap_or_default();
+        let mut want = |path: &str| fields.select(path).unwrap_or_default();
         let keys = job.keys.iter().map(|path| (want(path), path.clone())).collect();
         let headers = job.headers.iter().map(|header| {
             let origin = match &header.what {
@@ -122,7 +122,7 @@ impl Dress {
         });
         let headers = headers.collect();
         Self {
-            found: fields.none(),
+            found: fields.empty_slots(),
             fields,
             keys,
             key_text: job.key_text.clone().map(String::into_bytes),
@@ -170,13 +170,13 @@ impl Dress {
     fn dress_by_value(&mut self, load: &mut Load) -> Result<(), Bad> {
         let needed =
             !self.keys.is_empty() || self.headers.iter().any(|(_, what)| matches!(what, Origin::Field(..)));
-        let mut found = ndjson::emptied(std::mem::take(&mut self.found));
+        let mut found = ndjson::recycle_slots(std::mem::take(&mut self.found));
         let done = (|| {
             if needed {
                 let value =
                     load.value.as_deref().ok_or_else(|| Bad::field("value", "a tombstone has no fields"))?;
                 self.fields
-                    .find(value, &mut found)
+                    .extract(value, &mut found)
                     .map_err(|broken| Bad::field("value", broken.to_string()))?;
             }
             let op = load.value.as_deref().and_then(|value| self.find_in_change(value, &mut found));
@@ -194,7 +194,7 @@ impl Dress {
             }
             Ok((key, headers))
         })();
-        self.found = ndjson::emptied(found);
+        self.found = ndjson::recycle_slots(found);
         let (key, headers) = done?;
         if !self.keys.is_empty() {
             load.key = key.map(Cow::Owned);
@@ -207,9 +207,9 @@ impl Dress {
     fn find_in_change<'a>(&mut self, value: &'a [u8], found: &mut [Value<'a>]) -> Option<Op> {
         let change = found.contains(&Value::Missing).then(|| message::change::read(value))??;
         self.has_seen_changes = true;
-        let mut inside = self.fields.none();
+        let mut inside = self.fields.empty_slots();
         if let Some(row) = change.row() {
-            self.fields.find(row.as_bytes(), &mut inside).ok()?;
+            self.fields.extract(row.as_bytes(), &mut inside).ok()?;
         }
         for (found, inside) in found.iter_mut().zip(inside).filter(|(found, _)| **found == Value::Missing) {
             *found = inside;
@@ -250,7 +250,7 @@ impl Load<'_> {
 fn text(found: &Value, path: &str) -> Result<Option<Vec<u8>>, Bad> {
     Ok(match found {
         Value::Null => None,
-        Value::Text(text) => Some(text.plain().into_owned().into_bytes()),
+        Value::Text(text) => Some(text.decode().into_owned().into_bytes()),
         found => Some(json(found, path)?.as_bytes().to_vec()),
     })
 }
@@ -272,10 +272,10 @@ mod tests {
     use super::*;
 
     fn dress(keys: &[&str]) -> Dress {
-        let mut fields = Fields::new();
-        let keys = keys.iter().map(|path| (fields.want(path).unwrap(), (*path).to_owned())).collect();
+        let mut fields = FieldSelector::new();
+        let keys = keys.iter().map(|path| (fields.select(path).unwrap(), (*path).to_owned())).collect();
         Dress {
-            found: fields.none(),
+            found: fields.empty_slots(),
             fields,
             keys,
             key_text: None,

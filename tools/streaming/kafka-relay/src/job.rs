@@ -103,9 +103,9 @@ impl Job {
         if let Some((_, why)) = wrong.iter().find(|(is, _)| *is) {
             return Err(Error::invalid(doing, why));
         }
-        let mut fields = ndjson::Fields::new();
+        let mut fields = ndjson::FieldSelector::new();
         for path in &keys {
-            fields.want(path).invalid(doing)?;
+            fields.select(path).invalid(doing)?;
         }
         let form = match (raw, args.kcat) {
             (true, _) => Form::Raw,
@@ -218,7 +218,7 @@ impl FromStr for Header {
             .filter(|(name, _)| !name.is_empty())
             .ok_or_else(|| format!("`{text}` is neither NAME=TEXT nor NAME=/FIELD"))?;
         let what = if what.starts_with('/') {
-            ndjson::Fields::new().want(what).map_err(|error| error.to_string())?;
+            ndjson::FieldSelector::new().select(what).map_err(|error| error.to_string())?;
             What::Field(what.to_owned())
         } else {
             What::Text(what.to_owned())

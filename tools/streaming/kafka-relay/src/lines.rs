@@ -4,9 +4,9 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Batch, Context, Error};
-use text_input::Intake;
-use ndjson::{Line, Lines, Named};
+use ndjson::{FieldNameChecker, Line, LineReader};
 use process::{Awaited, Stop};
+use text_input::Intake;
 
 use crate::form::{self, Bad, Form};
 use crate::job::{Job, Place, What};
@@ -35,7 +35,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<Stop>, progress: &mut Progress) -> Res
     // What is escaped in a line is shorter in the message.
     let factor = if job.form == Form::Raw { 1 } else { 6 };
     let most_bytes = job.largest_bytes.saturating_mul(factor).saturating_add(4096);
-    let lines = Lines::new(input, most_bytes).naming(named(job));
+    let lines = LineReader::new(input, most_bytes).with_name_checker(named(job));
     let pace = Pace::of(job.rate);
     let went = Run { job, stop, target: &mut target, rejects: &mut rejects, pace, progress }.through(lines);
     // Who is told that all is there finds what was put aside.
@@ -53,8 +53,8 @@ pub(crate) fn relay(job: &Job, stop: &Arc<Stop>, progress: &mut Progress) -> Res
 }
 
 /// The fields that keys and headers are taken from.
-fn named(job: &Job) -> Named {
-    let mut named = Named::new();
+fn named(job: &Job) -> FieldNameChecker {
+    let mut named = FieldNameChecker::new();
     let headers = job.headers.iter().filter_map(|header| match &header.what {
         What::Field(path) => Some(("--header", path)),
         What::Text(_) => None,
@@ -62,8 +62,8 @@ fn named(job: &Job) -> Named {
     for (by, path) in job.keys.iter().map(|path| ("--key", path)).chain(headers) {
         // Paths were read once already, when arguments were.
         let _ = match job.form {
-            Form::Raw => named.add(by, path),
-            Form::Envelope => named.add_below(by, "value", path),
+            Form::Raw => named.add_field(by, path),
+            Form::Envelope => named.add_nested_field(by, "value", path),
             // A text that holds JSON.
             Form::Kcat => Ok(()),
         };
@@ -118,9 +118,9 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn through(&mut self, mut lines: Lines<Intake<Awaited<File>>>) -> Result<()> {
+    fn through(&mut self, mut lines: LineReader<Intake<Awaited<File>>>) -> Result<()> {
         loop {
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 let length = line.bytes.len();
                 self.line(&line)?;
                 self.pace.spend(length);
@@ -136,11 +136,11 @@ impl Run<'_> {
                 break;
             }
         }
-        if let Some(line) = lines.last() {
+        if let Some(line) = lines.unterminated_line() {
             self.line(&line)?;
         }
         if !self.target.has_seen_changes() {
-            cli::warn_of_missing(lines.named());
+            cli::warn_of_missing(lines.name_checker());
         }
         Ok(())
     }

@@ -163,8 +163,8 @@ impl Job {
     }
 
     /// The fields folders are named after, in rows or in messages with rows.
-    pub(crate) fn named(&self, in_messages: bool) -> ndjson::Named {
-        let mut named = ndjson::Named::new();
+    pub(crate) fn named(&self, in_messages: bool) -> ndjson::FieldNameChecker {
+        let mut named = ndjson::FieldNameChecker::new();
         for folder in &self.folders {
             let (PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field)) = &folder.of
             else {
@@ -174,9 +174,9 @@ impl Job {
             let path = format!("/{}", field.replace('~', "~0").replace('/', "~1"));
             let path = if field.contains(['.', '/', '~']) { &path } else { field };
             let _ = if in_messages {
-                named.add_below("--partition", "value", path)
+                named.add_nested_field("--partition", "value", path)
             } else {
-                named.add("--partition", path)
+                named.add_field("--partition", path)
             };
         }
         named

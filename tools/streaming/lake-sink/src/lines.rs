@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli::{Batch, Context, Error, Input};
 use lake::Bad;
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::Stop;
 
@@ -20,7 +20,8 @@ const LINE_BYTES: usize = 16 << 20;
 
 /// Reads all there is.
 pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
-    let mut lines = Lines::new(input.rows(stop)?, LINE_BYTES).naming(run.job.named(args.messages));
+    let mut lines =
+        LineReader::new(input.rows(stop)?, LINE_BYTES).with_name_checker(run.job.named(args.messages));
     let doing = format!("reading {}", args.input);
     let mut known = Known::of(run, args, Batch::current()?);
     let mut interrupted = false;
@@ -29,7 +30,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -
         run.stream(topic, &known.source)?;
     }
     loop {
-        while let Some(line) = lines.take() {
+        while let Some(line) = lines.next_line() {
             let taken = take(run, &line, &mut known);
             run.whole(taken)?;
         }
@@ -61,13 +62,13 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -
         let part = if run.batch.is_some() { "nothing of this batch" } else { "what was read" };
         return Err(Error::unavailable(doing, format!("{}; {part} is in the lake", stop.why())));
     }
-    if let Some(line) = lines.last() {
+    if let Some(line) = lines.unterminated_line() {
         let taken = take(run, &line, &mut known);
         run.whole(taken)?;
     }
     known.finish()?;
     run.commit_all(Cut::End)?;
-    cli::warn_of_missing(lines.named());
+    cli::warn_of_missing(lines.name_checker());
     Ok(())
 }
 

@@ -367,7 +367,7 @@ impl Run<'_> {
                 self.row(topic, &partition, row)?;
                 continue;
             }
-            let why = ndjson::each(row.value, |_, _| ()).err().map_or_else(
+            let why = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
                 || "a row without fields, and no earlier row had any".to_owned(),
                 |broken| broken.to_string(),
             );

@@ -126,7 +126,7 @@ fn through(
                     run.counts.read += 1;
                     let offset = u64::try_from(offset).unwrap_or_default();
                     let value = message.value().unwrap_or_default();
-                    named.take(value);
+                    named.observe_row(value);
                     let row = Row { offset, number, whole: Whole::Message(&message), value };
                     run.row(&place.topic, &part.name, row)?;
                 }
@@ -141,7 +141,7 @@ fn through(
                 Event::Assigned(_) | Event::Revoked(_) => {}
             }
         }
-        named.judge().doing(doing)?;
+        named.check_sample().doing(doing)?;
         run.commit_old()?;
         if any {
             came = Instant::now();

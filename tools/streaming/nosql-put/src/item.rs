@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use message::change::{NotPlain, PlainFields};
-use ndjson::{Fields, Named, Value};
+use ndjson::{FieldNameChecker, FieldSelector, Value};
 use records::RowError;
 use serde_json::value::RawValue;
 use values::{number, time};
@@ -56,7 +56,7 @@ impl Key {
 /// Where in rows keys and versions stand.
 #[derive(Debug)]
 pub(crate) struct Reading {
-    fields: Fields,
+    fields: FieldSelector,
     pk: (String, usize),
     sk: Option<(String, usize)>,
     /// None if a message's offset is the version.
@@ -72,8 +72,8 @@ impl Reading {
     pub(crate) fn new(pk: &str, sk: Option<&str>, version: Option<&str>) -> Result<Self, ndjson::PathError> {
         let mut plain = PlainFields::default();
         [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain.add(path))?;
-        let mut fields = Fields::new();
-        let mut want = |path: &str| Ok((path.to_owned(), fields.want(path)?));
+        let mut fields = FieldSelector::new();
+        let mut want = |path: &str| Ok((path.to_owned(), fields.select(path)?));
         let pk = want(pk)?;
         let sk = sk.map(&mut want).transpose()?;
         let version = version.map(&mut want).transpose()?;
@@ -81,8 +81,8 @@ impl Reading {
     }
 
     /// The fields it looks for, in rows or in messages with rows.
-    pub(crate) fn named(&self, in_messages: bool) -> Named {
-        let mut named = Named::new();
+    pub(crate) fn named(&self, in_messages: bool) -> FieldNameChecker {
+        let mut named = FieldNameChecker::new();
         let fields = [
             ("--pk", Some(&self.pk)),
             ("--sk", self.sk.as_ref()),
@@ -90,7 +90,11 @@ impl Reading {
         ];
         for (by, (path, _)) in fields.into_iter().filter_map(|(by, field)| Some((by, field?))) {
             // The path was read once already.
-            let _ = if in_messages { named.add_below(by, "value", path) } else { named.add(by, path) };
+            let _ = if in_messages {
+                named.add_nested_field(by, "value", path)
+            } else {
+                named.add_field(by, path)
+            };
         }
         named
     }
@@ -153,8 +157,8 @@ impl Reading {
     }
 
     fn item(&self, line: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
-        let mut found = self.fields.none();
-        self.fields.find(row, &mut found).map_err(|broken| RowError::whole_row(broken.to_string()))?;
+        let mut found = self.fields.empty_slots();
+        self.fields.extract(row, &mut found).map_err(|broken| RowError::whole_row(broken.to_string()))?;
         let pk = key(&self.pk.0, found[self.pk.1])?;
         let sk = self.sk.as_ref().map(|(name, at)| key(name, found[*at])).transpose()?;
         let version = match (&self.version, offset) {
@@ -170,7 +174,7 @@ impl Reading {
 
 fn key(name: &str, value: Value) -> Result<Key, RowError> {
     match value {
-        Value::Text(text) => match text.plain() {
+        Value::Text(text) => match text.decode() {
             text if text.is_empty() => Err(RowError::field(name, "key", "empty")),
             text => Ok(Key::Text(text.into_owned())),
         },
@@ -178,7 +182,7 @@ fn key(name: &str, value: Value) -> Result<Key, RowError> {
         other => Err(RowError::field(
             name,
             "key",
-            format!("a key is a text or a number, this is {}", other.kind()),
+            format!("a key is a text or a number, this is {}", other.type_name()),
         )),
     }
 }
@@ -198,8 +202,8 @@ fn both(key: &str) -> Option<(Key, Key)> {
 fn version(value: Value) -> Result<u64, String> {
     let text = match value {
         Value::Number(text) => Cow::Borrowed(text),
-        Value::Text(text) => text.plain(),
-        other => return Err(format!("a version is a whole number or a time, this is {}", other.kind())),
+        Value::Text(text) => text.decode(),
+        other => return Err(format!("a version is a whole number or a time, this is {}", other.type_name())),
     };
     let time = || time::parse_micros(&text).and_then(|micros| u64::try_from(micros).ok());
     let whole = || number::parse_integer(&text).and_then(|whole| u64::try_from(whole).ok());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cli::{Context, Error, Input, Rejects};
 use message::change::NotPlain;
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use process::{Linger, Stop};
 use records::RowError;
 
@@ -70,9 +70,10 @@ pub(crate) struct Run<'a> {
 impl Run<'_> {
     /// Puts all rows of an input.
     pub(crate) fn all(&mut self, input: &Input, stop: &Arc<Stop>) -> cli::Result<()> {
-        let mut lines = Lines::new(input.rows(stop)?, LINE_BYTES).naming(self.reading.named(self.messages));
+        let mut lines = LineReader::new(input.rows(stop)?, LINE_BYTES)
+            .with_name_checker(self.reading.named(self.messages));
         loop {
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 self.line(&line)?;
             }
             // What comes slowly is put soon, and known to be.
@@ -83,10 +84,10 @@ impl Run<'_> {
                 break;
             }
         }
-        if let Some(line) = lines.last() {
+        if let Some(line) = lines.unterminated_line() {
             self.line(&line)?;
         }
-        cli::warn_of_missing(lines.named());
+        cli::warn_of_missing(lines.name_checker());
         self.settle()?;
         self.rejects.as_mut().map_or(Ok(()), Rejects::sync)
     }

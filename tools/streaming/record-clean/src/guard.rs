@@ -1,6 +1,6 @@
 //! Notices a mask or hash whose field the rows do not have.
 
-use ndjson::Named;
+use ndjson::FieldNameChecker;
 use pipeline::clean::FieldPath;
 
 use crate::Wrong;
@@ -138,10 +138,10 @@ fn folded(name: &str) -> impl Iterator<Item = char> {
 
 /// Finds a field that may be meant: a slip of the pen, or `card_number` for `card`.
 fn similar(row: &Row, path: &FieldPath) -> Option<String> {
-    let mut named = Named::new();
-    named.add("", &path.to_string()).ok()?;
-    if let Err(mistaken) = named.look(row.json().as_bytes(), true) {
-        return Some(mistaken.near);
+    let mut named = FieldNameChecker::new();
+    named.add_field("", &path.to_string()).ok()?;
+    if let Err(mistaken) = named.check_lines(row.json().as_bytes(), true) {
+        return Some(mistaken.suggestion);
     }
     let wanted: String = folded(path.first()).collect();
     let overlaps = |field: &&Field| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, Out, Rejects};
-use ndjson::{Line, Lines, Named};
+use ndjson::{FieldNameChecker, Line, LineReader};
 use process::Stop;
 use records::Reject;
 
@@ -58,7 +58,7 @@ pub(crate) struct Run<'a> {
     out: &'a mut Out,
     held: Held,
     redactor: Cleaner,
-    named: Named,
+    named: FieldNameChecker,
     /// The first rows, until their fields are compared with `named`.
     first_rows: Option<Vec<u8>>,
 }
@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
     pub(crate) fn new(
         input: &Input,
         cleaner: Cleaner,
-        named: Named,
+        named: FieldNameChecker,
         rejects: Option<Rejects>,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
@@ -107,9 +107,9 @@ impl<'a> Run<'a> {
 
     fn read(&mut self, input: &Input) -> cli::Result<()> {
         let stop = Arc::new(Stop::on_signals().unavailable("catching signals")?);
-        let mut lines = Lines::new(input.rows(&stop)?, LINE_BYTES);
+        let mut lines = LineReader::new(input.rows(&stop)?, LINE_BYTES);
         loop {
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 self.one(&line)?;
             }
             self.release()?;
@@ -132,7 +132,7 @@ impl<'a> Run<'a> {
                 Err(error) => return Err(error).doing(&self.doing),
             }
         }
-        lines.last().map_or(Ok(()), |line| self.one(&line))
+        lines.unterminated_line().map_or(Ok(()), |line| self.one(&line))
     }
 
     fn require_matches(&self) -> cli::Result<()> {
@@ -144,7 +144,7 @@ impl<'a> Run<'a> {
         if let Some(rows) = self.first_rows.as_ref().filter(|rows| !rows.is_empty()) {
             // A failed comparison is repeated with the same result, so the rows are never released.
             let mut named = self.named.clone();
-            named.look(rows, true).doing(&self.doing)?;
+            named.check_lines(rows, true).doing(&self.doing)?;
             (self.named, self.first_rows) = (named, None);
         }
         if self.cleaner.unmatched().is_some() {
@@ -190,7 +190,7 @@ impl<'a> Run<'a> {
 
     /// Notes the fields of a row, or of the row in a change.
     fn note_fields(&mut self, line: &[u8]) {
-        let Some(first_rows) = &mut self.first_rows else { return self.named.take(line) };
+        let Some(first_rows) = &mut self.first_rows else { return self.named.observe_row(line) };
         let mut add = |row: &[u8]| {
             first_rows.extend_from_slice(row);
             first_rows.push(b'\n');

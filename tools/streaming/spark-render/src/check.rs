@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli::{Context, Error};
 use event_windows::{Engine, Fate, Input, Plan};
-use ndjson::{Fields, Value};
+use ndjson::{FieldSelector, Value};
 use pipeline::{Aggregate, Function, Windows};
 use process::{End, Limits};
 use records::Difference;
@@ -89,10 +89,10 @@ pub(crate) fn sparks(
 }
 
 impl Answers {
-    fn put(&mut self, step: &Step, row: &str) -> Result<(), ndjson::Broken> {
+    fn put(&mut self, step: &Step, row: &str) -> Result<(), ndjson::ScanError> {
         let mut fields = Vec::new();
-        ndjson::each(row.as_bytes(), |name, value| {
-            fields.push((name.plain().into_owned(), written(&value)));
+        ndjson::for_each_field(row.as_bytes(), |name, value| {
+            fields.push((name.decode().into_owned(), written(&value)));
         })?;
         let rest = fields.split_off((2 + step.keys.len()).min(fields.len()));
         let identity: Vec<_> =
@@ -108,7 +108,7 @@ fn written(value: &Value) -> String {
         Value::Missing | Value::Null => "null".to_owned(),
         Value::Bool(yes) => yes.to_string(),
         Value::Number(text) | Value::Array(text) | Value::Object(text) => (*text).to_owned(),
-        Value::Text(text) => serde_json::Value::from(text.plain()).to_string(),
+        Value::Text(text) => serde_json::Value::from(text.decode()).to_string(),
     }
 }
 
@@ -170,7 +170,7 @@ const BETWEEN: char = '\u{1e}';
 
 /// Finds in a line what the step needs.
 struct Reader {
-    fields: Fields,
+    fields: FieldSelector,
     unit: Option<Unit>,
     time: usize,
     keys: Vec<usize>,
@@ -199,13 +199,13 @@ impl Held {
 
 impl Reader {
     fn new(windows: &Windows, unit: Option<Unit>) -> Result<Self, ndjson::PathError> {
-        let mut fields = Fields::new();
-        let time = fields.want(&windows.time.field)?;
-        let keys = windows.by.iter().map(|path| fields.want(path)).collect::<Result<_, _>>()?;
+        let mut fields = FieldSelector::new();
+        let time = fields.select(&windows.time.field)?;
+        let keys = windows.by.iter().map(|path| fields.select(path)).collect::<Result<_, _>>()?;
         let mut value = |aggregate: &Aggregate| match aggregate {
             Aggregate::Count => Ok(None),
             Aggregate::Quantile { field, .. } | Aggregate::Of(_, field) => {
-                Ok(Some((fields.want(field)?, event_windows::Aggregate::from(aggregate).needs_numbers())))
+                Ok(Some((fields.select(field)?, event_windows::Aggregate::from(aggregate).needs_numbers())))
             }
         };
         let values = windows.aggregates.values().map(&mut value).collect::<Result<_, _>>()?;
@@ -214,10 +214,10 @@ impl Reader {
 
     /// Time, key and values of a row; `None` if it is none.
     fn row(&mut self, line: &[u8]) -> Option<(i64, String, Vec<Held>)> {
-        let mut found = self.fields.none();
-        self.fields.find(line, &mut found).ok()?;
+        let mut found = self.fields.empty_slots();
+        self.fields.extract(line, &mut found).ok()?;
         let time_us = match (&found[self.time], self.unit) {
-            (Value::Text(text), _) => values::time::parse_micros(&text.plain()),
+            (Value::Text(text), _) => values::time::parse_micros(&text.decode()),
             (Value::Number(text), Some(unit)) => {
                 let number: event_windows::Decimal = text.parse().ok()?;
                 number.times(unit.us()).and_then(|us| i64::try_from(us).ok())
@@ -237,7 +237,7 @@ impl Reader {
                 (Value::Missing | Value::Null, _) => Some(Held::Nothing),
                 (Value::Number(text), true) => text.parse().ok().map(Held::Number),
                 // Some programs keep numbers as text, for their digits.
-                (Value::Text(text), true) => text.plain().parse().ok().map(Held::Number),
+                (Value::Text(text), true) => text.decode().parse().ok().map(Held::Number),
                 (_, true) => None,
                 (value, false) => Some(Held::Json(written(value))),
             }

@@ -90,7 +90,7 @@ fn value(
     unit: Option<Unit>,
     doing: &str,
 ) -> cli::Result<Value> {
-    let path = |field: &str| ndjson::names(field).invalid(doing);
+    let path = |field: &str| ndjson::path_segments(field).invalid(doing);
     let mut inputs: Vec<(&str, bool)> = Vec::new();
     let mut input = |field, number| {
         inputs.iter().position(|known| *known == (field, number)).unwrap_or_else(|| {
@@ -183,5 +183,5 @@ fn word(function: Function) -> (&'static str, bool) {
 
 /// `country` of `meta.country` and of `/meta/country`.
 fn last_name(path: &str, doing: &str) -> cli::Result<String> {
-    Ok(ndjson::names(path).invalid(doing)?.pop().unwrap_or_else(|| path.to_owned()))
+    Ok(ndjson::path_segments(path).invalid(doing)?.pop().unwrap_or_else(|| path.to_owned()))
 }

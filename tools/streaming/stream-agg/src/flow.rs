@@ -57,7 +57,7 @@ struct Flow<'a> {
     batch: Batch,
     room: Room,
     /// The fields that rows should have.
-    named: ndjson::Named,
+    named: ndjson::FieldNameChecker,
     messages: u64,
     since: Instant,
     /// When we asked last how far the others are.
@@ -258,7 +258,7 @@ impl Flow<'_> {
         self.messages += 1;
         let is_joined = self.job.reading.joined.as_ref() == Some(&source.place.topic);
         if !is_joined {
-            self.named.take(value);
+            self.named.observe_row(value);
         }
         let taken =
             take(self.job, stage, source.at, is_joined, value, &mut self.room, &mut self.batch, &mut |_| {});
@@ -368,7 +368,7 @@ impl Flow<'_> {
 
     /// Writes what was gathered, and how far we are, as one.
     fn commit(&mut self, reader: &Consumer) -> Went<()> {
-        self.named.judge().doing("reading")?;
+        self.named.check_sample().doing("reading")?;
         self.since = Instant::now();
         self.messages = 0;
         let mut next = BTreeMap::new();

@@ -19,7 +19,7 @@ pub(crate) struct Job {
     pub(crate) plan: Plan,
     pub(crate) reading: Reading,
     /// The fields it looks for in rows, each with what names it.
-    pub(crate) named: ndjson::Named,
+    pub(crate) named: ndjson::FieldNameChecker,
     /// The same fields, to refuse change records.
     plain: PlainFields,
     /// The names of keys and aggregates in the output, as JSON.
@@ -253,12 +253,12 @@ impl Asked {
 /// The fields that are needed of a row, and of one that is joined to it.
 #[derive(Default)]
 struct Wanted {
-    fields: [ndjson::Fields; 2],
+    fields: [ndjson::FieldSelector; 2],
     joined: Option<String>,
     envelope: bool,
     /// What names the next ones.
     by: &'static str,
-    named: ndjson::Named,
+    named: ndjson::FieldNameChecker,
     plain: PlainFields,
 }
 
@@ -287,17 +287,17 @@ impl Wanted {
             (true, true) => format!("/value{path}"),
             (true, false) => format!("value.{path}"),
         };
-        let slot = self.fields[side].want(&inside).invalid("reading arguments")?;
+        let slot = self.fields[side].select(&inside).invalid("reading arguments")?;
         self.plain.add(path).invalid("reading arguments")?;
         if side == 0 {
-            self.named.add(self.by, &inside).invalid("reading arguments")?;
+            self.named.add_field(self.by, &inside).invalid("reading arguments")?;
         }
         Ok(Place { side, slot, path: path.to_owned() })
     }
 
     /// A field of the message itself.
     fn raw(&mut self, path: &str) -> cli::Result<Place> {
-        let slot = self.fields[0].want(path).invalid("reading arguments")?;
+        let slot = self.fields[0].select(path).invalid("reading arguments")?;
         Ok(Place { side: 0, slot, path: path.to_owned() })
     }
 }
@@ -306,7 +306,7 @@ impl Wanted {
 fn fields_and_time(text: &str) -> Option<(Vec<String>, Span)> {
     let (fields, within) = text.rsplit_once(':')?;
     let fields: Vec<_> = fields.split('+').map(str::to_owned).collect();
-    let known = fields.iter().all(|path| ndjson::Fields::new().want(path).is_ok());
+    let known = fields.iter().all(|path| ndjson::FieldSelector::new().select(path).is_ok());
     Some((fields, within.parse().ok()?)).filter(|_| known)
 }
 
@@ -338,7 +338,7 @@ fn json(text: &str) -> String {
 
 /// `country` of `meta.country` and of `/meta/country`.
 fn last_name(path: &str) -> String {
-    let last = ndjson::names(path).ok().and_then(|mut names| names.pop());
+    let last = ndjson::path_segments(path).ok().and_then(|mut names| names.pop());
     last.filter(|name| !name.is_empty()).unwrap_or_else(|| path.to_owned())
 }
 
@@ -355,7 +355,7 @@ impl FromStr for Named<String> {
 
     fn from_str(text: &str) -> Result<Self, ndjson::PathError> {
         let (name, path) = split_name(text);
-        ndjson::Fields::new().want(path)?;
+        ndjson::FieldSelector::new().select(path)?;
         Ok(Self { name: name.map_or_else(|| last_name(path), str::to_owned), what: path.to_owned() })
     }
 }
@@ -375,7 +375,7 @@ impl FromStr for Named<Aggregate> {
             let name = name.unwrap_or("count").to_owned();
             return what.map(|what| Self { name, what }).ok_or_else(wrong);
         };
-        ndjson::Fields::new().want(field).map_err(|error| error.to_string())?;
+        ndjson::FieldSelector::new().select(field).map_err(|error| error.to_string())?;
         let quantile = function.strip_prefix('p').filter(|digits| digits.parse::<u16>().is_ok());
         let said = match quantile {
             Some(digits) => format!("quantile({field},0.{digits})"),

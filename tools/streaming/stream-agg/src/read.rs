@@ -1,7 +1,7 @@
 //! From a line to an event.
 
 use event_windows::{Decimal, Input, Side};
-use ndjson::{Block, Fields, Habit, Line, Value};
+use ndjson::{FieldSelector, Line, LineBlock, ShapeCache, Value};
 use records::Reject;
 
 use crate::time::{self, TimestampParser, Unit};
@@ -16,7 +16,7 @@ pub(crate) const BETWEEN: u8 = 0x1e;
 #[derive(Clone, Debug)]
 pub(crate) struct Reading {
     /// What is wanted of a row, and of one that is joined to it.
-    pub(crate) fields: [Fields; 2],
+    pub(crate) fields: [FieldSelector; 2],
     /// The row's time, on both sides.
     pub(crate) time: [Place; 2],
     pub(crate) unit: Option<Unit>,
@@ -62,7 +62,7 @@ pub(crate) enum Bad {
     #[error("longer than {LINE_BYTES} bytes")]
     TooLong,
     #[error("{0}")]
-    Broken(#[from] ndjson::Broken),
+    Broken(#[from] ndjson::ScanError),
     #[error("{field}: {why}")]
     Field { field: String, why: String },
 }
@@ -96,7 +96,7 @@ pub(crate) struct Event {
 impl Event {
     /// The line it was read from.
     #[inline]
-    pub(crate) fn line<'a>(&self, block: &'a Block) -> Line<'a> {
+    pub(crate) fn line<'a>(&self, block: &'a LineBlock) -> Line<'a> {
         let [index, start, length] = self.line;
         block.line(index, start, length)
     }
@@ -132,7 +132,7 @@ enum Kept {
 pub(crate) struct Room {
     found: [Vec<Value<'static>>; 2],
     clock: TimestampParser,
-    habit: Habit,
+    habit: ShapeCache,
 }
 
 impl Batch {
@@ -184,14 +184,14 @@ impl Batch {
 
 impl Reading {
     pub(crate) fn room(&self) -> Room {
-        let found = [self.fields[0].none(), self.fields[1].none()];
-        Room { found, clock: TimestampParser::default(), habit: Habit::default() }
+        let found = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
+        Room { found, clock: TimestampParser::default(), habit: ShapeCache::default() }
     }
 
     /// Reads the lines of a block; blank ones are passed over.
-    pub(crate) fn block(&self, block: &Block, batch: &mut Batch) {
+    pub(crate) fn block(&self, block: &LineBlock, batch: &mut Batch) {
         batch.clear();
-        let (mut room, mut habit) = (self.room(), Habit::default());
+        let (mut room, mut habit) = (self.room(), ShapeCache::default());
         let Some(text) = block.text() else {
             let mut start = 0;
             for line in block.lines() {
@@ -202,9 +202,9 @@ impl Reading {
             }
             return;
         };
-        let (mut start, mut found) = (0, self.fields[0].none());
+        let (mut start, mut found) = (0, self.fields[0].empty_slots());
         while start < text.len() {
-            let (length, read) = self.fields[0].first(&text[start..], &mut habit, &mut found);
+            let (length, read) = self.fields[0].extract_first_line(&text[start..], &mut habit, &mut found);
             let line = block.line(batch.lines, start, length);
             let found = match read {
                 Ok(()) if !line.is_too_long() => Some(self.event(&found, line.bytes, &mut room, batch)),
@@ -224,15 +224,16 @@ impl Reading {
     }
 
     pub(crate) fn row(&self, line: &[u8], room: &mut Room, batch: &mut Batch) -> Result<Found, Bad> {
-        let mut found = ndjson::emptied(std::mem::take(&mut room.found[0]));
+        let mut found = ndjson::recycle_slots(std::mem::take(&mut room.found[0]));
         // A line that is like the ones before it is read faster, but a message may be several lines.
         let is_alike = std::str::from_utf8(line).is_ok_and(|text| {
-            let (length, read) = self.fields[0].first(text, &mut room.habit, &mut found);
+            let (length, read) = self.fields[0].extract_first_line(text, &mut room.habit, &mut found);
             read.is_ok() && length == line.len()
         });
-        let read = if is_alike { Ok(()) } else { self.fields[0].find(line, &mut found).map_err(Bad::from) };
+        let read =
+            if is_alike { Ok(()) } else { self.fields[0].extract(line, &mut found).map_err(Bad::from) };
         let read = read.and_then(|()| self.event(&found, line, room, batch));
-        room.found[0] = ndjson::emptied(found);
+        room.found[0] = ndjson::recycle_slots(found);
         read
     }
 
@@ -250,18 +251,18 @@ impl Reading {
 
     /// A row of the topic that is joined.
     pub(crate) fn joined_row(&self, line: &[u8], room: &mut Room, batch: &mut Batch) -> Result<Found, Bad> {
-        let mut found = ndjson::emptied(std::mem::take(&mut room.found[1]));
-        let read = self.fields[1].find(line, &mut found).map_err(Bad::from);
+        let mut found = ndjson::recycle_slots(std::mem::take(&mut room.found[1]));
+        let read = self.fields[1].extract(line, &mut found).map_err(Bad::from);
         let read = read.and_then(|()| self.right(&found, &mut room.clock, batch));
-        room.found[1] = ndjson::emptied(found);
+        room.found[1] = ndjson::recycle_slots(found);
         read
     }
 
     /// The event two joined rows are.
     pub(crate) fn pair(&self, rows: [&[u8]; 2], batch: &mut Batch) -> Result<Found, Bad> {
-        let mut found = [self.fields[0].none(), self.fields[1].none()];
+        let mut found = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
         for ((fields, row), found) in self.fields.iter().zip(rows).zip(&mut found) {
-            fields.find(row, found)?;
+            fields.extract(row, found)?;
         }
         let found = [&found[0][..], &found[1][..]];
         let key = key_of(&self.keys, found, batch)?;
@@ -313,12 +314,12 @@ impl Reading {
     #[inline]
     fn time(&self, place: &Place, found: &[Value], clock: &mut TimestampParser) -> Result<i64, Bad> {
         let time = match (found[place.slot], self.unit) {
-            (Value::Text(text), unit) => match text.unescaped() {
+            (Value::Text(text), unit) => match text.as_plain_str() {
                 Some(text) => clock.parse(text),
-                None => clock.parse(&text.plain()),
+                None => clock.parse(&text.decode()),
             }
             // A number since 1970 may be kept as text, too.
-            .or_else(|| time::of_number(&text.plain(), unit?))
+            .or_else(|| time::of_number(&text.decode(), unit?))
             .ok_or_else(|| Bad::field(place, "not a time of RFC 3339 such as 2026-01-31T12:00:00Z"))?,
             (Value::Number(text), Some(unit)) => {
                 time::of_number(text, unit).ok_or_else(|| Bad::field(place, "not a time"))?
@@ -327,7 +328,7 @@ impl Reading {
                 return Err(Bad::field(place, "a number, and --time-unit does not say what it counts"));
             }
             (other, _) => {
-                return Err(Bad::field(place, format!("expected a time, found {}", other.kind())));
+                return Err(Bad::field(place, format!("expected a time, found {}", other.type_name())));
             }
         };
         if time::is_sane(time) { Ok(time) } else { Err(Bad::field(place, "not between 1970 and 2199")) }
@@ -350,12 +351,12 @@ impl Reading {
                         Kept::Number(batch.numbers.len() - 1)
                     }
                     // Some programs keep numbers as text, for their digits.
-                    Value::Text(text) if text.plain().parse::<Decimal>().is_ok() => {
-                        batch.numbers.extend(text.plain().parse::<Decimal>());
+                    Value::Text(text) if text.decode().parse::<Decimal>().is_ok() => {
+                        batch.numbers.extend(text.decode().parse::<Decimal>());
                         Kept::Number(batch.numbers.len() - 1)
                     }
                     other => {
-                        let why = format!("expected a number, found {}", other.kind());
+                        let why = format!("expected a number, found {}", other.type_name());
                         return Err(Bad::field(place, why));
                     }
                 },
@@ -363,7 +364,7 @@ impl Reading {
                     let from = batch.text.len();
                     match value(place, found) {
                         Value::Missing | Value::Null => {}
-                        Value::Text(text) => match text.unescaped() {
+                        Value::Text(text) => match text.as_plain_str() {
                             Some(_) => batch.text.push_str(text.quoted()),
                             None => batch.text.push_str(&canonical(&text)),
                         },
@@ -391,7 +392,7 @@ fn key_of(places: &[Place], found: [&[Value]; 2], batch: &mut Batch) -> Result<S
     // Most keys are a single text, as it stands.
     if let [place] = places
         && let Value::Text(text) = value(place, found)
-        && text.unescaped().is_some()
+        && text.as_plain_str().is_some()
     {
         batch.text.push_str(text.quoted());
         return Ok(batch.span(from));
@@ -404,12 +405,12 @@ fn key_of(places: &[Place], found: [&[Value]; 2], batch: &mut Batch) -> Result<S
             Value::Missing | Value::Null => batch.text.push_str("null"),
             Value::Bool(yes) => batch.text.push_str(if yes { "true" } else { "false" }),
             Value::Number(text) => batch.text.push_str(&values::number::canonical(text)),
-            Value::Text(text) => match text.unescaped() {
+            Value::Text(text) => match text.as_plain_str() {
                 Some(_) => batch.text.push_str(text.quoted()),
                 None => batch.text.push_str(&canonical(&text)),
             },
             other @ (Value::Array(_) | Value::Object(_)) => {
-                return Err(Bad::field(place, format!("{} cannot be a key", other.kind())));
+                return Err(Bad::field(place, format!("{} cannot be a key", other.type_name())));
             }
         }
     }
@@ -423,8 +424,8 @@ fn value<'a>(place: &Place, found: [&[Value<'a>]; 2]) -> Value<'a> {
 }
 
 /// A string with escapes, with only those it needs.
-fn canonical(text: &ndjson::Text) -> String {
-    serde_json::Value::from(text.plain()).to_string()
+fn canonical(text: &ndjson::RawString) -> String {
+    serde_json::Value::from(text.decode()).to_string()
 }
 
 /// A line of `--reject`: the row as it came, with the reason.
@@ -443,19 +444,19 @@ pub(crate) fn reject(line: &Line, bad: &Bad) -> Reject {
 mod tests {
     use super::*;
 
-    fn place(fields: &mut Fields, path: &str) -> Place {
-        Place { side: 0, slot: fields.want(path).unwrap(), path: path.to_owned() }
+    fn place(fields: &mut FieldSelector, path: &str) -> Place {
+        Place { side: 0, slot: fields.select(path).unwrap(), path: path.to_owned() }
     }
 
     fn reading(keys: &[&str], numbers: &[&str], other: &[&str]) -> Reading {
-        let mut fields = Fields::new();
+        let mut fields = FieldSelector::new();
         let time = place(&mut fields, "ts");
         let keys = keys.iter().map(|path| place(&mut fields, path)).collect();
         let mut inputs: Vec<_> =
             numbers.iter().map(|path| Origin::Number(place(&mut fields, path))).collect();
         inputs.extend(other.iter().map(|path| Origin::Any(place(&mut fields, path))));
         Reading {
-            fields: [fields, Fields::new()],
+            fields: [fields, FieldSelector::new()],
             time: [time.clone(), time],
             unit: None,
             keys,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Batch as Given, Context, Error, Input, Kept, Out};
 use event_windows::{Engine, Row};
-use ndjson::{Block, Line, Lines};
+use ndjson::{Line, LineBlock, LineReader};
 use process::{Awaited, Stop};
 use serde::{Deserialize, Serialize};
 use text_input::Intake;
@@ -138,9 +138,9 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         Some(_) => Intake::places(input, place.offset_bytes),
         None => Intake::rows(input),
     };
-    let lines = Lines::resumed(input, LINE_BYTES, place.offset_bytes, place.lines);
+    let lines = LineReader::resume_at(input, LINE_BYTES, place.offset_bytes, place.lines);
     // A run that is taken up has seen the first rows.
-    let lines = if place.lines == 0 { lines.naming(job.named.clone()) } else { lines };
+    let lines = if place.lines == 0 { lines.with_name_checker(job.named.clone()) } else { lines };
     let crew = Crew::new();
     let read = |task| read(job, task);
     let went = thread::scope(|scope| {
@@ -197,7 +197,7 @@ fn spilling(args: &Args, job: &Job, in_batch: bool, spilled: Spilled) -> cli::Re
 /// Lines and the events in them.
 #[derive(Default)]
 struct Task {
-    block: Block,
+    block: LineBlock,
     batch: Batch,
 }
 
@@ -231,7 +231,7 @@ struct Run<'a> {
 impl Run<'_> {
     fn through(
         &mut self,
-        mut lines: Lines<Intake<Awaited<File>>>,
+        mut lines: LineReader<Intake<Awaited<File>>>,
         args: &Args,
         checkpoint: Option<&Checkpoint>,
         crew: &Crew<Task, Task>,
@@ -280,7 +280,7 @@ impl Run<'_> {
                 Err(error) => return Err(error).doing(&self.doing),
             };
             let Task { block, batch } = rooms.pop().unwrap_or_default();
-            if let Some(block) = lines.block(block) {
+            if let Some(block) = lines.next_block(block) {
                 crew.give(Task { block, batch });
                 continue;
             }
@@ -291,19 +291,19 @@ impl Run<'_> {
                     None => crew.help(read),
                 }
             }
-            while let Some(line) = lines.take() {
+            while let Some(line) = lines.next_line() {
                 self.alone(&line)?;
-                self.at = (lines.offset(), lines.number());
+                self.at = (lines.offset(), lines.line_count());
             }
         }
-        cli::warn_of_missing(lines.named());
+        cli::warn_of_missing(lines.name_checker());
         self.stage.tell_of_ahead();
         let flushes = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
         if (flushes || self.in_batch)
-            && let Some(line) = lines.last()
+            && let Some(line) = lines.unterminated_line()
         {
             self.alone(&line)?;
-            self.at = (lines.offset(), lines.number());
+            self.at = (lines.offset(), lines.line_count());
         }
         if flushes {
             if let Some(spill) = &mut self.spill {
@@ -343,7 +343,7 @@ impl Run<'_> {
         for event in &batch.events {
             self.event(batch, event.found.as_ref().map_err(|bad| &**bad), &event.line(block))?;
         }
-        self.at = block.end(batch.lines as u64);
+        self.at = block.end_position(batch.lines as u64);
         self.stage.tidy();
         match &mut self.spill {
             Some(spill) => spill.relieve(&mut self.stage.engine, false),

@@ -72,8 +72,8 @@ pub(super) const NAMES: [&str; 21] = [
 
 /// The fields that rules expect of rows as they come, each with the rule that names it: not those an
 /// earlier rule makes, nor those that get a value where they have none.
-pub fn expected(rules: &[Rule]) -> ndjson::Named {
-    let (mut expected, mut made) = (ndjson::Named::new(), Vec::<&FieldPath>::new());
+pub fn expected(rules: &[Rule]) -> ndjson::FieldNameChecker {
+    let (mut expected, mut made) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
     for rule in rules {
         // The fields that come out of an expression are unknown.
         if matches!(rule, Rule::Jq(_)) {
@@ -82,7 +82,7 @@ pub fn expected(rules: &[Rule]) -> ndjson::Named {
         let fields = rule.fields();
         for field in fields.into_iter().filter(|field| !made.iter().any(|made| field.is_within(made))) {
             // A path of ours makes sense to whoever reads one.
-            let _ = expected.add(rule.name(), &field.wanted());
+            let _ = expected.add_field(rule.name(), &field.wanted());
         }
         match rule {
             Rule::Rename(names) => made.extend(names.values()),

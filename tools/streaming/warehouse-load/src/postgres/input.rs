@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use cli::{Context, Error};
-use ndjson::{Line, Lines};
+use ndjson::{Line, LineReader};
 use sha2::{Digest, Sha256};
 
 /// The longest row: 16 MiB.
@@ -20,9 +20,9 @@ pub(crate) fn lines(
     doing: &str,
     take: &mut dyn FnMut(&Line) -> cli::Result<()>,
 ) -> cli::Result<String> {
-    let mut lines = Lines::new(Hashed { input, hash: Sha256::new() }, LINE_BYTES);
+    let mut lines = LineReader::new(Hashed { input, hash: Sha256::new() }, LINE_BYTES);
     loop {
-        while let Some(line) = lines.take() {
+        while let Some(line) = lines.next_line() {
             if !line.bytes.trim_ascii().is_empty() {
                 take(&line)?;
             }
@@ -31,7 +31,7 @@ pub(crate) fn lines(
             break;
         }
     }
-    if let Some(line) = lines.last()
+    if let Some(line) = lines.unterminated_line()
         && !line.bytes.trim_ascii().is_empty()
     {
         take(&line)?;

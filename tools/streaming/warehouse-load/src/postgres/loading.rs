@@ -121,8 +121,8 @@ impl<'a> Loading<'a> {
     /// loaded if it has them. In a merge it decides nothing: rows may have different fields.
     fn begin(&mut self, row: &[u8]) -> cli::Result<Result<(), RowError>> {
         let mut names = BTreeSet::new();
-        if let Err(broken) = ndjson::each(row, |name, _| {
-            names.insert(name.plain().into_owned());
+        if let Err(broken) = ndjson::for_each_field(row, |name, _| {
+            names.insert(name.decode().into_owned());
         }) {
             return Ok(Err(RowError::whole_row(broken.to_string())));
         }

@@ -53,11 +53,11 @@ impl Rows {
 
     /// Writes a row without its end; what was written of a bad one means nothing.
     pub(crate) fn write(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), RowError> {
-        let mut found = ndjson::emptied(std::mem::take(&mut self.found));
+        let mut found = ndjson::recycle_slots(std::mem::take(&mut self.found));
         found.clear();
         found.resize(self.columns.len(), Value::Missing);
         let wrote = self.fields(line, &mut found).and_then(|()| self.columns(&found, out));
-        self.found = ndjson::emptied(found);
+        self.found = ndjson::recycle_slots(found);
         wrote
     }
 
@@ -98,10 +98,10 @@ impl Rows {
 
     fn fields<'a>(&mut self, line: &'a [u8], found: &mut [Value<'a>]) -> Result<(), RowError> {
         let (mut at, mut unknown) = (0, None);
-        let went = ndjson::each(line, |name, value| {
-            let name = match name.unescaped() {
+        let went = ndjson::for_each_field(line, |name, value| {
+            let name = match name.as_plain_str() {
                 Some(name) => Cow::Borrowed(name),
-                None => name.plain(),
+                None => name.decode(),
             };
             let place = match self.places.get(at) {
                 Some(place) if self.name(*place) == Some(&*name) => Some(*place),
@@ -170,20 +170,20 @@ fn write(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String>
     match value {
         Value::Array(items) if column.is_list => list(column, items, out),
         // As the database writes lists: how they are to be read is its business.
-        Value::Text(text) if column.is_list && text.plain().starts_with(['{', '[']) => match column.holds {
+        Value::Text(text) if column.is_list && text.decode().starts_with(['{', '[']) => match column.holds {
             Holds::Text(_) | Holds::Int(_) | Holds::Bool | Holds::Uuid | Holds::Day | Holds::Other => {
-                escape(&text.plain(), out)
+                escape(&text.decode(), out)
             }
             _ => Err(wrong(column, "a string")),
         },
-        value if column.is_list => Err(wrong(column, value.kind())),
+        value if column.is_list => Err(wrong(column, value.type_name())),
         value => one(column, value, out),
     }
 }
 
 /// `{1,NULL,"a b"}`: lists in it are its other dimensions.
 fn list(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
-    let items = ndjson::items(items).map_err(|broken| broken.to_string())?;
+    let items = ndjson::array_items(items).map_err(|broken| broken.to_string())?;
     out.push(b'{');
     let mut item = Vec::new();
     for (at, value) in items.into_iter().enumerate() {
@@ -237,7 +237,7 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
         (Holds::Decimal(digits), Value::Number(text)) => return decimal(text, digits, out),
         // Numbers JSON has no form for, and numbers that were kept as text for their digits.
         (Holds::Int(_) | Holds::Real(_) | Holds::Decimal(_) | Holds::Money(..), Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             return match (column.holds, &*text) {
                 (Holds::Real(_), "NaN" | "Infinity" | "-Infinity") | (Holds::Decimal(_), "NaN") => {
                     out.extend_from_slice(text.as_bytes());
@@ -258,7 +258,7 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
             };
         }
         (Holds::Text(most), Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             // PostgreSQL cuts blanks off the end without a word. Only in `character(n)` do they mean nothing.
             let counted =
                 if column.sql_type.starts_with("character(") { text.trim_end_matches(' ') } else { &*text };
@@ -275,24 +275,24 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
         }
         (Holds::Json, value) => return json(value, out),
         (Holds::Name(most), Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             return if text.len() > usize::from(most) { Err(rounded(column)) } else { escape(&text, out) };
         }
         (Holds::Instant(digits) | Holds::LocalTime(digits), Value::Text(text)) => {
-            return instant(column, &text.plain(), digits, out);
+            return instant(column, &text.decode(), digits, out);
         }
         (Holds::Clock { digits, zoned }, Value::Text(text)) => {
-            return clock(column, &text.plain(), digits, zoned, out);
+            return clock(column, &text.decode(), digits, zoned, out);
         }
         (Holds::Interval(digits), Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             if time::fraction_digits(&text) > usize::from(digits) {
                 return Err(rounded(column));
             }
             return escape(&text, out);
         }
         (Holds::Day, Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             if time::parse_days(&text).is_none() {
                 return Err("not a day such as 2026-01-31".to_owned());
             }
@@ -300,20 +300,20 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
         }
         (Holds::Bytes, Value::Text(text)) => {
             let bytes =
-                BASE64.decode(text.plain().as_bytes()).map_err(|_| "not bytes in base64".to_owned())?;
+                BASE64.decode(text.decode().as_bytes()).map_err(|_| "not bytes in base64".to_owned())?;
             out.extend_from_slice(b"\\\\x");
             out.extend_from_slice(data_encoding::HEXLOWER.encode(&bytes).as_bytes());
         }
         (Holds::Uuid, Value::Text(text)) => {
-            let text = text.plain();
+            let text = text.decode();
             let digits = text.bytes().filter(u8::is_ascii_hexdigit).count();
             if digits != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-') {
                 return Err("not a UUID".to_owned());
             }
             out.extend_from_slice(text.as_bytes());
         }
-        (Holds::Other, Value::Text(text)) => return escape(&text.plain(), out),
-        (_, value) => return Err(wrong(column, value.kind())),
+        (Holds::Other, Value::Text(text)) => return escape(&text.decode(), out),
+        (_, value) => return Err(wrong(column, value.type_name())),
     }
     Ok(())
 }
@@ -453,7 +453,7 @@ fn json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match value {
         Value::Number(text) | Value::Array(text) | Value::Object(text) => escape(text, out),
         // Who has no type for JSON keeps it as text: an object or a list comes in as what it is.
-        Value::Text(text) => match text.plain() {
+        Value::Text(text) => match text.decode() {
             inner if is_container(&inner) => escape(&inner, out),
             _ => escape(text.quoted(), out),
         },
@@ -468,8 +468,8 @@ fn json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
 /// Whether a text is an object or a list of JSON.
 fn is_container(text: &str) -> bool {
     match text.trim_start().as_bytes().first() {
-        Some(b'{') => ndjson::each(text.as_bytes(), |_, _| ()).is_ok(),
-        Some(b'[') => ndjson::items(text).is_ok(),
+        Some(b'{') => ndjson::for_each_field(text.as_bytes(), |_, _| ()).is_ok(),
+        Some(b'[') => ndjson::array_items(text).is_ok(),
         _ => false,
     }
 }
