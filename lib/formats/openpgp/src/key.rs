@@ -1,4 +1,4 @@
-//! Keys, and what their self-signatures say, sections 5.5 and 10 of RFC 9580.
+//! Parses public keys and evaluates their self-signatures (RFC 9580, sections 5.5 and 10).
 
 use std::fmt::Write;
 
@@ -7,192 +7,201 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 use crate::packet::{
-    PUBLIC_KEY, PUBLIC_SUBKEY, Packet, SECRET_KEY, SECRET_SUBKEY, SIGNATURE, USER_ATTRIBUTE, USER_ID, packets,
+    PUBLIC_KEY, PUBLIC_SUBKEY, Packet, SECRET_KEY, SECRET_SUBKEY, SIGNATURE, USER_ATTRIBUTE, USER_ID,
+    parse_packets,
 };
 use crate::signature::{
     CERTIFICATION_REVOCATION, CERTIFICATIONS, DIRECT_KEY, KEY_REVOCATION, SUBKEY_BINDING, SUBKEY_REVOCATION,
-    Signature, number,
+    Signature, read_big_endian,
 };
 
 /// A public key with its user ids and subkeys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {
-    /// Its version: 4, 5 or 6.
+    /// The key version: 4, 5 or 6.
     pub version: u8,
-    /// Its fingerprint, upper-case hex: 40 digits, 64 from version 5 on.
+    /// The fingerprint in upper-case hex: 40 digits, or 64 from version 5 on.
     pub fingerprint: String,
-    /// When it was made, seconds since 1970.
-    pub created: u64,
-    /// When it stops being good, seconds since 1970; null if it never does.
-    pub expires: Option<u64>,
-    /// Whether its owner took it back.
-    pub revoked: bool,
-    /// Whose it is, as its owner says; revoked names left out.
+    /// The creation time, in seconds since the Unix epoch.
+    pub created_at: u64,
+    /// The expiration time, in seconds since the Unix epoch; `None` if the key never expires.
+    pub expires_at: Option<u64>,
+    /// Whether the owner revoked the key.
+    pub is_revoked: bool,
+    /// The user IDs that are not revoked.
     pub user_ids: Vec<String>,
-    /// Its subkeys, those without a binding signature left out.
+    /// The subkeys that have a binding signature.
     pub subkeys: Vec<Subkey>,
 }
 
-/// A key that belongs to another.
+/// A subkey that is bound to a primary key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subkey {
-    /// Its fingerprint, upper-case hex.
+    /// The fingerprint in upper-case hex.
     pub fingerprint: String,
-    /// When it was made, seconds since 1970.
-    pub created: u64,
-    /// When it stops being good, seconds since 1970; null if it never does.
-    pub expires: Option<u64>,
-    /// Whether its owner took it back.
-    pub revoked: bool,
-    /// Whether it is there to sign data, such as a package repository.
-    pub signs: bool,
+    /// The creation time, in seconds since the Unix epoch.
+    pub created_at: u64,
+    /// The expiration time, in seconds since the Unix epoch; `None` if the subkey never expires.
+    pub expires_at: Option<u64>,
+    /// Whether the owner revoked the subkey.
+    pub is_revoked: bool,
+    /// Whether the key flags allow signing data, such as a package repository.
+    pub can_sign: bool,
 }
 
 impl Key {
-    /// Whether it is no good any more at a time, seconds since 1970.
+    /// Returns whether the key has expired at `now`, in seconds since the Unix epoch.
     pub fn is_expired(&self, now: u64) -> bool {
-        self.expires.is_some_and(|expires| expires <= now)
+        self.expires_at.is_some_and(|expires_at| expires_at <= now)
     }
 
-    /// When what it signs stops being good, seconds since 1970; null if it never
-    /// does. Where it has subkeys to sign with, this is when the last of them ends.
-    pub fn signs_until(&self) -> Option<u64> {
-        let signing = self.subkeys.iter().filter(|subkey| subkey.signs && !subkey.revoked);
-        let last = signing.map(|subkey| subkey.expires.unwrap_or(u64::MAX)).max();
-        let until = last.unwrap_or(u64::MAX).min(self.expires.unwrap_or(u64::MAX));
-        Some(until).filter(|until| *until < u64::MAX)
+    /// Returns the time at which the key can no longer sign, in seconds since the Unix epoch, or `None` if
+    /// never. With signing subkeys, this is when the last of them expires, or the primary key if that is
+    /// earlier.
+    pub fn signing_expires_at(&self) -> Option<u64> {
+        let signing = self.subkeys.iter().filter(|subkey| subkey.can_sign && !subkey.is_revoked);
+        let last_expiry = signing.map(|subkey| subkey.expires_at.unwrap_or(u64::MAX)).max();
+        let expires_at = last_expiry.unwrap_or(u64::MAX).min(self.expires_at.unwrap_or(u64::MAX));
+        Some(expires_at).filter(|time| *time < u64::MAX)
     }
 
-    /// Whether a fingerprint names it, written in any case, with blanks and colons.
-    pub fn is(&self, fingerprint: &str) -> bool {
-        let plain = fingerprint.chars().filter(|c| !c.is_whitespace() && *c != ':');
-        let plain: String = plain.map(|c| c.to_ascii_uppercase()).collect();
-        plain.strip_prefix("0X").unwrap_or(&plain) == self.fingerprint
+    /// Returns whether the key has this fingerprint, ignoring case, whitespace, colons and a `0x` prefix.
+    pub fn has_fingerprint(&self, fingerprint: &str) -> bool {
+        let normalized = fingerprint.chars().filter(|c| !c.is_whitespace() && *c != ':');
+        let normalized: String = normalized.map(|c| c.to_ascii_uppercase()).collect();
+        normalized.strip_prefix("0X").unwrap_or(&normalized) == self.fingerprint
     }
 }
 
-/// A key as its packet says.
-struct Public {
+/// The fields of a public key or subkey packet.
+struct KeyPacket {
     version: u8,
-    created: u64,
+    created_at: u64,
     fingerprint: Vec<u8>,
-    id: [u8; 8],
+    key_id: [u8; 8],
 }
 
-/// What signatures are about, with those that the key itself made.
-enum Part {
+/// A component of a key, to which the following signature packets apply.
+enum Component {
     Primary,
-    User(String),
-    Attribute,
-    Subkey(Public),
+    UserId(String),
+    UserAttribute,
+    Subkey(KeyPacket),
 }
 
-/// Every key of a sequence of packets.
-pub(crate) fn keys(bytes: &[u8]) -> Result<Vec<Key>, Error> {
-    let packets = packets(bytes)?;
+/// Parses every key in a sequence of packets.
+pub(crate) fn parse_keys(bytes: &[u8]) -> Result<Vec<Key>, Error> {
+    let packets = parse_packets(bytes)?;
     if packets.iter().any(|packet| matches!(packet.tag, SECRET_KEY | SECRET_SUBKEY)) {
-        return Err(Error::Secret);
+        return Err(Error::SecretKey);
     }
     if packets.first().is_none_or(|first| first.tag != PUBLIC_KEY) {
         return Err(Error::NotAKey);
     }
-    // No packet comes before the first key, so each run begins with one.
-    packets.chunk_by(|_, next| next.tag != PUBLIC_KEY).map(key).collect()
+    // The first packet is a public key, so every chunk starts with one.
+    packets.chunk_by(|_, next| next.tag != PUBLIC_KEY).map(parse_key).collect()
 }
 
-fn key(packets: &[Packet]) -> Result<Key, Error> {
-    let primary = public(&packets[0])?;
-    let mut parts: Vec<(Part, Vec<Signature>)> = vec![(Part::Primary, Vec::new())];
+fn parse_key(packets: &[Packet]) -> Result<Key, Error> {
+    let primary = parse_key_packet(&packets[0])?;
+    let mut components: Vec<(Component, Vec<Signature>)> = vec![(Component::Primary, Vec::new())];
     for packet in &packets[1..] {
-        let part = match packet.tag {
+        let component = match packet.tag {
             SIGNATURE => {
-                let own = |signature: &Signature| signature.is_by(&primary.fingerprint, primary.id);
+                let is_self_signature =
+                    |signature: &Signature| signature.is_issued_by(&primary.fingerprint, primary.key_id);
                 if let (Some(signature), Some(last)) =
-                    (Signature::parse(packet.body).filter(own), parts.last_mut())
+                    (Signature::parse(packet.body).filter(is_self_signature), components.last_mut())
                 {
                     last.1.push(signature);
                 }
                 continue;
             }
-            USER_ID => Part::User(String::from_utf8_lossy(packet.body).into_owned()),
-            USER_ATTRIBUTE => Part::Attribute,
-            PUBLIC_SUBKEY => Part::Subkey(public(packet)?),
-            // Trust, padding and what is not known yet.
+            USER_ID => Component::UserId(String::from_utf8_lossy(packet.body).into_owned()),
+            USER_ATTRIBUTE => Component::UserAttribute,
+            PUBLIC_SUBKEY => Component::Subkey(parse_key_packet(packet)?),
+            // Ignore trust, padding and unknown packets.
             _ => continue,
         };
-        parts.push((part, Vec::new()));
+        components.push((component, Vec::new()));
     }
-    Ok(told(&primary, parts))
+    Ok(assemble_key(&primary, components))
 }
 
-/// What the parts of a key say together.
+/// Builds a key from its components and their self-signatures.
 ///
-/// Its expiration is what the newest direct signature says, else what the
-/// newest of those user ids says that say one, as `GnuPG` has it.
-fn told(primary: &Public, parts: Vec<(Part, Vec<Signature>)>) -> Key {
+/// As in `GnuPG`, the expiration comes from the newest direct key signature, or else from the newest user ID
+/// certification that has one.
+fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)>) -> Key {
     let mut key = Key {
         version: primary.version,
-        fingerprint: hex(&primary.fingerprint),
-        created: primary.created,
-        expires: None,
-        revoked: false,
+        fingerprint: upper_hex(&primary.fingerprint),
+        created_at: primary.created_at,
+        expires_at: None,
+        is_revoked: false,
         user_ids: Vec::new(),
         subkeys: Vec::new(),
     };
-    let mut direct = None;
-    let mut by_users: Option<(u64, u64)> = None;
-    for (part, signatures) in parts {
-        match part {
-            Part::Primary => {
-                key.revoked = signatures.iter().any(|signature| signature.kind == KEY_REVOCATION);
-                direct =
-                    newest(&signatures, |kind| kind == DIRECT_KEY).and_then(|newest| newest.key_good_for);
+    let mut direct_validity = None;
+    let mut user_id_validity: Option<(u64, u64)> = None;
+    for (component, signatures) in components {
+        match component {
+            Component::Primary => {
+                key.is_revoked = signatures.iter().any(|signature| signature.kind == KEY_REVOCATION);
+                direct_validity = newest_signature(&signatures, |kind| kind == DIRECT_KEY)
+                    .and_then(|newest| newest.key_validity_secs);
             }
-            Part::User(name) => {
-                let about = |kind| CERTIFICATIONS.contains(&kind) || kind == CERTIFICATION_REVOCATION;
-                let newest = newest(&signatures, about);
+            Component::UserId(name) => {
+                let is_certification =
+                    |kind| CERTIFICATIONS.contains(&kind) || kind == CERTIFICATION_REVOCATION;
+                let newest = newest_signature(&signatures, is_certification);
                 if newest.is_some_and(|newest| newest.kind == CERTIFICATION_REVOCATION) {
                     continue;
                 }
                 key.user_ids.push(name);
-                if let Some(Signature { created, key_good_for: Some(good_for), .. }) = newest
-                    && by_users.is_none_or(|(since, _)| *created > since)
+                if let Some(Signature { created_at, key_validity_secs: Some(validity), .. }) = newest
+                    && user_id_validity.is_none_or(|(newest_at, _)| *created_at > newest_at)
                 {
-                    by_users = Some((*created, *good_for));
+                    user_id_validity = Some((*created_at, *validity));
                 }
             }
-            Part::Attribute => {}
-            Part::Subkey(public) => {
-                let Some(binding) = newest(&signatures, |kind| kind == SUBKEY_BINDING) else { continue };
+            Component::UserAttribute => {}
+            Component::Subkey(subkey) => {
+                let Some(binding) = newest_signature(&signatures, |kind| kind == SUBKEY_BINDING) else {
+                    continue;
+                };
                 key.subkeys.push(Subkey {
-                    fingerprint: hex(&public.fingerprint),
-                    created: public.created,
-                    expires: binding.key_good_for.map(|seconds| public.created + seconds),
-                    revoked: signatures.iter().any(|signature| signature.kind == SUBKEY_REVOCATION),
-                    signs: binding.key_signs,
+                    fingerprint: upper_hex(&subkey.fingerprint),
+                    created_at: subkey.created_at,
+                    expires_at: binding.key_validity_secs.map(|seconds| subkey.created_at + seconds),
+                    is_revoked: signatures.iter().any(|signature| signature.kind == SUBKEY_REVOCATION),
+                    can_sign: binding.key_can_sign,
                 });
             }
         }
     }
-    let good_for = direct.or(by_users.map(|(_, good_for)| good_for));
-    key.expires = good_for.map(|seconds| primary.created + seconds);
+    let validity = direct_validity.or(user_id_validity.map(|(_, validity)| validity));
+    key.expires_at = validity.map(|seconds| primary.created_at + seconds);
     key
 }
 
-/// The newest signature of these kinds; of several at one time the last.
-fn newest(signatures: &[Signature], of: impl Fn(u8) -> bool) -> Option<&Signature> {
-    signatures.iter().filter(|signature| of(signature.kind)).max_by_key(|signature| signature.created)
+/// Returns the newest signature whose type passes `has_kind`. On equal times, the last one wins.
+fn newest_signature(signatures: &[Signature], has_kind: impl Fn(u8) -> bool) -> Option<&Signature> {
+    signatures
+        .iter()
+        .filter(|signature| has_kind(signature.kind))
+        .max_by_key(|signature| signature.created_at)
 }
 
-fn public(packet: &Packet) -> Result<Public, Error> {
+fn parse_key_packet(packet: &Packet) -> Result<KeyPacket, Error> {
     let body = packet.body;
-    let cut = Error::Packet { at: packet.at, why: "the key is cut off" };
-    let version = *body.first().ok_or(cut.clone())?;
-    let created = number(body.get(1..5).ok_or(cut.clone())?);
-    let length = u32::try_from(body.len()).map_err(|_| cut.clone())?;
+    let truncated = Error::Packet { offset: packet.offset, reason: "the key is cut off" };
+    let version = *body.first().ok_or(truncated.clone())?;
+    let created_at = read_big_endian(body.get(1..5).ok_or(truncated.clone())?);
+    let length = u32::try_from(body.len()).map_err(|_| truncated.clone())?;
     let fingerprint = match version {
         4 => {
-            let length = u16::try_from(length).map_err(|_| cut.clone())?;
+            let length = u16::try_from(length).map_err(|_| truncated.clone())?;
             Sha1::new()
                 .chain_update([0x99])
                 .chain_update(length.to_be_bytes())
@@ -201,18 +210,18 @@ fn public(packet: &Packet) -> Result<Public, Error> {
                 .to_vec()
         }
         5 | 6 => {
-            let first = if version == 5 { 0x9A } else { 0x9B };
-            let hash = Sha256::new().chain_update([first]).chain_update(length.to_be_bytes());
+            let prefix = if version == 5 { 0x9A } else { 0x9B };
+            let hash = Sha256::new().chain_update([prefix]).chain_update(length.to_be_bytes());
             hash.chain_update(body).finalize().to_vec()
         }
-        other => return Err(Error::Version(other)),
+        other => return Err(Error::UnsupportedVersion(other)),
     };
-    let id = if version == 4 { &fingerprint[12..] } else { &fingerprint[..8] };
-    let id = id.try_into().map_err(|_| cut)?;
-    Ok(Public { version, created, fingerprint, id })
+    let key_id = if version == 4 { &fingerprint[12..] } else { &fingerprint[..8] };
+    let key_id = key_id.try_into().map_err(|_| truncated)?;
+    Ok(KeyPacket { version, created_at, fingerprint, key_id })
 }
 
-fn hex(bytes: &[u8]) -> String {
+fn upper_hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut hex, byte| {
         let _ = write!(hex, "{byte:02X}");
         hex
@@ -225,7 +234,7 @@ mod tests {
     use proptest::prelude::*;
 
     /// The certificate of appendix A.3 of RFC 9580.
-    const V6: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----
+    const V6_CERTIFICATE: &str = "-----BEGIN PGP PUBLIC KEY BLOCK-----
 
 xioGY4d/4xsAAAAg+U2nu0jWCmHlZ3BqZYfQMxmZu52JGggkLq2EVD34laPCsQYf
 GwoAAABCBYJjh3/jAwsJBwUVCg4IDAIWAAKbAwIeCSIhBssYbE8GCaaX5NUt+mxy
@@ -239,10 +248,10 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
 -----END PGP PUBLIC KEY BLOCK-----
 ";
 
-    /// A packet of version 4's key, made at this time.
-    fn public_key(created: u32) -> Vec<u8> {
+    /// Builds a version 4 public key packet with this creation time.
+    fn public_key(created_at: u32) -> Vec<u8> {
         let mut body = vec![4];
-        body.extend(created.to_be_bytes());
+        body.extend(created_at.to_be_bytes());
         body.extend([22, 1, 2, 3]);
         packet(PUBLIC_KEY, &body)
     }
@@ -251,28 +260,28 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
         [&[0xC0 | tag, u8::try_from(body.len()).unwrap()][..], body].concat()
     }
 
-    /// A signature of this kind, made then, that lets the key be good for so long.
-    fn signature(kind: u8, created: u32, good_for: u32) -> Vec<u8> {
+    /// Builds a signature packet with this type, creation time and key validity period.
+    fn signature(kind: u8, created_at: u32, validity_secs: u32) -> Vec<u8> {
         let mut hashed = vec![5, 2];
-        hashed.extend(created.to_be_bytes());
+        hashed.extend(created_at.to_be_bytes());
         hashed.extend([5, 9]);
-        hashed.extend(good_for.to_be_bytes());
+        hashed.extend(validity_secs.to_be_bytes());
         let mut body = vec![4, kind, 22, 8, 0, u8::try_from(hashed.len()).unwrap()];
         body.extend(hashed);
         body.extend([0, 0, 1, 2]);
         packet(SIGNATURE, &body)
     }
 
-    fn expires(parts: &[Vec<u8>]) -> Option<u64> {
-        keys(&parts.concat()).unwrap().remove(0).expires
+    fn expiration(packets: &[Vec<u8>]) -> Option<u64> {
+        parse_keys(&packets.concat()).unwrap().remove(0).expires_at
     }
 
     #[test]
-    fn a_key_of_version_6_has_the_fingerprint_the_rfc_says() {
-        let keyring = crate::parse(V6.as_bytes()).unwrap();
+    fn a_version_6_key_has_the_fingerprint_from_the_rfc() {
+        let keyring = crate::parse(V6_CERTIFICATE.as_bytes()).unwrap();
         let key = &keyring.keys[0];
         assert_eq!(key.fingerprint, "CB186C4F0609A697E4D52DFA6C722B0C1F1E27C18A56708F6525EC27BAD9ACC9");
-        assert_eq!((key.version, key.expires, key.subkeys.len()), (6, None, 1));
+        assert_eq!((key.version, key.expires_at, key.subkeys.len()), (6, None, 1));
         assert_eq!(
             key.subkeys[0].fingerprint,
             "12C83F1E706F6308FE151A417743A1F033790E93E9978488D1DB378DA9930885"
@@ -280,42 +289,43 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
     }
 
     #[test]
-    fn the_newest_signature_says_until_when() {
+    fn the_newest_self_signature_sets_the_expiration() {
         let key = public_key(1000);
         let user = packet(USER_ID, b"a");
-        assert_eq!(expires(std::slice::from_ref(&key)), None);
-        assert_eq!(expires(&[key.clone(), user.clone(), signature(0x13, 1000, 60)]), Some(1060));
-        let longer = [key.clone(), user.clone(), signature(0x13, 2000, 5000), signature(0x13, 1000, 60)];
-        assert_eq!(expires(&longer), Some(6000));
+        assert_eq!(expiration(std::slice::from_ref(&key)), None);
+        assert_eq!(expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60)]), Some(1060));
+        let extended = [key.clone(), user.clone(), signature(0x13, 2000, 5000), signature(0x13, 1000, 60)];
+        assert_eq!(expiration(&extended), Some(6000));
         assert_eq!(
-            expires(&[key.clone(), user.clone(), signature(0x13, 1000, 60), signature(0x13, 2000, 0)]),
+            expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60), signature(0x13, 2000, 0)]),
             None
         );
         let direct = [key, signature(DIRECT_KEY, 1500, 99), user, signature(0x13, 2000, 0)];
-        assert_eq!(expires(&direct), Some(1099));
+        assert_eq!(expiration(&direct), Some(1099));
     }
 
     #[test]
-    fn what_a_key_signs_is_good_as_long_as_a_subkey_that_signs() {
-        let subkey = |signs, expires| Subkey {
+    fn signing_expires_with_the_last_signing_subkey() {
+        let subkey = |can_sign, expires_at| Subkey {
             fingerprint: String::new(),
-            created: 1,
-            expires,
-            revoked: false,
-            signs,
+            created_at: 1,
+            expires_at,
+            is_revoked: false,
+            can_sign,
         };
-        let key = keys(&public_key(1)).unwrap().remove(0);
-        let until = |expires, subkeys| Key { expires, subkeys, ..key.clone() }.signs_until();
-        assert_eq!(until(None, vec![]), None);
-        assert_eq!(until(Some(9), vec![subkey(false, Some(5))]), Some(9));
-        assert_eq!(until(None, vec![subkey(true, Some(5)), subkey(true, Some(7))]), Some(7));
-        assert_eq!(until(Some(9), vec![subkey(true, Some(5)), subkey(true, None)]), Some(9));
+        let key = parse_keys(&public_key(1)).unwrap().remove(0);
+        let signing_expiry =
+            |expires_at, subkeys| Key { expires_at, subkeys, ..key.clone() }.signing_expires_at();
+        assert_eq!(signing_expiry(None, vec![]), None);
+        assert_eq!(signing_expiry(Some(9), vec![subkey(false, Some(5))]), Some(9));
+        assert_eq!(signing_expiry(None, vec![subkey(true, Some(5)), subkey(true, Some(7))]), Some(7));
+        assert_eq!(signing_expiry(Some(9), vec![subkey(true, Some(5)), subkey(true, None)]), Some(9));
     }
 
     #[test]
-    fn what_is_revoked_is_told() {
+    fn reports_revoked_keys_and_omits_revoked_user_ids() {
         let user = |name: &[u8]| packet(USER_ID, name);
-        let parts = [
+        let packets = [
             public_key(1),
             signature(KEY_REVOCATION, 5, 0),
             user(b"a"),
@@ -324,32 +334,35 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
             signature(0x10, 2, 0),
             signature(CERTIFICATION_REVOCATION, 3, 0),
         ];
-        let key = keys(&parts.concat()).unwrap().remove(0);
-        assert!(key.revoked);
+        let key = parse_keys(&packets.concat()).unwrap().remove(0);
+        assert!(key.is_revoked);
         assert_eq!(key.user_ids, ["a"]);
     }
 
     #[test]
-    fn what_is_no_public_key_is_refused() {
-        assert_eq!(keys(&[]), Err(Error::NotAKey));
-        assert_eq!(keys(&packet(USER_ID, b"a")), Err(Error::NotAKey));
-        assert_eq!(keys(&[public_key(1), packet(SECRET_SUBKEY, b"x")].concat()), Err(Error::Secret));
-        assert_eq!(keys(&packet(PUBLIC_KEY, &[3, 0, 0, 0, 0])), Err(Error::Version(3)));
-        assert!(matches!(keys(&packet(PUBLIC_KEY, &[4, 0])), Err(Error::Packet { .. })));
+    fn rejects_input_that_is_not_a_public_key() {
+        assert_eq!(parse_keys(&[]), Err(Error::NotAKey));
+        assert_eq!(parse_keys(&packet(USER_ID, b"a")), Err(Error::NotAKey));
+        assert_eq!(parse_keys(&[public_key(1), packet(SECRET_SUBKEY, b"x")].concat()), Err(Error::SecretKey));
+        assert_eq!(parse_keys(&packet(PUBLIC_KEY, &[3, 0, 0, 0, 0])), Err(Error::UnsupportedVersion(3)));
+        assert!(matches!(parse_keys(&packet(PUBLIC_KEY, &[4, 0])), Err(Error::Packet { .. })));
     }
 
     #[test]
-    fn a_fingerprint_is_known_however_it_is_written() {
-        let key = keys(&public_key(1)).unwrap().remove(0);
+    fn matches_a_fingerprint_in_any_notation() {
+        let key = parse_keys(&public_key(1)).unwrap().remove(0);
         let spaced: Vec<_> =
-            key.fingerprint.as_bytes().chunks(4).map(|four| str::from_utf8(four).unwrap()).collect();
-        assert!(key.is(&spaced.join(" ").to_lowercase()) && key.is(&format!("0x{}", key.fingerprint)));
-        assert!(!key.is(&key.fingerprint[1..]) && !key.is(""));
+            key.fingerprint.as_bytes().chunks(4).map(|group| str::from_utf8(group).unwrap()).collect();
+        assert!(
+            key.has_fingerprint(&spaced.join(" ").to_lowercase())
+                && key.has_fingerprint(&format!("0x{}", key.fingerprint))
+        );
+        assert!(!key.has_fingerprint(&key.fingerprint[1..]) && !key.has_fingerprint(""));
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..400), as_key in any::<bool>()) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..400), as_key in any::<bool>()) {
             let bytes = if as_key { [public_key(1), bytes].concat() } else { bytes };
             if let Ok(keyring) = crate::parse(&bytes) {
                 prop_assert!(!keyring.keys.is_empty());
@@ -357,9 +370,9 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
         }
 
         #[test]
-        fn a_signature_of_any_bytes_is_read_or_passed_over(body in proptest::collection::vec(any::<u8>(), 0..120)) {
+        fn an_arbitrary_signature_is_parsed_or_skipped(body in proptest::collection::vec(any::<u8>(), 0..120)) {
             let key = [public_key(1), packet(SIGNATURE, &body)].concat();
-            prop_assert_eq!(keys(&key).unwrap().len(), 1);
+            prop_assert_eq!(parse_keys(&key).unwrap().len(), 1);
         }
     }
 }

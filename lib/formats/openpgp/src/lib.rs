@@ -1,17 +1,17 @@
-//! `OpenPGP` public keys: whose they are, and until when they are good.
+//! Parses `OpenPGP` public keyrings for their fingerprints, user IDs, expiration and revocation.
 //!
-//! Enough of RFC 9580 (and of RFC 4880, which it replaces) to judge the key
-//! of a package repository before a package manager does: armour with its
-//! checksum, public keys and subkeys of versions 4 to 6, user ids, and what
-//! self-signatures say of expiration and revocation.
+//! [`parse`] returns a [`Keyring`] of [`Key`]s with their [`Subkey`]s. It implements enough of RFC 9580 (and
+//! its predecessor RFC 4880) to check the key of a package repository before a package manager uses it: ASCII
+//! armour with its checksum, public keys and subkeys of versions 4 to 6, user IDs, and the expiration and
+//! revocation in self-signatures.
 //!
-//! Signatures are read, not verified: that is for whoever trusts the key.
-//! What makes a key the right one is its fingerprint, which is computed.
+//! Signatures are parsed but not verified; that is left to the program that trusts the key. A key is
+//! identified by its fingerprint, which this crate computes.
 //!
 //! ```
 //! # let text = include_bytes!("../tests/key.asc");
 //! let keyring = openpgp::parse(text)?;
-//! assert_eq!(keyring.form, openpgp::Form::Armoured);
+//! assert_eq!(keyring.encoding, openpgp::Encoding::Armoured);
 //! let key = &keyring.keys[0];
 //! assert_eq!(key.user_ids, ["Example <key@example.org>"]);
 //! assert!(!key.is_expired(1_800_000_000));
@@ -27,59 +27,59 @@ pub use key::{Key, Subkey};
 
 use fault::{Fault, FaultKind};
 
-/// No keyring is larger.
-pub const LIMIT_BYTES: u64 = 1 << 20;
+/// The maximum size of a keyring file that callers should read.
+pub const MAX_KEYRING_BYTES: u64 = 1 << 20;
 
-/// Public keys, and how they were written.
+/// A parsed keyring of public keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keyring {
-    /// How they were written.
-    pub form: Form,
-    /// How many armoured blocks there were; apt reads the first alone.
-    pub blocks: usize,
+    /// The encoding of the input.
+    pub encoding: Encoding,
+    /// The number of armoured blocks in the input. apt reads only the first.
+    pub block_count: usize,
     /// The keys, in order; at least one.
     pub keys: Vec<Key>,
     /// The packets, without armour.
     pub bytes: Vec<u8>,
 }
 
-/// How a keyring is written.
+/// The encoding of a keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// As text: `-----BEGIN PGP PUBLIC KEY BLOCK-----`.
+pub enum Encoding {
+    /// ASCII armour: `-----BEGIN PGP PUBLIC KEY BLOCK-----`.
     Armoured,
-    /// As bytes.
+    /// Binary packets.
     Binary,
 }
 
-/// Why something is no keyring.
+/// The reason why the input is not a valid public keyring.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It is neither armoured nor does it begin with a public key.
+    /// The input has no armoured block and does not start with a public key packet.
     #[error("not an OpenPGP key")]
     NotAKey,
-    /// The armour is broken.
-    #[error("line {line}: {why}")]
+    /// The ASCII armour is malformed.
+    #[error("line {line}: {reason}")]
     Armour {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u32,
-        /// What is wrong there.
-        why: &'static str,
+        /// A description of the problem.
+        reason: &'static str,
     },
-    /// A packet is cut short, or not what it claims to be.
-    #[error("byte {at}: {why}")]
+    /// A packet is truncated or malformed.
+    #[error("byte {offset}: {reason}")]
     Packet {
-        /// Where it begins, in the bytes without armour.
-        at: usize,
-        /// What is wrong with it.
-        why: &'static str,
+        /// The byte offset of the packet, after decoding any armour.
+        offset: usize,
+        /// A description of the problem.
+        reason: &'static str,
     },
-    /// It holds a secret key.
+    /// The input contains a secret key.
     #[error("it contains a secret key, which does not belong in a machine's keyring")]
-    Secret,
-    /// The key is of a version nobody accepts any more, or not yet.
+    SecretKey,
+    /// The key version is obsolete or unknown.
     #[error("a key of version {0} is not supported")]
-    Version(u8),
+    UnsupportedVersion(u8),
 }
 
 impl Fault for Error {
@@ -89,27 +89,29 @@ impl Fault for Error {
 }
 
 impl Keyring {
-    /// The keys as one armoured block.
-    pub fn armoured(&self) -> String {
-        armour::armoured(&self.bytes)
+    /// Encodes all keys as one armoured block.
+    pub fn to_armoured(&self) -> String {
+        armour::encode_block(&self.bytes)
     }
 }
 
-/// Reads a keyring, armoured or not.
+/// Parses an armoured or binary keyring.
 ///
 /// # Errors
-/// The first thing that is wrong with it.
+/// Returns the first problem found in the input.
 pub fn parse(bytes: &[u8]) -> Result<Keyring, Error> {
-    // A packet's first byte has its high bit set; no text begins so.
-    let binary = bytes.first().is_some_and(|first| first & 0x80 != 0 && !bytes.starts_with(b"\xef\xbb\xbf"));
-    let (form, blocks, bytes) = if binary {
-        (Form::Binary, 0, bytes.to_vec())
+    // A packet's first byte has its high bit set. In text, only a byte order mark is expected to start that
+    // way.
+    let is_binary =
+        bytes.first().is_some_and(|first| first & 0x80 != 0 && !bytes.starts_with(b"\xef\xbb\xbf"));
+    let (encoding, block_count, bytes) = if is_binary {
+        (Encoding::Binary, 0, bytes.to_vec())
     } else {
-        let blocks = armour::blocks(bytes)?;
-        (Form::Armoured, blocks.len(), blocks.concat())
+        let block_count = armour::decode_blocks(bytes)?;
+        (Encoding::Armoured, block_count.len(), block_count.concat())
     };
-    let keys = key::keys(&bytes)?;
-    Ok(Keyring { form, blocks, keys, bytes })
+    let keys = key::parse_keys(&bytes)?;
+    Ok(Keyring { encoding, block_count, keys, bytes })
 }
 
 // The tests in `tests/` use the crate by its name.

@@ -1,11 +1,11 @@
-//! Packets and their headers, section 4 of RFC 9580.
+//! Splits bytes into packets (RFC 9580, section 4).
 
 use crate::Error;
 
 /// A packet of a keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet<'a> {
-    pub(crate) at: usize,
+    pub(crate) offset: usize,
     pub(crate) tag: u8,
     pub(crate) body: &'a [u8],
 }
@@ -18,24 +18,25 @@ pub(crate) const USER_ID: u8 = 13;
 pub(crate) const PUBLIC_SUBKEY: u8 = 14;
 pub(crate) const USER_ATTRIBUTE: u8 = 17;
 
-/// All packets of a keyring.
-pub(crate) fn packets(bytes: &[u8]) -> Result<Vec<Packet<'_>>, Error> {
+/// Splits a binary keyring into its packets.
+pub(crate) fn parse_packets(bytes: &[u8]) -> Result<Vec<Packet<'_>>, Error> {
     let mut packets = Vec::new();
-    let mut at = 0;
-    while at < bytes.len() {
-        let (tag, start, length) = header(&bytes[at..]).ok_or(Error::Packet { at, why: "not a packet" })?;
-        let start = at + start;
+    let mut offset = 0;
+    while offset < bytes.len() {
+        let (tag, start, length) =
+            parse_header(&bytes[offset..]).ok_or(Error::Packet { offset, reason: "not a packet" })?;
+        let start = offset + start;
         let body = start.checked_add(length).and_then(|end| bytes.get(start..end));
-        let body = body.ok_or(Error::Packet { at, why: "the packet is cut off" })?;
-        packets.push(Packet { at, tag, body });
-        at = start + length;
+        let body = body.ok_or(Error::Packet { offset, reason: "the packet is cut off" })?;
+        packets.push(Packet { offset, tag, body });
+        offset = start + length;
     }
     Ok(packets)
 }
 
-/// Tag, where the body begins, how long it is. Partial and indeterminate
-/// lengths are for data: no key has them.
-fn header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
+/// Parses a packet header into the tag, body offset and body length. Rejects partial and indeterminate
+/// lengths, which only data packets use.
+fn parse_header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
     let first = *bytes.first()?;
     if first & 0x80 == 0 {
         return None;
@@ -50,19 +51,19 @@ fn header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
         let length = bytes.get(1..=octets)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
         return Some(((first >> 2) & 0xF, 1 + octets, length));
     }
-    let (octets, length) = length(&bytes[1..])?;
-    // From 224 to 254 a length is a partial one.
-    let partial = (224..255).contains(bytes.get(1)?);
-    (!partial).then_some((first & 0x3F, 1 + octets, length))
+    let (octets, length) = parse_length(&bytes[1..])?;
+    // A first octet from 224 to 254 marks a partial body length.
+    let is_partial = (224..255).contains(bytes.get(1)?);
+    (!is_partial).then_some((first & 0x3F, 1 + octets, length))
 }
 
-/// A length of one, two or five octets, as packets and subpackets have it.
-pub(crate) fn length(bytes: &[u8]) -> Option<(usize, usize)> {
-    let wide = |n: usize| bytes.get(n).map(|byte| usize::from(*byte));
-    match wide(0)? {
-        one @ 0..192 => Some((1, one)),
-        first @ 192..255 => Some((2, ((first - 192) << 8) + wide(1)? + 192)),
-        _ => Some((5, (1..5).try_fold(0, |sum, n| Some(sum << 8 | wide(n)?))?)),
+/// Parses a packet or subpacket length of one, two or five octets. Returns the octet count and the length.
+pub(crate) fn parse_length(bytes: &[u8]) -> Option<(usize, usize)> {
+    let octet = |n: usize| bytes.get(n).map(|byte| usize::from(*byte));
+    match octet(0)? {
+        length @ 0..192 => Some((1, length)),
+        first @ 192..255 => Some((2, ((first - 192) << 8) + octet(1)? + 192)),
+        _ => Some((5, (1..5).try_fold(0, |sum, n| Some(sum << 8 | octet(n)?))?)),
     }
 }
 
@@ -81,13 +82,13 @@ mod tests {
             (&[0xC6, 255, 0, 0, 1, 0], 256),
         ] {
             let bytes = [header, &vec![7; length]].concat();
-            let found = packets(&bytes).unwrap();
-            assert_eq!((found[0].tag, found[0].body.len()), (PUBLIC_KEY, length), "{header:x?}");
+            let parsed = parse_packets(&bytes).unwrap();
+            assert_eq!((parsed[0].tag, parsed[0].body.len()), (PUBLIC_KEY, length), "{header:x?}");
         }
     }
 
     #[test]
-    fn what_is_cut_short_or_endless_is_refused() {
+    fn rejects_truncated_packets_and_indeterminate_lengths() {
         for bytes in [
             &[0xC6, 5, 1][..],
             &[0xC6],
@@ -96,7 +97,7 @@ mod tests {
             &[0x06, 1],
             &[0xC6, 255, 255, 255, 255, 255],
         ] {
-            assert!(matches!(packets(bytes), Err(Error::Packet { at: 0, .. })), "{bytes:x?}");
+            assert!(matches!(parse_packets(bytes), Err(Error::Packet { offset: 0, .. })), "{bytes:x?}");
         }
     }
 }

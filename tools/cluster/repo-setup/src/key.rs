@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use file_transaction::Report;
-use openpgp::{Form, Key, Keyring};
+use openpgp::{Encoding, Key, Keyring};
 
 use crate::repository::Repository;
 
@@ -26,7 +26,7 @@ impl Trust {
     }
 
     fn names(&self, key: &Key) -> bool {
-        self.pins.iter().any(|pin| key.is(pin))
+        self.pins.iter().any(|pin| key.has_fingerprint(pin))
     }
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn judge(
         finding.file(file).current(prints(all())).want(trust.pins.join(", "));
         return None;
     }
-    if !pinned.is_empty() || all().any(|key| key.is(repository.known_key())) {
+    if !pinned.is_empty() || all().any(|key| key.has_fingerprint(repository.known_key())) {
         report.pass("key-fingerprint", "the expected key").file(file).current(prints(all()));
     } else {
         report
@@ -70,8 +70,8 @@ pub(crate) fn judge(
 /// Whether one of the keys is good now.
 fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
     const ISSUE: &str = "kubernetes/release#3818";
-    let live: Vec<&&Key> = keys.iter().filter(|key| !key.revoked && !key.is_expired(trust.now)).collect();
-    if let Some(lasts) = live.iter().map(|key| key.signs_until().unwrap_or(u64::MAX)).max() {
+    let live: Vec<&&Key> = keys.iter().filter(|key| !key.is_revoked && !key.is_expired(trust.now)).collect();
+    if let Some(lasts) = live.iter().map(|key| key.signing_expires_at().unwrap_or(u64::MAX)).max() {
         let until = if lasts == u64::MAX { "never".to_owned() } else { date(lasts) };
         if lasts.saturating_sub(trust.now) < SOON {
             let why = if lasts <= trust.now {
@@ -88,11 +88,11 @@ fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
         return true;
     }
     for key in keys {
-        let why = match key.expires.filter(|_| !key.revoked) {
+        let why = match key.expires_at.filter(|_| !key.is_revoked) {
             Some(expired) => format!("it expired on {}: every update fails", date(expired)),
             None => "its owner revoked it".to_owned(),
         };
-        let check = if key.revoked { "key-revoked" } else { "key-expired" };
+        let check = if key.is_revoked { "key-revoked" } else { "key-expired" };
         let finding = report.fails(check, why).file(file).current(key.fingerprint.clone());
         finding.fix("fetch the renewed key, and give it with --key").reference(ISSUE);
     }
@@ -103,8 +103,8 @@ fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
 pub(crate) fn fits(path: &str, keyring: &Keyring) -> bool {
     match ending(path) {
         // apt before 3.0 reads the first block alone.
-        Some("asc") => keyring.form == Form::Armoured && keyring.blocks == 1,
-        Some("gpg") => keyring.form == Form::Binary,
+        Some("asc") => keyring.encoding == Encoding::Armoured && keyring.block_count == 1,
+        Some("gpg") => keyring.encoding == Encoding::Binary,
         _ => true,
     }
 }
@@ -116,7 +116,7 @@ pub(crate) fn content(path: &str, keyring: &Keyring, given: &[u8]) -> Vec<u8> {
     } else if ending(path) == Some("gpg") {
         keyring.bytes.clone()
     } else {
-        keyring.armoured().into_bytes()
+        keyring.to_armoured().into_bytes()
     }
 }
 
@@ -161,7 +161,11 @@ mod tests {
     #[test]
     fn a_key_is_judged_by_the_clock() {
         let trust = |now| Trust { pins: Vec::new(), now };
-        let key = |expires, revoked| Key { expires, revoked, ..openpgp::parse(KEY).unwrap().keys.remove(0) };
+        let key = |expires, revoked| Key {
+            expires_at: expires,
+            is_revoked: revoked,
+            ..openpgp::parse(KEY).unwrap().keys.remove(0)
+        };
         let status = |key: &Key, now| {
             let mut report = Report::new("t", "h");
             let good = good(&[key], "f", &trust(now), &mut report);
@@ -181,10 +185,10 @@ mod tests {
         let fingerprint = key.fingerprint.clone();
         key.subkeys = vec![openpgp::Subkey {
             fingerprint,
-            created: 1,
-            expires: Some(100),
-            revoked: false,
-            signs: true,
+            created_at: 1,
+            expires_at: Some(100),
+            is_revoked: false,
+            can_sign: true,
         }];
         let mut report = Report::new("t", "h");
         assert!(good(&[&key], "f", &Trust { pins: Vec::new(), now: 200 }, &mut report));
@@ -204,6 +208,6 @@ mod tests {
         let twice = [KEY, KEY].concat();
         let joined = content("/k.asc", &openpgp::parse(&twice).unwrap(), &twice);
         let joined = openpgp::parse(&joined).unwrap();
-        assert_eq!((joined.blocks, joined.keys.len()), (1, 2));
+        assert_eq!((joined.block_count, joined.keys.len()), (1, 2));
     }
 }

@@ -358,7 +358,7 @@ impl Job {
 /// Reads a key file that was given.
 fn given(path: Option<&Path>) -> cli::Result<Option<Given>> {
     let read = |path: &Path| -> cli::Result<Given> {
-        let bytes = files::read(path, openpgp::LIMIT_BYTES).doing("reading the key")?;
+        let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).doing("reading the key")?;
         Ok(Given { path: path.display().to_string(), bytes })
     };
     path.map(read).transpose()
