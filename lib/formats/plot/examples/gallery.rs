@@ -1,46 +1,56 @@
-//! Draws one of each into a folder, to be looked at.
-#![expect(clippy::cast_precision_loss, reason = "pictures are not that exact")]
+//! Writes sample charts into a directory, for visual inspection.
+#![expect(clippy::cast_precision_loss, reason = "sample charts do not need that precision")]
 
-use plot::{Column, Kind, Rows, Shape, Value};
+use plot::{ChartData, ChartType, Column, ColumnKind, Value};
 
+#[expect(clippy::too_many_lines, reason = "a flat list of sample charts")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let folder = std::env::args().nth(1).unwrap_or_else(|| ".".into());
-    let save = |name: &str, rows: &Rows, shape| {
-        std::fs::write(format!("{folder}/{name}.svg"), rows.svg(shape)?)?;
-        std::fs::write(format!("{folder}/{name}.html"), rows.html(shape)?)?;
+    let directory = std::env::args().nth(1).unwrap_or_else(|| ".".into());
+    let save = |name: &str, rows: &ChartData, chart_type| {
+        std::fs::write(format!("{directory}/{name}.svg"), rows.to_svg(chart_type)?)?;
+        std::fs::write(format!("{directory}/{name}.html"), rows.to_html(chart_type)?)?;
         Ok::<_, Box<dyn std::error::Error>>(())
     };
     let columns =
-        |names: &[(&str, Kind)]| names.iter().map(|(name, kind)| Column::new(*name, *kind)).collect();
+        |names: &[(&str, ColumnKind)]| names.iter().map(|(name, kind)| Column::new(*name, *kind)).collect();
     let text = |text: &str| Value::Text(text.to_owned());
-    let minute = |at: i32| Value::Time((1_767_225_600 + i64::from(at) * 60) * 1_000_000);
-    let wave = |at: i32, phase: f64| {
-        900.0 + 500.0 * (f64::from(at) / 23.0 + phase).sin() + 90.0 * (f64::from(at * 7919 % 13) / 6.0)
+    let minute = |index: i32| Value::Time((1_767_225_600 + i64::from(index) * 60) * 1_000_000);
+    let wave = |step: i32, phase: f64| {
+        900.0 + 500.0 * (f64::from(step) / 23.0 + phase).sin() + 90.0 * (f64::from(step * 7919 % 13) / 6.0)
     };
 
-    let mut rows = Rows::new(
+    let mut rows = ChartData::new(
         "Orders a minute, by country",
-        columns(&[("window_start", Kind::Time), ("country", Kind::Text), ("orders", Kind::Number)]),
+        columns(&[
+            ("window_start", ColumnKind::Time),
+            ("country", ColumnKind::Text),
+            ("orders", ColumnKind::Number),
+        ]),
     );
-    for at in 0..180 {
-        for (number, country) in ["SE", "DE", "FR", "US", "JP"].iter().enumerate() {
-            let value = if (60..75).contains(&at) && number == 1 {
+    for step in 0..180 {
+        for (country_index, country) in ["SE", "DE", "FR", "US", "JP"].iter().enumerate() {
+            let value = if (60..75).contains(&step) && country_index == 1 {
                 Value::Null
             } else {
-                Value::Number(wave(at, number as f64) * (1.0 + number as f64 / 3.0))
+                Value::Number(wave(step, country_index as f64) * (1.0 + country_index as f64 / 3.0))
             };
-            rows.push(vec![minute(at), text(country), value]);
+            rows.push(vec![minute(step), text(country), value]);
         }
     }
-    save("line-many", &rows, Shape::Line)?;
-    let mut rows = Rows::new("Revenue", columns(&[("day", Kind::Time), ("revenue, EUR", Kind::Number)]));
-    for at in 0..31 {
-        rows.push(vec![minute(at * 1440), Value::Number(wave(at, 0.0) * 1234.5)]);
+    save("line-many", &rows, ChartType::Line)?;
+    let mut rows = ChartData::new(
+        "Revenue",
+        columns(&[("day", ColumnKind::Time), ("revenue, EUR", ColumnKind::Number)]),
+    );
+    for day in 0..31 {
+        rows.push(vec![minute(day * 1440), Value::Number(wave(day, 0.0) * 1234.5)]);
     }
-    save("line-days", &rows, Shape::Line)?;
-    save("bar-days", &rows, Shape::Bar)?;
-    let mut rows =
-        Rows::new("Orders by country", columns(&[("country", Kind::Text), ("orders", Kind::Number)]));
+    save("line-days", &rows, ChartType::Line)?;
+    save("bar-days", &rows, ChartType::Bar)?;
+    let mut rows = ChartData::new(
+        "Orders by country",
+        columns(&[("country", ColumnKind::Text), ("orders", ColumnKind::Number)]),
+    );
     for (name, value) in [
         ("Sweden", 91_230.0),
         ("Germany", 70_411.0),
@@ -52,38 +62,46 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ] {
         rows.push(vec![text(name), Value::Number(value)]);
     }
-    save("bar-lying", &rows, Shape::Bar)?;
-    let mut rows = Rows::new(
+    save("bar-lying", &rows, ChartType::Bar)?;
+    let mut rows = ChartData::new(
         "",
         columns(&[
-            ("country", Kind::Text),
-            ("sold", Kind::Number),
-            ("returned", Kind::Number),
-            ("delta", Kind::Number),
+            ("country", ColumnKind::Text),
+            ("sold", ColumnKind::Number),
+            ("returned", ColumnKind::Number),
+            ("delta", ColumnKind::Number),
         ]),
     );
-    for (at, name) in ["SE", "DE", "FR", "US", "JP", "IS"].iter().enumerate() {
+    for (index, name) in ["SE", "DE", "FR", "US", "JP", "IS"].iter().enumerate() {
         rows.push(vec![
             text(name),
-            Value::Number(40.0 - 5.0 * at as f64),
-            Value::Number(3.0 * at as f64),
-            Value::Number(10.0 - 6.0 * at as f64),
+            Value::Number(40.0 - 5.0 * index as f64),
+            Value::Number(3.0 * index as f64),
+            Value::Number(10.0 - 6.0 * index as f64),
         ]);
     }
-    save("bar-groups", &rows, Shape::Bar)?;
-    let mut rows = Rows::new(
+    save("bar-groups", &rows, ChartType::Bar)?;
+    let mut rows = ChartData::new(
         "Orders by hour and country",
-        columns(&[("hour", Kind::Time), ("country", Kind::Text), ("orders", Kind::Number)]),
+        columns(&[("hour", ColumnKind::Time), ("country", ColumnKind::Text), ("orders", ColumnKind::Number)]),
     );
-    for at in (0..48).filter(|at| *at != 17) {
-        for (number, country) in ["SE", "DE", "FR", "US", "JP", "United Kingdom"].iter().enumerate() {
-            rows.push(vec![minute(at * 60), text(country), Value::Number(wave(at * 5, number as f64))]);
+    for hour in (0..48).filter(|hour| *hour != 17) {
+        for (country_index, country) in ["SE", "DE", "FR", "US", "JP", "United Kingdom"].iter().enumerate() {
+            rows.push(vec![
+                minute(hour * 60),
+                text(country),
+                Value::Number(wave(hour * 5, country_index as f64)),
+            ]);
         }
     }
-    save("heat-time", &rows, Shape::Heat)?;
-    let mut rows = Rows::new(
+    save("heat-time", &rows, ChartType::Heat)?;
+    let mut rows = ChartData::new(
         "Clicks by weekday and hour",
-        columns(&[("hour", Kind::Number), ("weekday", Kind::Number), ("clicks", Kind::Number)]),
+        columns(&[
+            ("hour", ColumnKind::Number),
+            ("weekday", ColumnKind::Number),
+            ("clicks", ColumnKind::Number),
+        ]),
     );
     for hour in 0..12 {
         for day in 1..=7 {
@@ -94,6 +112,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             ]);
         }
     }
-    save("heat-few", &rows, Shape::Heat)?;
+    save("heat-few", &rows, ChartType::Heat)?;
     Ok(())
 }

@@ -1,228 +1,251 @@
-//! Bars from zero on: upright where their names are short, lying where these need room, and at
-//! their place in time where they belong to one.
+//! Draws bar charts: vertical if the labels are short, horizontal if they are long, and on a time axis if the
+//! categories are times.
 
 use std::collections::HashMap;
 use std::fmt::Write;
 
-use crate::frame::{Frame, WIDTH, cut, escape, share, width};
-use crate::scale::{self, Scale, count};
-use crate::series::Sorted;
-use crate::{Error, Kind, Result, Rows, Value};
+use crate::frame::{Frame, WIDTH, divide_evenly, ellipsize, escape_xml, text_width};
+use crate::scale::{self, Scale, to_f64};
+use crate::series::SeriesSet;
+use crate::{ChartData, ColumnKind, Error, Result, Value};
 
 const HEIGHT: f64 = 380.0;
-/// More names than this nobody reads.
-const MOST: usize = 100;
-/// The room of a lying bar.
-const LYING: f64 = 26.0;
+/// The maximum number of categories in a readable chart.
+const MAX_CATEGORIES: usize = 100;
+/// The minimum row height of a horizontal bar, in pixels.
+const ROW_HEIGHT: f64 = 26.0;
 
-/// Bars of one name, one a series.
-struct Group {
+/// The bars of one category, one for each series.
+struct BarGroup {
     value: Value,
     label: String,
     bars: Vec<Option<f64>>,
 }
 
-pub(crate) fn draw(rows: &Rows) -> Result<String> {
-    let sorted = rows.sorted()?;
-    let Some((least, most)) = sorted.span() else { return Err(Error::Empty) };
-    let groups = groups(&sorted)?;
-    let names: Vec<_> = sorted.series.iter().map(|series| &*series.name).collect();
-    let (along, kind) = &sorted.along;
-    let measure = sorted.measure.as_deref().unwrap_or_default();
-    let (scale, ticks) = Scale::of_numbers(least, most, true, 6);
-    let about = format!("{measure} by {along}: {} bars", groups.len() * names.len());
-    if *kind == Kind::Time {
-        let mut frame = Frame::new(&rows.title, &names, measure);
-        let up = frame.measure(scale, &ticks, HEIGHT);
-        in_time(&mut frame, &groups, &names, up, along);
-        return Ok(frame.finish(&rows.title, &about));
+pub(crate) fn draw(data: &ChartData) -> Result<String> {
+    let series_set = data.split_series()?;
+    let Some((min, max)) = series_set.value_range() else { return Err(Error::Empty) };
+    let groups = group_bars(&series_set)?;
+    let names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
+    let (x_name, kind) = &series_set.x_column;
+    let y_name = series_set.y_name.as_deref().unwrap_or_default();
+    let (scale, ticks) = Scale::numeric(min, max, true, 6);
+    let description = format!("{y_name} by {x_name}: {} bars", groups.len() * names.len());
+    if *kind == ColumnKind::Time {
+        let mut frame = Frame::new(&data.title, &names, y_name);
+        let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
+        draw_time_bars(&mut frame, &groups, &names, y_scale, x_name);
+        return Ok(frame.finish(&data.title, &description));
     }
-    if groups.len() > MOST {
-        return Err(Error::TooMany { what: "names of bars", count: groups.len(), most: MOST });
+    if groups.len() > MAX_CATEGORIES {
+        return Err(Error::TooMany { items: "names of bars", count: groups.len(), max: MAX_CATEGORIES });
     }
-    let widest = groups.iter().map(|group| width(&group.label, 13.0)).fold(0.0, f64::max);
-    let lies = widest + 8.0 > share(WIDTH - 110.0, groups.len());
-    if lies {
-        let mut frame = Frame::new(&rows.title, &names, along);
-        lying(&mut frame, &groups, &names, scale, &ticks, widest);
-        frame.named(measure);
-        return Ok(frame.finish(&rows.title, &about));
+    let widest = groups.iter().map(|group| text_width(&group.label, 13.0)).fold(0.0, f64::max);
+    let is_horizontal = widest + 8.0 > divide_evenly(WIDTH - 110.0, groups.len());
+    if is_horizontal {
+        let mut frame = Frame::new(&data.title, &names, x_name);
+        draw_horizontal_bars(&mut frame, &groups, &names, scale, &ticks, widest);
+        frame.draw_x_name(y_name);
+        return Ok(frame.finish(&data.title, &description));
     }
-    let mut frame = Frame::new(&rows.title, &names, measure);
-    let up = frame.measure(scale, &ticks, HEIGHT);
-    let room = share(frame.right - frame.left, groups.len());
-    let mut marks = Vec::new();
-    for (at, group) in groups.iter().enumerate() {
-        let middle = frame.left + room * (count(at) + 0.5);
-        upright(&mut frame, group, &names, middle, (room * 0.76).min(120.0), up);
-        marks.push((middle, &*group.label, None));
+    let mut frame = Frame::new(&data.title, &names, y_name);
+    let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
+    let group_width = divide_evenly(frame.right - frame.left, groups.len());
+    let mut x_labels = Vec::new();
+    for (index, group) in groups.iter().enumerate() {
+        let center = frame.left + group_width * (to_f64(index) + 0.5);
+        draw_vertical_group(&mut frame, group, &names, center, (group_width * 0.76).min(120.0), y_scale);
+        x_labels.push((center, &*group.label, None));
     }
-    frame.along(along, &marks);
-    Ok(frame.finish(&rows.title, &about))
+    frame.draw_x_axis(x_name, &x_labels);
+    Ok(frame.finish(&data.title, &description))
 }
 
-/// What equal values have in common.
-fn key(value: &Value) -> (u8, u64, &str) {
+/// Returns a hashable key that is equal for equal values.
+fn hash_key(value: &Value) -> (u8, u64, &str) {
     match value {
         Value::Null => (0, 0, ""),
-        // There are two zeros.
+        // Adding 0.0 turns -0.0 into 0.0.
         Value::Number(number) => (1, (number + 0.0).to_bits(), ""),
         Value::Time(time) => (2, time.cast_unsigned(), ""),
         Value::Text(text) => (3, 0, text.as_str()),
     }
 }
 
-/// Values of one name together: numbers in order, names as the rows have them.
-fn groups(sorted: &Sorted) -> Result<Vec<Group>> {
-    let mut groups: Vec<Group> = Vec::new();
-    let mut places = HashMap::new();
-    for (at, series) in sorted.series.iter().enumerate() {
-        for (value, measured) in &series.points {
-            let place = *places.entry(key(value)).or_insert_with(|| {
-                let bars = vec![None; sorted.series.len()];
-                groups.push(Group { value: value.clone(), label: cut(&value.label(), 260.0, 13.0), bars });
+/// Groups the points by category. Numbers and times are sorted; text keeps the order of the rows.
+fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
+    let mut groups: Vec<BarGroup> = Vec::new();
+    let mut group_indexes = HashMap::new();
+    for (series_index, series) in series_set.series.iter().enumerate() {
+        for (value, height) in &series.points {
+            let group_index = *group_indexes.entry(hash_key(value)).or_insert_with(|| {
+                let bars = vec![None; series_set.series.len()];
+                groups.push(BarGroup {
+                    value: value.clone(),
+                    label: ellipsize(&value.label(), 260.0, 13.0),
+                    bars,
+                });
                 groups.len() - 1
             });
-            let group = &mut groups[place];
-            if group.bars[at].is_some() && measured.is_some() {
-                return Err(Error::Twice(format!("{}, {}", group.label, series.name)));
+            let group = &mut groups[group_index];
+            if group.bars[series_index].is_some() && height.is_some() {
+                return Err(Error::DuplicateValue(format!("{}, {}", group.label, series.name)));
             }
-            group.bars[at] = group.bars[at].or(*measured);
+            group.bars[series_index] = group.bars[series_index].or(*height);
         }
     }
-    if sorted.along.1 != Kind::Text {
-        groups.sort_by(|one, other| {
-            let place = |group: &Group| group.value.place().unwrap_or(f64::MAX);
-            place(one).total_cmp(&place(other))
+    if series_set.x_column.1 != ColumnKind::Text {
+        groups.sort_by(|a, b| {
+            let sort_key = |group: &BarGroup| group.value.axis_value().unwrap_or(f64::MAX);
+            sort_key(a).total_cmp(&sort_key(b))
         });
     }
     Ok(groups)
 }
 
-/// Bars where their time is, as wide as the shortest time between two.
-fn in_time(frame: &mut Frame, groups: &[Group], names: &[&str], up: Scale, along: &str) {
-    let places: Vec<_> = groups.iter().filter_map(|group| group.value.place()).collect();
-    let (from, to) =
-        (places.first().copied().unwrap_or_default(), places.last().copied().unwrap_or_default());
+/// Draws bars on a time axis. Their width follows from the shortest interval between two groups.
+fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scale: Scale, x_name: &str) {
+    let times: Vec<_> = groups.iter().filter_map(|group| group.value.axis_value()).collect();
+    let (min, max) = (times.first().copied().unwrap_or_default(), times.last().copied().unwrap_or_default());
     let shortest =
-        places.windows(2).map(|two| two[1] - two[0]).filter(|apart| *apart > 0.0).fold(f64::MAX, f64::min);
-    let apart = if shortest >= f64::MAX { 3.6e9 } else { shortest };
-    let across =
-        Scale { from: from - apart / 2.0, to: to + apart / 2.0, start: frame.left, end: frame.right };
-    let room = (across.place(from + apart) - across.place(from)).min(120.0);
+        times.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap > 0.0).fold(f64::MAX, f64::min);
+    let interval = if shortest >= f64::MAX { 3.6e9 } else { shortest };
+    let x_scale =
+        Scale { min: min - interval / 2.0, max: max + interval / 2.0, start: frame.left, end: frame.right };
+    let group_width = (x_scale.position(min + interval) - x_scale.position(min)).min(120.0);
     for group in groups {
-        if let Some(place) = group.value.place() {
-            upright(frame, group, names, across.place(place), (room * 0.8).max(1.0), up);
+        if let Some(time) = group.value.axis_value() {
+            draw_vertical_group(
+                frame,
+                group,
+                names,
+                x_scale.position(time),
+                (group_width * 0.8).max(1.0),
+                y_scale,
+            );
         }
     }
-    let ticks = scale::times(from, to, 9);
-    let marks: Vec<_> =
-        ticks.iter().map(|tick| (across.place(tick.at), &*tick.label, tick.below.as_deref())).collect();
-    frame.along(&format!("{along} (UTC)"), &marks);
+    let ticks = scale::time_ticks(min, max, 9);
+    let x_labels: Vec<_> = ticks
+        .iter()
+        .map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref()))
+        .collect();
+    frame.draw_x_axis(&format!("{x_name} (UTC)"), &x_labels);
 }
 
-fn upright(frame: &mut Frame, group: &Group, names: &[&str], middle: f64, room: f64, up: Scale) {
-    let wide = share(room, names.len());
-    let mut x = middle - room / 2.0;
-    for (at, (bar, name)) in group.bars.iter().zip(names).enumerate() {
+fn draw_vertical_group(
+    frame: &mut Frame,
+    group: &BarGroup,
+    names: &[&str],
+    center: f64,
+    group_width: f64,
+    y_scale: Scale,
+) {
+    let bar_width = divide_evenly(group_width, names.len());
+    let mut x = center - group_width / 2.0;
+    for (series_index, (bar, name)) in group.bars.iter().zip(names).enumerate() {
         if let Some(value) = bar {
-            let (one, other) = (up.place(0.0), up.place(*value));
-            let (y, high) = (one.min(other), (one - other).abs());
-            bar_of(
+            let (baseline, tip) = (y_scale.position(0.0), y_scale.position(*value));
+            let (y, bar_height) = (baseline.min(tip), (baseline - tip).abs());
+            draw_bar(
                 frame,
-                at,
+                series_index,
                 (x, y),
-                ((wide - if names.len() > 1 { 1.0 } else { 0.0 }).max(0.8), high),
+                ((bar_width - if names.len() > 1 { 1.0 } else { 0.0 }).max(0.8), bar_height),
                 (name, group, *value),
             );
         }
-        x += wide;
+        x += bar_width;
     }
 }
 
-fn lying(
+fn draw_horizontal_bars(
     frame: &mut Frame,
-    groups: &[Group],
+    groups: &[BarGroup],
     names: &[&str],
     scale: Scale,
     ticks: &[scale::Tick],
     widest: f64,
 ) {
-    let room = (LYING * 0.55 * count(names.len())).max(LYING);
+    let row_height = (ROW_HEIGHT * 0.55 * to_f64(names.len())).max(ROW_HEIGHT);
     frame.left += widest + 10.0;
-    frame.bottom = frame.top + room * count(groups.len()) + 4.0;
-    // The last number may stand beside its bar.
-    let across = scale.drawn(frame.left, frame.right - 70.0);
-    frame.measure_across(across, ticks);
-    let high = share(room * 0.72, names.len());
+    frame.bottom = frame.top + row_height * to_f64(groups.len()) + 4.0;
+    // Leave space for the value label after the longest bar.
+    let x_scale = scale.with_pixel_range(frame.left, frame.right - 70.0);
+    frame.draw_x_grid(x_scale, ticks);
+    let bar_height = divide_evenly(row_height * 0.72, names.len());
     for (row, group) in groups.iter().enumerate() {
-        let top = frame.top + room * count(row) + 2.0;
-        frame.text(
-            (frame.left - 8.0, top + room / 2.0 + 4.0),
+        let top = frame.top + row_height * to_f64(row) + 2.0;
+        frame.draw_text(
+            (frame.left - 8.0, top + row_height / 2.0 + 4.0),
             r#"class="name" text-anchor="end""#,
             &group.label,
         );
-        let mut y = top + room * 0.14;
-        for (at, (bar, name)) in group.bars.iter().zip(names).enumerate() {
+        let mut y = top + row_height * 0.14;
+        for (series_index, (bar, name)) in group.bars.iter().zip(names).enumerate() {
             if let Some(value) = bar {
-                let (one, other) = (across.place(0.0), across.place(*value));
-                bar_of(
+                let (baseline, tip) = (x_scale.position(0.0), x_scale.position(*value));
+                draw_bar(
                     frame,
-                    at,
-                    (one.min(other), y),
-                    ((one - other).abs(), high - if names.len() > 1 { 1.0 } else { 0.0 }),
+                    series_index,
+                    (baseline.min(tip), y),
+                    ((baseline - tip).abs(), bar_height - if names.len() > 1 { 1.0 } else { 0.0 }),
                     (name, group, *value),
                 );
                 if names.len() == 1 {
-                    frame.text((one.max(other) + 6.0, top + room / 2.0 + 4.0), "", &scale::number(*value));
+                    frame.draw_text(
+                        (baseline.max(tip) + 6.0, top + row_height / 2.0 + 4.0),
+                        "",
+                        &scale::format_number(*value),
+                    );
                 }
             }
-            y += high;
+            y += bar_height;
         }
     }
 }
 
-fn bar_of(
+fn draw_bar(
     frame: &mut Frame,
-    at: usize,
+    series_index: usize,
     (x, y): (f64, f64),
-    (wide, high): (f64, f64),
-    (name, group, value): (&str, &Group, f64),
+    (bar_width, bar_height): (f64, f64),
+    (name, group, value): (&str, &BarGroup, f64),
 ) {
     let _ = write!(
         frame.svg,
-        r#"<rect class="f{at}" x="{x:.1}" y="{y:.1}" width="{wide:.1}" height="{high:.1}"><title>{}, {}: {}</title></rect>"#,
-        escape(&group.value.label()),
-        escape(name),
-        scale::number(value)
+        r#"<rect class="f{series_index}" x="{x:.1}" y="{y:.1}" width="{bar_width:.1}" height="{bar_height:.1}"><title>{}, {}: {}</title></rect>"#,
+        escape_xml(&group.value.label()),
+        escape_xml(name),
+        scale::format_number(value)
     );
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Column, Shape};
+    use crate::{ChartType, Column};
 
     #[test]
-    fn many_bars_are_drawn_in_no_time_and_those_of_one_place_together() {
-        let columns = [("at", Kind::Time), ("host", Kind::Text), ("n", Kind::Number)];
-        let mut rows = Rows::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
-        for at in 0..100_000 {
-            let host = if at % 2 == 0 { "a" } else { "b" };
-            rows.push(vec![Value::Time(at / 2 * 1_000_000), Value::Text(host.into()), Value::Number(1.0)]);
+    fn groups_and_draws_many_bars_quickly() {
+        let columns = [("at", ColumnKind::Time), ("host", ColumnKind::Text), ("n", ColumnKind::Number)];
+        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+        for index in 0..100_000 {
+            let host = if index % 2 == 0 { "a" } else { "b" };
+            rows.push(vec![Value::Time(index / 2 * 1_000_000), Value::Text(host.into()), Value::Number(1.0)]);
         }
-        assert_eq!(groups(&rows.sorted().unwrap()).unwrap().len(), 50_000);
-        assert!(rows.svg(Shape::Bar).is_ok());
+        assert_eq!(group_bars(&rows.split_series().unwrap()).unwrap().len(), 50_000);
+        assert!(rows.to_svg(ChartType::Bar).is_ok());
     }
 
     #[test]
-    fn of_several_rows_for_one_bar_none_is_lost_unsaid() {
-        let columns = [("country", Kind::Text), ("n", Kind::Number)];
-        let mut rows = Rows::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+    fn rejects_several_values_for_one_bar() {
+        let columns = [("country", ColumnKind::Text), ("n", ColumnKind::Number)];
+        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
         rows.push(vec![Value::Text("SE".into()), Value::Number(3.0)]);
         rows.push(vec![Value::Text("SE".into()), Value::Null]);
-        assert!(rows.svg(Shape::Bar).unwrap().contains("SE, n: 3<"));
+        assert!(rows.to_svg(ChartType::Bar).unwrap().contains("SE, n: 3<"));
         rows.push(vec![Value::Text("SE".into()), Value::Number(1.0)]);
-        assert_eq!(rows.svg(Shape::Bar), Err(Error::Twice("SE, n".into())));
+        assert_eq!(rows.to_svg(ChartType::Bar), Err(Error::DuplicateValue("SE, n".into())));
     }
 }

@@ -1,17 +1,17 @@
-//! What every picture has: a title, a legend, axes, colours for light and dark.
+//! The parts common to all charts: title, legend, axes, and colours for light and dark mode.
 
 use std::fmt::Write;
 
-use crate::scale::{Scale, Tick, count};
+use crate::scale::{Scale, Tick, to_f64};
 
-/// The width of a picture.
+/// The width of a chart, in pixels.
 pub(crate) const WIDTH: f64 = 960.0;
 const MARGIN: f64 = 24.0;
-const LINE: f64 = 20.0;
+const LINE_HEIGHT: f64 = 20.0;
 
-/// Colours for light and for dark paper, after Okabe and Ito. Whoever sees no red, no green or no
-/// blue tells any two of the first seven apart (CIE 76: 12 and more), and all stand out from the
-/// paper (WCAG 2: 3:1 and more).
+/// The series colours for light and dark backgrounds, based on Okabe and Ito. Any two of the first seven stay
+/// distinguishable with red, green or blue colour blindness (CIE 76 distance of at least 12), and all
+/// contrast with the background (WCAG 2 ratio of at least 3:1).
 const COLOURS: [(&str, &str); 8] = [
     ("#0072b2", "#56b4e9"),
     ("#d55e00", "#ff9248"),
@@ -23,11 +23,11 @@ const COLOURS: [(&str, &str); 8] = [
     ("#7a7a7a", "#f53d62"),
 ];
 
-/// A picture that grows.
+/// An SVG chart under construction.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) svg: String,
-    /// Where what is measured is drawn.
+    /// `left`, `right`, `top` and `bottom` are the edges of the plot area, in pixels.
     pub(crate) left: f64,
     pub(crate) right: f64,
     pub(crate) top: f64,
@@ -35,116 +35,125 @@ pub(crate) struct Frame {
 }
 
 impl Frame {
-    /// With a title, names beside their colours, and a name above the vertical axis.
-    pub(crate) fn new(title: &str, legend: &[&str], above: &str) -> Self {
+    /// Starts a chart with a title, a legend if there are several series, and a name above the y axis.
+    pub(crate) fn new(title: &str, legend: &[&str], y_name: &str) -> Self {
         let mut frame =
             Self { svg: String::new(), left: MARGIN, right: WIDTH - MARGIN, top: MARGIN, bottom: 0.0 };
         if !title.is_empty() {
-            frame.text((MARGIN, MARGIN + 14.0), "class=\"title\"", &cut(title, WIDTH - 2.0 * MARGIN, 18.0));
+            frame.draw_text(
+                (MARGIN, MARGIN + 14.0),
+                "class=\"title\"",
+                &ellipsize(title, WIDTH - 2.0 * MARGIN, 18.0),
+            );
             frame.top += 30.0;
         }
         let mut x = MARGIN;
-        for (at, name) in legend.iter().enumerate().filter(|_| legend.len() > 1) {
-            let name = cut(name, 260.0, 13.0);
-            let wide = 20.0 + width(&name, 13.0) + 18.0;
-            if x + wide > WIDTH - MARGIN && x > MARGIN {
-                (x, frame.top) = (MARGIN, frame.top + LINE);
+        for (series_index, name) in legend.iter().enumerate().filter(|_| legend.len() > 1) {
+            let name = ellipsize(name, 260.0, 13.0);
+            let item_width = 20.0 + text_width(&name, 13.0) + 18.0;
+            if x + item_width > WIDTH - MARGIN && x > MARGIN {
+                (x, frame.top) = (MARGIN, frame.top + LINE_HEIGHT);
             }
             let _ = write!(
                 frame.svg,
-                r#"<rect class="f{at}" x="{x:.0}" y="{:.0}" width="14" height="10" rx="2"/>"#,
+                r#"<rect class="f{series_index}" x="{x:.0}" y="{:.0}" width="14" height="10" rx="2"/>"#,
                 frame.top + 3.0
             );
-            frame.text((x + 20.0, frame.top + 12.0), "class=\"name\"", &name);
-            x += wide;
+            frame.draw_text((x + 20.0, frame.top + 12.0), "class=\"name\"", &name);
+            x += item_width;
         }
-        frame.top += if legend.len() > 1 { LINE + 6.0 } else { 0.0 };
-        if !above.is_empty() {
-            frame.text((MARGIN, frame.top + 10.0), "", &cut(above, WIDTH - 2.0 * MARGIN, 13.0));
-            frame.top += LINE;
+        frame.top += if legend.len() > 1 { LINE_HEIGHT + 6.0 } else { 0.0 };
+        if !y_name.is_empty() {
+            frame.draw_text((MARGIN, frame.top + 10.0), "", &ellipsize(y_name, WIDTH - 2.0 * MARGIN, 13.0));
+            frame.top += LINE_HEIGHT;
         }
         frame
     }
 
-    /// A text, as nothing but text.
-    pub(crate) fn text(&mut self, (x, y): (f64, f64), how: &str, text: &str) {
-        let how = if how.is_empty() { String::new() } else { format!(" {how}") };
-        let _ = write!(self.svg, r#"<text x="{x:.1}" y="{y:.1}"{how}>{}</text>"#, escape(text));
+    /// Draws escaped text with extra SVG attributes.
+    pub(crate) fn draw_text(&mut self, (x, y): (f64, f64), attributes: &str, text: &str) {
+        let attributes = if attributes.is_empty() { String::new() } else { format!(" {attributes}") };
+        let _ = write!(self.svg, r#"<text x="{x:.1}" y="{y:.1}"{attributes}>{}</text>"#, escape_xml(text));
     }
 
-    fn line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
+    fn draw_line(&mut self, class: &str, (x1, y1): (f64, f64), (x2, y2): (f64, f64)) {
         let _ = write!(self.svg, r#"<path class="{class}" d="M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}"/>"#);
     }
 
-    /// The vertical axis, with lines across; it takes the room its labels need.
-    pub(crate) fn measure(&mut self, scale: Scale, ticks: &[Tick], height: f64) -> Scale {
+    /// Draws the y axis with grid lines, and moves the plot area right of its labels. Returns the scale in
+    /// pixels.
+    pub(crate) fn draw_y_axis(&mut self, scale: Scale, ticks: &[Tick], height: f64) -> Scale {
         self.bottom = self.top + height;
-        self.left = MARGIN + widest(ticks) + 10.0;
-        let scale = scale.drawn(self.bottom, self.top + 6.0);
+        self.left = MARGIN + max_label_width(ticks) + 10.0;
+        let scale = scale.with_pixel_range(self.bottom, self.top + 6.0);
         for tick in ticks {
-            let y = scale.place(tick.at);
-            let class = if tick.at == 0.0 { "axis" } else { "grid" };
-            self.line(class, (self.left, y), (self.right, y));
-            self.text((self.left - 8.0, y + 4.5), r#"text-anchor="end""#, &tick.label);
+            let y = scale.position(tick.value);
+            let class = if tick.value == 0.0 { "axis" } else { "grid" };
+            self.draw_line(class, (self.left, y), (self.right, y));
+            self.draw_text((self.left - 8.0, y + 4.5), r#"text-anchor="end""#, &tick.label);
         }
         scale
     }
 
-    /// The horizontal axis of what is measured, with lines down.
-    pub(crate) fn measure_across(&mut self, scale: Scale, ticks: &[Tick]) {
+    /// Draws a horizontal value axis with vertical grid lines.
+    pub(crate) fn draw_x_grid(&mut self, scale: Scale, ticks: &[Tick]) {
         for tick in ticks {
-            let x = scale.place(tick.at);
-            let class = if tick.at == 0.0 { "axis" } else { "grid" };
-            self.line(class, (x, self.top), (x, self.bottom));
-            self.text((x, self.bottom + 18.0), r#"text-anchor="middle""#, &tick.label);
+            let x = scale.position(tick.value);
+            let class = if tick.value == 0.0 { "axis" } else { "grid" };
+            self.draw_line(class, (x, self.top), (x, self.bottom));
+            self.draw_text((x, self.bottom + 18.0), r#"text-anchor="middle""#, &tick.label);
         }
-        self.bottom += LINE;
+        self.bottom += LINE_HEIGHT;
     }
 
-    /// Marks along the bottom, as many as have room, and the axis's name.
-    pub(crate) fn along(&mut self, name: &str, marks: &[(f64, &str, Option<&str>)]) {
-        let mut free = f64::MIN;
-        let mut free_below = f64::MIN;
-        let mut deep = 0.0;
-        for (x, label, below) in marks {
-            let half = width(label, 13.0) / 2.0;
-            if x - half >= free && x + half <= WIDTH {
-                self.line("axis", (*x, self.bottom), (*x, self.bottom + 5.0));
-                self.text((*x, self.bottom + 20.0), r#"text-anchor="middle""#, label);
-                free = x + half + 10.0;
+    /// Draws the x axis with its name and as many labels as fit without overlapping.
+    pub(crate) fn draw_x_axis(&mut self, name: &str, labels: &[(f64, &str, Option<&str>)]) {
+        let mut next_free_x = f64::MIN;
+        let mut next_free_sublabel_x = f64::MIN;
+        let mut sublabel_height = 0.0;
+        for (x, label, sublabel) in labels {
+            let half_width = text_width(label, 13.0) / 2.0;
+            if x - half_width >= next_free_x && x + half_width <= WIDTH {
+                self.draw_line("axis", (*x, self.bottom), (*x, self.bottom + 5.0));
+                self.draw_text((*x, self.bottom + 20.0), r#"text-anchor="middle""#, label);
+                next_free_x = x + half_width + 10.0;
             }
-            if let Some(below) = below {
-                let half = width(below, 13.0) / 2.0;
-                let x = x.clamp(half + 4.0, WIDTH - half - 4.0);
-                if x - half >= free_below {
-                    self.text((x, self.bottom + 36.0), r#"class="name" text-anchor="middle""#, below);
-                    free_below = x + half + 10.0;
+            if let Some(sublabel) = sublabel {
+                let half_width = text_width(sublabel, 13.0) / 2.0;
+                let x = x.clamp(half_width + 4.0, WIDTH - half_width - 4.0);
+                if x - half_width >= next_free_sublabel_x {
+                    self.draw_text((x, self.bottom + 36.0), r#"class="name" text-anchor="middle""#, sublabel);
+                    next_free_sublabel_x = x + half_width + 10.0;
                 }
-                deep = 16.0;
+                sublabel_height = 16.0;
             }
         }
-        self.bottom += 20.0 + deep;
-        self.named(name);
+        self.bottom += 20.0 + sublabel_height;
+        self.draw_x_name(name);
     }
 
-    /// The name of what goes along the bottom.
-    pub(crate) fn named(&mut self, name: &str) {
+    /// Draws the name of the x axis.
+    pub(crate) fn draw_x_name(&mut self, name: &str) {
         if !name.is_empty() {
-            self.text((self.right, self.bottom + 20.0), r#"text-anchor="end""#, &cut(name, 600.0, 13.0));
-            self.bottom += LINE;
+            self.draw_text(
+                (self.right, self.bottom + 20.0),
+                r#"text-anchor="end""#,
+                &ellipsize(name, 600.0, 13.0),
+            );
+            self.bottom += LINE_HEIGHT;
         }
     }
 
-    /// The whole drawing.
-    pub(crate) fn finish(self, title: &str, about: &str) -> String {
+    /// Returns the complete SVG document.
+    pub(crate) fn finish(self, title: &str, description: &str) -> String {
         let height = self.bottom + MARGIN - 6.0;
         let (mut light, mut dark) = (String::new(), String::new());
-        for (at, (on_light, on_dark)) in COLOURS.iter().enumerate() {
+        for (series_index, (on_light, on_dark)) in COLOURS.iter().enumerate() {
             for (style, colour) in [(&mut light, on_light), (&mut dark, on_dark)] {
-                let _ = write!(style, ".f{at}{{fill:{colour}}}.l{at}{{stroke:{colour}}}");
+                let _ = write!(style, ".f{series_index}{{fill:{colour}}}.l{series_index}{{stroke:{colour}}}");
             }
         }
-        let title = escape(if title.is_empty() { about } else { title });
+        let title = escape_xml(if title.is_empty() { description } else { title });
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height:.0}\" width=\"{WIDTH}\" height=\"{height:.0}\" role=\"img\">\
              <title>{title}</title><desc>{}</desc><style>\
@@ -155,20 +164,20 @@ impl Frame {
              @media(prefers-color-scheme:dark){{text{{fill:#a5adb7}}.title,.name{{fill:#f0f3f6}}.paper{{fill:#14171c}}\
              .grid{{stroke:#2b3138}}.axis{{stroke:#6e7681}}.ring{{stroke:#14171c}}{dark}}}</style>\
              <rect class=\"paper\" width=\"100%\" height=\"100%\"/>{}</svg>\n",
-            escape(about),
+            escape_xml(description),
             self.svg
         )
     }
 }
 
-/// How wide the widest label is.
-fn widest(ticks: &[Tick]) -> f64 {
-    ticks.iter().fold(0.0, |most, tick| width(&tick.label, 13.0).max(most))
+/// Returns the width of the widest tick label.
+fn max_label_width(ticks: &[Tick]) -> f64 {
+    ticks.iter().fold(0.0, |max, tick| text_width(&tick.label, 13.0).max(max))
 }
 
-/// About how wide a text is: nobody here knows the reader's letters.
-pub(crate) fn width(text: &str, size: f64) -> f64 {
-    let of = |c: char| match c {
+/// Estimates the width of a text in pixels; the reader's font is unknown.
+pub(crate) fn text_width(text: &str, font_size: f64) -> f64 {
+    let char_width = |c: char| match c {
         'i' | 'j' | 'l' | 't' | 'f' | 'I' | '.' | ',' | ':' | ';' | '\'' | '|' | '!' | ' ' | '\u{202f}' => {
             0.32
         }
@@ -177,27 +186,27 @@ pub(crate) fn width(text: &str, size: f64) -> f64 {
         c if u32::from(c) >= 0x2e80 => 1.0,
         _ => 0.56,
     };
-    text.chars().map(of).sum::<f64>() * size
+    text.chars().map(char_width).sum::<f64>() * font_size
 }
 
-/// A text that has no more room than this.
-pub(crate) fn cut(text: &str, room: f64, size: f64) -> String {
-    if width(text, size) <= room {
+/// Truncates a text with an ellipsis so that it fits into `max_width` pixels.
+pub(crate) fn ellipsize(text: &str, max_width: f64, font_size: f64) -> String {
+    if text_width(text, font_size) <= max_width {
         return text.to_owned();
     }
-    let mut kept = String::new();
+    let mut prefix = String::new();
     for c in text.chars() {
-        kept.push(c);
-        if width(&kept, size) > room - size {
+        prefix.push(c);
+        if text_width(&prefix, font_size) > max_width - font_size {
             break;
         }
     }
-    kept.pop();
-    kept.trim_end().to_owned() + "…"
+    prefix.pop();
+    prefix.trim_end().to_owned() + "…"
 }
 
-/// A text as XML holds it: no text is ever markup, and what XML has no place for is left out.
-pub fn escape(text: &str) -> String {
+/// Escapes a text for XML and HTML, and drops characters that XML does not allow.
+pub fn escape_xml(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -215,9 +224,9 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
-/// A share of a length, for `of` parts.
-pub(crate) fn share(length: f64, of: usize) -> f64 {
-    length / count(of.max(1))
+/// Returns the length of one of `parts` equal parts.
+pub(crate) fn divide_evenly(length: f64, parts: usize) -> f64 {
+    length / to_f64(parts.max(1))
 }
 
 #[cfg(test)]
@@ -225,17 +234,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_text_is_markup() {
+    fn escapes_markup_and_drops_control_characters() {
         assert_eq!(
-            escape("</text><script>alert('1')\u{0}\u{1b}&"),
+            escape_xml("</text><script>alert('1')\u{0}\u{1b}&"),
             "&lt;/text&gt;&lt;script&gt;alert(&#39;1&#39;)&amp;"
         );
     }
 
     #[test]
-    fn what_is_too_long_is_cut() {
-        assert_eq!(cut("short", 100.0, 13.0), "short");
-        let long = cut(&"word ".repeat(50), 100.0, 13.0);
-        assert!(long.ends_with('…') && width(&long, 13.0) <= 110.0, "{long}");
+    fn ellipsizes_long_text() {
+        assert_eq!(ellipsize("short", 100.0, 13.0), "short");
+        let long = ellipsize(&"word ".repeat(50), 100.0, 13.0);
+        assert!(long.ends_with('…') && text_width(&long, 13.0) <= 110.0, "{long}");
     }
 }

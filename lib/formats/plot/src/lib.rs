@@ -1,30 +1,28 @@
-//! Rows as a picture.
+//! Renders a table as a line, bar, heat map or timeline chart.
 //!
-//! [`Rows`] are what a query gives: named columns of numbers, times and texts.
-//! [`Rows::svg`] draws them, [`Rows::html`] puts the drawing and the rows
-//! into one page. Neither needs a script or the network, both follow the
-//! reader's choice of light or dark, and no text of the rows is ever more than
-//! text.
+//! [`ChartData`] holds a query result: named [`Column`]s of numbers, times and text. [`ChartData::to_svg`]
+//! draws it as a [`ChartType`], and [`ChartData::to_html`] puts the chart and the rows into one page. The
+//! output needs no script or network, follows the reader's light or dark mode, and escapes all text from the
+//! rows.
 //!
 //! ```
-//! use plot::{Column, Kind, Rows, Shape, Value};
-//! let columns = [("country", Kind::Text), ("n", Kind::Number)].map(|(name, kind)| Column::new(name, kind));
-//! let mut rows = Rows::new("Orders", columns.into());
+//! use plot::{Column, ColumnKind, ChartData, ChartType, Value};
+//! let columns = [("country", ColumnKind::Text), ("n", ColumnKind::Number)].map(|(name, kind)| Column::new(name, kind));
+//! let mut rows = ChartData::new("Orders", columns.into());
 //! rows.push(vec![Value::Text("SE".into()), Value::Number(3.0)]);
-//! assert!(rows.svg(Shape::Bar)?.starts_with("<svg "));
+//! assert!(rows.to_svg(ChartType::Bar)?.starts_with("<svg "));
 //! # Ok::<(), plot::Error>(())
 //! ```
 //!
-//! What a column is for follows from what it holds. Along the bottom goes the
-//! first time, or else the first column that is no number, or else the first;
-//! texts beside it tell series apart; numbers are drawn. Of a heat map the
-//! first two columns are the sides, and the last number is the colour. A span
-//! goes from the first time to the second, in the row its first text names and
-//! in the colour of its second.
+//! The role of a column follows from its type. The x axis is the first time column, or else the first text
+//! column, or else the first column. Other text columns name the series, and number columns are plotted. In a
+//! heat map, the first two columns are the axes and the last number column is the colour. A span runs from
+//! the first time column to the second; the first text column names its row and the second selects its
+//! colour.
 
 mod bar;
 mod frame;
-mod heat;
+mod heat_map;
 mod line;
 mod page;
 mod scale;
@@ -33,26 +31,26 @@ mod span;
 
 use std::borrow::Cow;
 
-pub use frame::escape;
-pub use page::page;
-pub use scale::grouped;
+pub use frame::escape_xml;
+pub use page::html_page;
+pub use scale::group_thousands;
 
-/// How rows are drawn.
+/// The type of chart to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
-    /// Over times or numbers.
+pub enum ChartType {
+    /// A line chart over times or numbers.
     Line,
-    /// From zero on, side by side.
+    /// A grouped bar chart with a zero baseline.
     Bar,
-    /// A colour for each pair of values.
+    /// A heat map, with one coloured cell for each pair of values.
     Heat,
-    /// From one time to another.
+    /// A timeline (Gantt chart) of bars from a start time to an end time.
     Span,
 }
 
-/// What a column holds.
+/// The type of the values in a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ColumnKind {
     /// Numbers.
     Number,
     /// Times.
@@ -61,144 +59,144 @@ pub enum Kind {
     Text,
 }
 
-/// A column: its name is its label.
+/// A column of the data. Its name is used as a label in the chart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
     name: String,
-    kind: Kind,
+    kind: ColumnKind,
 }
 
 impl Column {
-    /// A column.
-    pub fn new(name: impl Into<String>, kind: Kind) -> Self {
+    /// Creates a column.
+    pub fn new(name: impl Into<String>, kind: ColumnKind) -> Self {
         Self { name: name.into(), kind }
     }
 }
 
-/// The times a calendar has four digits for.
-const YEARS: std::ops::Range<i64> = -62_135_596_800_000_000..253_402_300_800_000_000;
+/// The timestamps of the years 1 to 9999, in microseconds since the Unix epoch.
+const SUPPORTED_TIMES_US: std::ops::Range<i64> = -62_135_596_800_000_000..253_402_300_800_000_000;
 
-/// A value.
+/// The value of one cell.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// Not known: it leaves a gap.
+    /// A missing value, drawn as a gap.
     Null,
     /// A number.
     Number(f64),
-    /// A time, in microseconds since 1970.
+    /// A time, in microseconds since the Unix epoch.
     Time(i64),
     /// A text.
     Text(String),
 }
 
 impl Value {
-    /// As people read it.
+    /// Formats the value for display.
     fn label(&self) -> Cow<'_, str> {
         match self {
             Self::Null => "–".into(),
-            Self::Number(number) => scale::number(*number).into(),
-            Self::Time(time) => scale::moment(*time).into(),
+            Self::Number(number) => scale::format_number(*number).into(),
+            Self::Time(time) => scale::format_time(*time).into(),
             Self::Text(text) => text.into(),
         }
     }
 
-    /// Its place on a continuous axis.
-    #[expect(clippy::cast_precision_loss, reason = "a picture has no microseconds")]
-    fn place(&self) -> Option<f64> {
+    /// Returns the value as a number on a continuous axis, or `None` if it cannot be plotted.
+    #[expect(clippy::cast_precision_loss, reason = "charts do not need microsecond precision")]
+    fn axis_value(&self) -> Option<f64> {
         match self {
-            // What is larger has no distance from its opposite.
+            // Clamp so that the difference of two values cannot overflow.
             Self::Number(number) => number.is_finite().then(|| number.clamp(-1e300, 1e300)),
-            Self::Time(time) => YEARS.contains(time).then_some(*time as f64),
+            Self::Time(time) => SUPPORTED_TIMES_US.contains(time).then_some(*time as f64),
             Self::Null | Self::Text(_) => None,
         }
     }
 }
 
-/// Rows to draw.
+/// A titled table to draw as a chart.
+/// The role of each column follows from its type.
 #[derive(Clone, Debug)]
-#[expect(clippy::struct_field_names, reason = "they are the rows")]
-pub struct Rows {
+pub struct ChartData {
     title: String,
     columns: Vec<Column>,
     rows: Vec<Vec<Value>>,
 }
 
-/// Why rows make no picture.
+/// The reason why the data cannot be drawn.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// There are none.
+    /// There are no rows with values to plot.
     #[error("no rows")]
     Empty,
-    /// Nothing has a height.
+    /// There is no number column to plot. Holds the names of the axis columns.
     #[error("no column of numbers beside `{0}`")]
-    NoNumber(String),
-    /// A line goes from somewhere to somewhere.
+    NoNumberColumn(String),
+    /// The x axis of a line chart is the named text column.
     #[error("a line needs times or numbers, but `{0}` has texts: use bars")]
-    NoLine(String),
-    /// Nothing begins and ends.
+    TextAxis(String),
+    /// A span chart lacks its two time columns or its text column.
     #[error("a span needs two times and a text")]
-    NoSpan,
-    /// One place has room for one value.
+    MissingSpanColumns,
+    /// Several rows have a value for the same bar or cell.
     #[error("`{0}` occurs several times: sum its rows first, as with GROUP BY")]
-    Twice(String),
-    /// Nobody would tell them apart.
-    #[error("{count} {what} are too many for a picture: at most {most}")]
+    DuplicateValue(String),
+    /// There are too many series or categories for a readable chart.
+    #[error("{count} {items} are too many for a picture: at most {max}")]
     TooMany {
-        /// Of what.
-        what: &'static str,
-        /// So many.
+        /// The name of the items, such as `series`.
+        items: &'static str,
+        /// The number of items in the data.
         count: usize,
-        /// So many can be told apart.
-        most: usize,
+        /// The maximum number of items.
+        max: usize,
     },
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-impl Rows {
-    /// No rows yet.
+impl ChartData {
+    /// Creates a table without rows.
     pub fn new(title: impl Into<String>, columns: Vec<Column>) -> Self {
         Self { title: title.into(), columns, rows: Vec::new() }
     }
 
-    /// Adds a row: a value for each column.
+    /// Adds a row, which must have one value for each column.
     pub fn push(&mut self, row: Vec<Value>) {
         self.rows.push(row);
     }
 
-    /// How many there are.
+    /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.rows.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no rows.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// A drawing, complete in itself.
+    /// Renders the chart as a self-contained SVG document.
     ///
     /// # Errors
-    /// Fails if the rows make no such picture.
-    pub fn svg(&self, shape: Shape) -> Result<String> {
+    /// Fails if the data does not suit the chart type.
+    pub fn to_svg(&self, chart_type: ChartType) -> Result<String> {
         if self.rows.is_empty() {
             return Err(Error::Empty);
         }
-        match shape {
-            Shape::Line => line::draw(self),
-            Shape::Bar => bar::draw(self),
-            Shape::Heat => heat::draw(self),
-            Shape::Span => span::draw(self),
+        match chart_type {
+            ChartType::Line => line::draw(self),
+            ChartType::Bar => bar::draw(self),
+            ChartType::Heat => heat_map::draw(self),
+            ChartType::Span => span::draw(self),
         }
     }
 
-    /// A page with the drawing and, folded up, the rows.
+    /// Renders an HTML page with the chart and a collapsed table of the rows.
     ///
     /// # Errors
-    /// As [`Rows::svg`].
-    pub fn html(&self, shape: Shape) -> Result<String> {
-        Ok(page::of(self, &self.svg(shape)?))
+    /// Same as [`ChartData::to_svg`].
+    pub fn to_html(&self, chart_type: ChartType) -> Result<String> {
+        Ok(page::chart_page(self, &self.to_svg(chart_type)?))
     }
 }
 
@@ -208,24 +206,26 @@ mod tests {
 
     use super::*;
 
-    fn value(kind: Kind) -> BoxedStrategy<Value> {
-        let known = match kind {
-            Kind::Number => prop_oneof![any::<f64>(), -9.0..9.0].prop_map(Value::Number).boxed(),
-            Kind::Time => prop_oneof![any::<i64>(), 0..1_000_000_000_000_i64].prop_map(Value::Time).boxed(),
-            Kind::Text => prop_oneof![any::<String>(), "[ab]"].prop_map(Value::Text).boxed(),
+    fn value(kind: ColumnKind) -> BoxedStrategy<Value> {
+        let non_null = match kind {
+            ColumnKind::Number => prop_oneof![any::<f64>(), -9.0..9.0].prop_map(Value::Number).boxed(),
+            ColumnKind::Time => {
+                prop_oneof![any::<i64>(), 0..1_000_000_000_000_i64].prop_map(Value::Time).boxed()
+            }
+            ColumnKind::Text => prop_oneof![any::<String>(), "[ab]"].prop_map(Value::Text).boxed(),
         };
-        prop_oneof![9 => known, 1 => Just(Value::Null)].boxed()
+        prop_oneof![9 => non_null, 1 => Just(Value::Null)].boxed()
     }
 
-    fn rows() -> impl Strategy<Value = Rows> {
-        let kind = prop_oneof![Just(Kind::Number), Just(Kind::Time), Just(Kind::Text)];
+    fn rows() -> impl Strategy<Value = ChartData> {
+        let kind = prop_oneof![Just(ColumnKind::Number), Just(ColumnKind::Time), Just(ColumnKind::Text)];
         let columns = prop::collection::vec((any::<String>(), kind), 1..4);
         columns.prop_flat_map(|columns| {
             let row: Vec<_> = columns.iter().map(|(_, kind)| value(*kind)).collect();
-            prop::collection::vec(row, 0..12).prop_map(move |all| {
+            prop::collection::vec(row, 0..12).prop_map(move |generated| {
                 let columns = columns.iter().map(|(name, kind)| Column::new(&**name, *kind)).collect();
-                let mut rows = Rows::new("<&>", columns);
-                all.into_iter().for_each(|row| rows.push(row));
+                let mut rows = ChartData::new("<&>", columns);
+                generated.into_iter().for_each(|row| rows.push(row));
                 rows
             })
         })
@@ -233,11 +233,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_the_rows_are_they_are_a_picture_or_an_error(rows in rows()) {
-            for shape in [Shape::Line, Shape::Bar, Shape::Heat, Shape::Span] {
-                let Ok(page) = rows.html(shape) else { continue };
-                let drawn = &page[page.find("<svg").unwrap()..page.find("</svg>").unwrap()];
-                for attribute in drawn.split('"').skip(1).step_by(2) {
+        fn any_rows_give_a_well_formed_chart_or_an_error(rows in rows()) {
+            for chart_type in [ChartType::Line, ChartType::Bar, ChartType::Heat, ChartType::Span] {
+                let Ok(page) = rows.to_html(chart_type) else { continue };
+                let svg = &page[page.find("<svg").unwrap()..page.find("</svg>").unwrap()];
+                for attribute in svg.split('"').skip(1).step_by(2) {
                     prop_assert!(!attribute.contains("NaN") && !attribute.contains("inf"), "{attribute}");
                 }
                 prop_assert!(page.chars().all(|c| c == '\n' || !c.is_control()));

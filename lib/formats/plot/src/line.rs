@@ -1,108 +1,117 @@
-//! Lines over times or numbers.
+//! Draws line charts over times or numbers.
 
 use std::fmt::Write;
 
-use crate::frame::{Frame, escape};
+use crate::frame::{Frame, escape_xml};
 use crate::scale::{self, Scale};
 use crate::series::Series;
-use crate::{Error, Kind, Result, Rows};
+use crate::{ChartData, ColumnKind, Error, Result};
 
 const HEIGHT: f64 = 380.0;
-/// Up to so many points each is marked, and tells its value.
-const MARKED: usize = 150;
+/// The maximum number of points for which each gets a marker with a tooltip.
+const MAX_MARKED_POINTS: usize = 150;
 
-pub(crate) fn draw(rows: &Rows) -> Result<String> {
-    let sorted = rows.sorted()?;
-    let (name, kind) = &sorted.along;
-    if *kind == Kind::Text {
-        return Err(Error::NoLine(name.clone()));
+pub(crate) fn draw(data: &ChartData) -> Result<String> {
+    let series_set = data.split_series()?;
+    let (x_name, kind) = &series_set.x_column;
+    if *kind == ColumnKind::Text {
+        return Err(Error::TextAxis(x_name.clone()));
     }
-    let Some((least, most)) = sorted.span() else { return Err(Error::Empty) };
-    let names: Vec<_> = sorted.series.iter().map(|series| &*series.name).collect();
-    let mut frame = Frame::new(&rows.title, &names, sorted.measure.as_deref().unwrap_or_default());
-    let (scale, ticks) = Scale::of_numbers(least, most, false, 6);
-    let up = frame.measure(scale, &ticks, HEIGHT);
-    let places =
-        || sorted.series.iter().flat_map(|series| series.points.iter().filter_map(|(x, _)| x.place()));
-    let (from, to) = places().fold((f64::MAX, f64::MIN), |(from, to), at| (from.min(at), to.max(at)));
-    if from > to {
+    let Some((y_min, y_max)) = series_set.value_range() else { return Err(Error::Empty) };
+    let names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
+    let mut frame = Frame::new(&data.title, &names, series_set.y_name.as_deref().unwrap_or_default());
+    let (scale, ticks) = Scale::numeric(y_min, y_max, false, 6);
+    let y_scale = frame.draw_y_axis(scale, &ticks, HEIGHT);
+    let x_values = || {
+        series_set.series.iter().flat_map(|series| series.points.iter().filter_map(|(x, _)| x.axis_value()))
+    };
+    let (first, last) = x_values().fold((f64::MAX, f64::MIN), |(first, last), x| (first.min(x), last.max(x)));
+    if first > last {
         return Err(Error::Empty);
     }
-    let across = Scale { from, to, start: frame.left + 8.0, end: frame.right - 12.0 };
+    let x_scale = Scale { min: first, max: last, start: frame.left + 8.0, end: frame.right - 12.0 };
     let ticks = match kind {
-        Kind::Time => scale::times(from, to, 9),
-        _ => Scale::of_numbers(from, to, false, 9).1,
+        ColumnKind::Time => scale::time_ticks(first, last, 9),
+        _ => Scale::numeric(first, last, false, 9).1,
     };
-    let marks = ticks.iter().filter(|tick| (from..=to).contains(&tick.at));
-    let marks: Vec<_> =
-        marks.map(|tick| (across.place(tick.at), &*tick.label, tick.below.as_deref())).collect();
-    let few = places().count() <= MARKED;
-    for (at, series) in sorted.series.iter().enumerate() {
-        curve(&mut frame, at, series, across, up, few);
+    let x_labels = ticks.iter().filter(|tick| (first..=last).contains(&tick.value));
+    let x_labels: Vec<_> =
+        x_labels.map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref())).collect();
+    let has_markers = x_values().count() <= MAX_MARKED_POINTS;
+    for (series_index, series) in series_set.series.iter().enumerate() {
+        draw_series(&mut frame, series_index, series, x_scale, y_scale, has_markers);
     }
-    let utc = if *kind == Kind::Time { format!("{name} (UTC)") } else { name.clone() };
-    frame.along(&utc, &marks);
-    let about = format!(
-        "{} over {name}: {} lines, {} rows",
-        sorted.measure.as_deref().unwrap_or("values"),
+    let axis_title = if *kind == ColumnKind::Time { format!("{x_name} (UTC)") } else { x_name.clone() };
+    frame.draw_x_axis(&axis_title, &x_labels);
+    let description = format!(
+        "{} over {x_name}: {} lines, {} rows",
+        series_set.y_name.as_deref().unwrap_or("values"),
         names.len(),
-        rows.len()
+        data.len()
     );
-    Ok(frame.finish(&rows.title, &about))
+    Ok(frame.finish(&data.title, &description))
 }
 
-/// One line, broken where values are missing.
-fn curve(frame: &mut Frame, at: usize, series: &Series, across: Scale, up: Scale, few: bool) {
-    let mut points: Vec<_> = series.points.iter().filter_map(|(x, y)| Some((x.place()?, x, *y))).collect();
-    points.sort_by(|one, other| one.0.total_cmp(&other.0));
-    let mut pieces: Vec<Vec<(f64, f64)>> = vec![Vec::new()];
+/// Draws one series as a line, with gaps at missing values.
+fn draw_series(
+    frame: &mut Frame,
+    series_index: usize,
+    series: &Series,
+    x_scale: Scale,
+    y_scale: Scale,
+    has_markers: bool,
+) {
+    let mut points: Vec<_> =
+        series.points.iter().filter_map(|(x, y)| Some((x.axis_value()?, x, *y))).collect();
+    points.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut segments: Vec<Vec<(f64, f64)>> = vec![Vec::new()];
     for (x, _, y) in &points {
-        match (y, pieces.last_mut()) {
-            (Some(y), Some(piece)) => piece.push((across.place(*x), up.place(*y))),
-            _ => pieces.push(Vec::new()),
+        match (y, segments.last_mut()) {
+            (Some(y), Some(segment)) => segment.push((x_scale.position(*x), y_scale.position(*y))),
+            _ => segments.push(Vec::new()),
         }
     }
-    for piece in pieces.iter().filter(|piece| !piece.is_empty()) {
+    for segment in segments.iter().filter(|segment| !segment.is_empty()) {
         let mut path = String::new();
-        for (number, (x, y)) in thinned(piece).iter().enumerate() {
-            let _ = write!(path, "{}{x:.1} {y:.1}", if number == 0 { "M" } else { "L" });
+        for (index, (x, y)) in downsample(segment).iter().enumerate() {
+            let _ = write!(path, "{}{x:.1} {y:.1}", if index == 0 { "M" } else { "L" });
         }
-        // A value by itself is a dot: the line's end is round.
-        if piece.len() == 1 {
+        // A zero-length line with round caps renders an isolated value as a dot.
+        if segment.len() == 1 {
             path.push_str("h0");
         }
-        let _ = write!(frame.svg, r#"<path class="line l{at}" d="{path}"/>"#);
+        let _ = write!(frame.svg, r#"<path class="line l{series_index}" d="{path}"/>"#);
     }
-    for (x, label, y) in points.iter().filter(|_| few) {
+    for (x, label, y) in points.iter().filter(|_| has_markers) {
         let Some(y) = y else { continue };
         let _ = write!(
             frame.svg,
-            r#"<circle class="f{at} ring" cx="{:.1}" cy="{:.1}" r="4"><title>{}, {}: {}</title></circle>"#,
-            across.place(*x),
-            up.place(*y),
-            escape(&series.name),
-            escape(&label.label()),
-            scale::number(*y)
+            r#"<circle class="f{series_index} ring" cx="{:.1}" cy="{:.1}" r="4"><title>{}, {}: {}</title></circle>"#,
+            x_scale.position(*x),
+            y_scale.position(*y),
+            escape_xml(&series.name),
+            escape_xml(&label.label()),
+            scale::format_number(*y)
         );
     }
 }
 
-/// Of many points in one column of pixels the first, the lowest, the highest and the last: the
-/// line looks the same, and no peak is lost.
-fn thinned(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
-    let mut kept = Vec::new();
-    for column in points.chunk_by(|one, other| (one.0.floor() - other.0.floor()).abs() < 0.5) {
-        let by_height = |one: &&(f64, f64), other: &&(f64, f64)| one.1.total_cmp(&other.1);
-        let ends =
+/// Keeps only the first, lowest, highest and last point of each pixel column. The line looks the same, and no
+/// peak is lost.
+fn downsample(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
+    let mut sampled = Vec::new();
+    for column in points.chunk_by(|a, b| (a.0.floor() - b.0.floor()).abs() < 0.5) {
+        let by_height = |a: &&(f64, f64), b: &&(f64, f64)| a.1.total_cmp(&b.1);
+        let extremes =
             [column.first(), column.iter().min_by(by_height), column.iter().max_by(by_height), column.last()];
-        let start = kept.len();
-        for point in ends.into_iter().flatten() {
-            if !kept[start..].contains(point) {
-                kept.push(*point);
+        let start = sampled.len();
+        for point in extremes.into_iter().flatten() {
+            if !sampled[start..].contains(point) {
+                sampled.push(*point);
             }
         }
     }
-    kept
+    sampled
 }
 
 #[cfg(test)]
@@ -110,11 +119,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_of_many_points_keeps_its_peaks() {
-        let mut points: Vec<_> = (0..100_000).map(|at| (f64::from(at) / 100.0, 5.0)).collect();
+    fn downsampling_keeps_peaks() {
+        let mut points: Vec<_> = (0..100_000).map(|index| (f64::from(index) / 100.0, 5.0)).collect();
         points[50_017].1 = 99.0;
-        let kept = thinned(&points);
-        assert!(kept.len() <= 4000 && kept.contains(&(500.17, 99.0)), "{}", kept.len());
-        assert_eq!(thinned(&points[..1]), points[..1]);
+        let sampled = downsample(&points);
+        assert!(sampled.len() <= 4000 && sampled.contains(&(500.17, 99.0)), "{}", sampled.len());
+        assert_eq!(downsample(&points[..1]), points[..1]);
     }
 }

@@ -1,128 +1,130 @@
-//! Axes: from values to places, with marks where people expect them.
+//! Axis scales, tick positions, and the formatting of numbers and times.
 
 use values::time;
 
-/// A mark on an axis.
+/// A labelled tick on an axis.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Tick {
-    pub(crate) at: f64,
+    pub(crate) value: f64,
     pub(crate) label: String,
-    /// What stands below the label: the day that times belong to, where it begins.
-    pub(crate) below: Option<String>,
+    /// A second label line with the date or year, set on the first tick of each.
+    pub(crate) sublabel: Option<String>,
 }
 
-/// A continuous axis.
+/// A linear mapping from data values to pixel positions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scale {
-    pub(crate) from: f64,
-    pub(crate) to: f64,
-    /// Where they are drawn.
+    pub(crate) min: f64,
+    pub(crate) max: f64,
+    /// The pixel position of `min`; `end` is that of `max`.
     pub(crate) start: f64,
     pub(crate) end: f64,
 }
 
 impl Scale {
-    pub(crate) fn place(&self, value: f64) -> f64 {
-        let share = if self.to > self.from { (value - self.from) / (self.to - self.from) } else { 0.5 };
-        self.start + share * (self.end - self.start)
+    pub(crate) fn position(&self, value: f64) -> f64 {
+        let fraction = if self.max > self.min { (value - self.min) / (self.max - self.min) } else { 0.5 };
+        self.start + fraction * (self.end - self.start)
     }
 
-    /// An axis of numbers that holds these values, with ends that are marks.
-    pub(crate) fn of_numbers(from: f64, to: f64, with_zero: bool, marks: usize) -> (Self, Vec<Tick>) {
-        let (mut from, mut to) = (from.min(to), to.max(from));
-        // Where zero is near it belongs to the picture.
-        if with_zero || (from > 0.0 && from < to * 0.6) || (to < 0.0 && to > from * 0.6) {
-            (from, to) = (from.min(0.0), to.max(0.0));
+    /// Creates a scale that covers the values and ends on round numbers, with about `tick_count` ticks.
+    pub(crate) fn numeric(min: f64, max: f64, include_zero: bool, tick_count: usize) -> (Self, Vec<Tick>) {
+        let (mut min, mut max) = (min.min(max), max.max(min));
+        // Include zero if it is close to the data.
+        if include_zero || (min > 0.0 && min < max * 0.6) || (max < 0.0 && max > min * 0.6) {
+            (min, max) = (min.min(0.0), max.max(0.0));
         }
-        if to - from <= to.abs().max(from.abs()) * 1e-9 {
-            let room = if to == 0.0 { 1.0 } else { to.abs() * 0.1 };
-            (from, to) = if with_zero { (from.min(0.0), to.max(room)) } else { (from - room, to + room) };
+        if max - min <= max.abs().max(min.abs()) * 1e-9 {
+            let padding = if max == 0.0 { 1.0 } else { max.abs() * 0.1 };
+            (min, max) =
+                if include_zero { (min.min(0.0), max.max(padding)) } else { (min - padding, max + padding) };
         }
-        let step = step((to - from) / count(marks));
-        let (first, last) = ((from / step + 1e-9).floor(), (to / step - 1e-9).ceil());
-        let scale = Self { from: first * step, to: last * step, start: 0.0, end: 1.0 };
+        let step = nice_step((max - min) / to_f64(tick_count));
+        let (first, last) = ((min / step + 1e-9).floor(), (max / step - 1e-9).ceil());
+        let scale = Self { min: first * step, max: last * step, start: 0.0, end: 1.0 };
         let mut ticks = Vec::new();
-        let mut number = first;
-        while number <= last && ticks.len() < 100 {
-            ticks.push(number * step);
-            number += 1.0;
+        let mut multiple = first;
+        while multiple <= last && ticks.len() < 100 {
+            ticks.push(multiple * step);
+            multiple += 1.0;
         }
-        let labels = numbers(&ticks, step);
-        let tick = |(at, label)| Tick { at, label, below: None };
+        let labels = format_tick_labels(&ticks, step);
+        let tick = |(value, label)| Tick { value, label, sublabel: None };
         (scale, ticks.into_iter().zip(labels).map(tick).collect())
     }
 
-    pub(crate) fn drawn(self, start: f64, end: f64) -> Self {
+    pub(crate) fn with_pixel_range(self, start: f64, end: f64) -> Self {
         Self { start, end, ..self }
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "few")]
-pub(crate) fn count(of: usize) -> f64 {
-    of as f64
+#[expect(clippy::cast_precision_loss, reason = "the counts are small")]
+pub(crate) fn to_f64(count: usize) -> f64 {
+    count as f64
 }
 
-/// 1, 2 or 5 and zeros, at least as large.
-fn step(least: f64) -> f64 {
-    let ten = 10_f64.powf(least.log10().floor());
-    let factor = [1.0, 2.0, 5.0, 10.0].into_iter().find(|factor| factor * ten >= least * 0.999_999);
-    (factor.unwrap_or(10.0) * ten).max(f64::MIN_POSITIVE)
+/// Returns the smallest step of 1, 2 or 5 times a power of ten that is at least `min_step`.
+fn nice_step(min_step: f64) -> f64 {
+    let magnitude = 10_f64.powf(min_step.log10().floor());
+    let factor = [1.0, 2.0, 5.0, 10.0].into_iter().find(|factor| factor * magnitude >= min_step * 0.999_999);
+    (factor.unwrap_or(10.0) * magnitude).max(f64::MIN_POSITIVE)
 }
 
 const UNITS: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
 
-/// Marks of one axis, all in one unit, with as many digits as tell them apart.
-fn numbers(marks: &[f64], step: f64) -> Vec<String> {
-    let most = marks.iter().fold(0.0_f64, |most, mark| most.max(mark.abs()));
-    if !(1e-6..1e15).contains(&most) && most != 0.0 {
-        return marks
+/// Formats the ticks of an axis with one common SI prefix, and with enough decimals to distinguish them.
+fn format_tick_labels(ticks: &[f64], step: f64) -> Vec<String> {
+    let max_abs = ticks.iter().fold(0.0_f64, |max_abs, tick| max_abs.max(tick.abs()));
+    if !(1e-6..1e15).contains(&max_abs) && max_abs != 0.0 {
+        return ticks
             .iter()
-            .map(|mark| if *mark == 0.0 { "0".to_owned() } else { format!("{mark:.2e}") })
+            .map(|tick| if *tick == 0.0 { "0".to_owned() } else { format!("{tick:.2e}") })
             .collect();
     }
-    // Four digits are read as they stand.
-    let fits = |unit: f64| most >= if unit > 1e3 { unit } else { 1e4 };
-    let (unit, name) = UNITS.into_iter().find(|(unit, _)| fits(*unit)).unwrap_or((1.0, ""));
+    // Numbers of up to four digits get no prefix.
+    let fits = |unit: f64| max_abs >= if unit > 1e3 { unit } else { 1e4 };
+    let (unit, prefix) = UNITS.into_iter().find(|(unit, _)| fits(*unit)).unwrap_or((1.0, ""));
     let digits = (0..12).find(|digits| {
         let shifted = step / unit * 10_f64.powi(*digits);
         (shifted - shifted.round()).abs() < 1e-6 * shifted
     });
     let digits = usize::try_from(digits.unwrap_or(12)).unwrap_or_default();
-    let written = |mark: &f64| {
-        let text = grouped(&format!("{:.digits$}", mark / unit));
-        if *mark == 0.0 || name.is_empty() { text } else { format!("{text} {name}") }
+    let format_tick = |tick: &f64| {
+        let text = group_thousands(&format!("{:.digits$}", tick / unit));
+        if *tick == 0.0 || prefix.is_empty() { text } else { format!("{text} {prefix}") }
     };
-    marks.iter().map(written).collect()
+    ticks.iter().map(format_tick).collect()
 }
 
-/// A number by itself.
-pub(crate) fn number(value: f64) -> String {
-    let size = value.abs();
-    if size != 0.0 && !(1e-4..1e15).contains(&size) {
+/// Formats a single number for display.
+pub(crate) fn format_number(value: f64) -> String {
+    let magnitude = value.abs();
+    if magnitude != 0.0 && !(1e-4..1e15).contains(&magnitude) {
         return format!("{value:e}");
     }
-    let text = format!("{value:.*}", if size >= 100.0 { 2 } else { 4 });
+    let text = format!("{value:.*}", if magnitude >= 100.0 { 2 } else { 4 });
     let text = text.trim_end_matches('0').trim_end_matches('.');
-    grouped(if text == "-0" { "0" } else { text })
+    group_thousands(if text == "-0" { "0" } else { text })
 }
 
-/// A decimal number with its thousands apart, by narrow spaces (ISO 80000-1); any other as it stands.
-pub fn grouped(text: &str) -> String {
+/// Separates the thousands of a decimal number with narrow spaces (ISO 80000-1). The digits of other
+/// notations are not grouped.
+pub fn group_thousands(text: &str) -> String {
     let (sign, text) = text.strip_prefix('-').map_or(("", text), |rest| ("−", rest));
-    let (whole, part) = text.find('.').map_or((text, ""), |point| text.split_at(point));
-    let is_long = whole.len() > 4 && whole.bytes().all(|byte| byte.is_ascii_digit());
+    let (integer, fraction) = text.find('.').map_or((text, ""), |point| text.split_at(point));
+    let is_long = integer.len() > 4 && integer.bytes().all(|byte| byte.is_ascii_digit());
     let mut grouped = String::from(sign);
-    for (at, digit) in whole.chars().enumerate() {
-        if at > 0 && is_long && (whole.len() - at).is_multiple_of(3) {
+    for (index, digit) in integer.chars().enumerate() {
+        if index > 0 && is_long && (integer.len() - index).is_multiple_of(3) {
             grouped.push('\u{202f}');
         }
         grouped.push(digit);
     }
-    grouped + part
+    grouped + fraction
 }
 
-/// A time, without what is zero.
-pub(crate) fn moment(time_us: i64) -> String {
+/// Formats a time, omitting the seconds and the time of day if they are zero.
+pub(crate) fn format_time(time_us: i64) -> String {
     let mut text = String::new();
     time::write_rfc3339(time_us, &mut text);
     let text = text.trim_end_matches('Z').replace('T', " ");
@@ -130,34 +132,36 @@ pub(crate) fn moment(time_us: i64) -> String {
     text.strip_suffix(" 00:00").unwrap_or(text).to_owned()
 }
 
-const SECOND: i64 = 1_000_000;
-/// Distances between marks of up to a day that people count in.
-const STEPS: [i64; 15] = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600];
+const SECOND_US: i64 = 1_000_000;
+/// The round tick intervals below half a day, in seconds.
+const TICK_INTERVALS_SECS: [i64; 15] =
+    [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 3 * 3600, 6 * 3600];
 
-/// Marks between two times, at most so many: at full minutes, hours, days, months, years.
-#[expect(clippy::cast_possible_truncation, reason = "a picture has no microseconds")]
-pub(crate) fn times(from: f64, to: f64, most: usize) -> Vec<Tick> {
-    let (from, to) = (from as i64, to as i64);
-    let least = (to - from) / i64::try_from(most.max(1)).unwrap_or(1);
+/// Returns about `max_ticks` ticks between two times, at whole minutes, hours, days, months or years.
+#[expect(clippy::cast_possible_truncation, reason = "charts do not need microsecond precision")]
+pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
+    let (start, end) = (start as i64, end as i64);
+    let min_step = (end - start) / i64::try_from(max_ticks.max(1)).unwrap_or(1);
     let days = [1, 2, 7, 14].map(|days| days * 86_400);
-    let fixed = STEPS.into_iter().chain([12 * 3600]).chain(days).map(|seconds| seconds * SECOND);
-    let mut marks = Vec::new();
-    if let Some(step) = fixed.into_iter().find(|step| *step >= least) {
-        // Weeks begin on Mondays; 1970 began on a Thursday.
+    let fixed_steps =
+        TICK_INTERVALS_SECS.into_iter().chain([12 * 3600]).chain(days).map(|seconds| seconds * SECOND_US);
+    let mut tick_times = Vec::new();
+    if let Some(step) = fixed_steps.into_iter().find(|step| *step >= min_step) {
+        // Weeks start on Monday, but the Unix epoch was a Thursday.
         let shift = if step % (7 * time::MICROS_PER_DAY) == 0 { 4 * time::MICROS_PER_DAY } else { 0 };
-        let mut at = (from - shift).div_euclid(step) * step + shift;
-        while at <= to {
-            if at >= from {
-                marks.push(at);
+        let mut tick_time = (start - shift).div_euclid(step) * step + shift;
+        while tick_time <= end {
+            if tick_time >= start {
+                tick_times.push(tick_time);
             }
-            at += step;
+            tick_time += step;
         }
-        let of_day = if step < 60 * SECOND { 11..19 } else { 11..16 };
-        return labelled(
-            &marks,
+        let time_of_day_range = if step < 60 * SECOND_US { 11..19 } else { 11..16 };
+        return label_time_ticks(
+            &tick_times,
             |text| {
                 if step < time::MICROS_PER_DAY {
-                    text[of_day.clone()].to_owned()
+                    text[time_of_day_range.clone()].to_owned()
                 } else {
                     text[5..10].to_owned()
                 }
@@ -165,79 +169,91 @@ pub(crate) fn times(from: f64, to: f64, most: usize) -> Vec<Tick> {
             |text| if step < time::MICROS_PER_DAY { text[..10].to_owned() } else { text[..4].to_owned() },
         );
     }
-    let months = (least / (30 * time::MICROS_PER_DAY)).max(1);
+    let months = (min_step / (30 * time::MICROS_PER_DAY)).max(1);
     let months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
         .into_iter()
         .find(|step| *step >= months)
         .unwrap_or(12_000);
     let mut text = String::new();
-    time::write_rfc3339(from, &mut text);
+    time::write_rfc3339(start, &mut text);
     let first = text[..4].parse::<i64>().unwrap_or(1970) * 12 / months * months;
     for month in (first..first + 12 * 10_000).step_by(usize::try_from(months).unwrap_or(1)) {
         let Some(days) = time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1)) else {
             break;
         };
-        let at = i64::from(days) * time::MICROS_PER_DAY;
-        if at > to {
+        let tick_time = i64::from(days) * time::MICROS_PER_DAY;
+        if tick_time > end {
             break;
         }
-        if at >= from {
-            marks.push(at);
+        if tick_time >= start {
+            tick_times.push(tick_time);
         }
     }
-    labelled(&marks, |text| text[..if months < 12 { 7 } else { 4 }].to_owned(), |_| String::new())
+    label_time_ticks(
+        &tick_times,
+        |text| text[..if months < 12 { 7 } else { 4 }].to_owned(),
+        |_| String::new(),
+    )
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a picture has no microseconds")]
-fn labelled(marks: &[i64], label: impl Fn(&str) -> String, below: impl Fn(&str) -> String) -> Vec<Tick> {
-    let mut last = String::new();
-    let tick = |at: &i64| {
+#[expect(clippy::cast_precision_loss, reason = "charts do not need microsecond precision")]
+fn label_time_ticks(
+    tick_times: &[i64],
+    label: impl Fn(&str) -> String,
+    sublabel: impl Fn(&str) -> String,
+) -> Vec<Tick> {
+    let mut previous_sublabel = String::new();
+    let tick = |tick_time: &i64| {
         let mut text = String::new();
-        time::write_rfc3339(*at, &mut text);
-        let day = below(&text);
-        let new = (!day.is_empty() && day != last).then(|| day.clone());
-        last = day;
-        Tick { at: *at as f64, label: label(&text), below: new }
+        time::write_rfc3339(*tick_time, &mut text);
+        let current_sublabel = sublabel(&text);
+        let changed_sublabel = (!current_sublabel.is_empty() && current_sublabel != previous_sublabel)
+            .then(|| current_sublabel.clone());
+        previous_sublabel = current_sublabel;
+        Tick { value: *tick_time as f64, label: label(&text), sublabel: changed_sublabel }
     };
-    marks.iter().map(tick).collect()
+    tick_times.iter().map(tick).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn marks(from: f64, to: f64) -> Vec<String> {
-        Scale::of_numbers(from, to, false, 5).1.into_iter().map(|tick| tick.label).collect()
+    fn tick_labels(min: f64, max: f64) -> Vec<String> {
+        Scale::numeric(min, max, false, 5).1.into_iter().map(|tick| tick.label).collect()
     }
 
     #[test]
-    fn marks_are_round_and_hold_all_values() {
-        assert_eq!(marks(0.0, 97.0), ["0", "20", "40", "60", "80", "100"]);
-        assert_eq!(marks(0.012, 0.055), ["0.00", "0.02", "0.04", "0.06"]);
-        assert_eq!(marks(-3.0, 12.0), ["−5", "0", "5", "10", "15"]);
-        assert_eq!(marks(3_000.0, 41_000.0), ["0", "10 k", "20 k", "30 k", "40 k", "50 k"]);
-        assert_eq!(marks(1001.0, 1003.0), ["1001.0", "1001.5", "1002.0", "1002.5", "1003.0"]);
-        assert_eq!(marks(7.0, 7.0).len(), 5);
-        assert_eq!(marks(0.0, 0.0), ["−1.0", "−0.5", "0.0", "0.5", "1.0"]);
+    fn numeric_ticks_are_round_and_cover_all_values() {
+        assert_eq!(tick_labels(0.0, 97.0), ["0", "20", "40", "60", "80", "100"]);
+        assert_eq!(tick_labels(0.012, 0.055), ["0.00", "0.02", "0.04", "0.06"]);
+        assert_eq!(tick_labels(-3.0, 12.0), ["−5", "0", "5", "10", "15"]);
+        assert_eq!(tick_labels(3_000.0, 41_000.0), ["0", "10 k", "20 k", "30 k", "40 k", "50 k"]);
+        assert_eq!(tick_labels(1001.0, 1003.0), ["1001.0", "1001.5", "1002.0", "1002.5", "1003.0"]);
+        assert_eq!(tick_labels(7.0, 7.0).len(), 5);
+        assert_eq!(tick_labels(0.0, 0.0), ["−1.0", "−0.5", "0.0", "0.5", "1.0"]);
     }
 
     #[test]
-    fn times_are_marked_where_clocks_and_calendars_are() {
-        #[expect(clippy::cast_precision_loss, reason = "a picture has no microseconds")]
-        let at = |text: &str| time::parse_micros(text).unwrap() as f64;
-        let marks = |from, to| {
-            times(at(from), at(to), 6).into_iter().map(|tick| (tick.label, tick.below)).collect::<Vec<_>>()
+    fn time_ticks_fall_on_clock_and_calendar_boundaries() {
+        #[expect(clippy::cast_precision_loss, reason = "charts do not need microsecond precision")]
+        let parse_time = |text: &str| time::parse_micros(text).unwrap() as f64;
+        let ticks = |from, to| {
+            time_ticks(parse_time(from), parse_time(to), 6)
+                .into_iter()
+                .map(|tick| (tick.label, tick.sublabel))
+                .collect::<Vec<_>>()
         };
         let day = |text: &str| Some(text.to_owned());
         assert_eq!(
-            marks("2026-01-01T22:10:00Z", "2026-01-02T01:20:00Z"),
+            ticks("2026-01-01T22:10:00Z", "2026-01-02T01:20:00Z"),
             [
                 ("23:00".to_owned(), day("2026-01-01")),
                 ("00:00".to_owned(), day("2026-01-02")),
                 ("01:00".to_owned(), None)
             ]
         );
-        let labels = |from, to| marks(from, to).into_iter().map(|(label, _)| label).collect::<Vec<_>>();
+        let labels = |from, to| ticks(from, to).into_iter().map(|(label, _)| label).collect::<Vec<_>>();
         assert_eq!(
             labels("2026-01-01T00:00:00Z", "2026-01-05T00:00:00Z"),
             ["01-01", "01-02", "01-03", "01-04", "01-05"]
@@ -247,7 +263,7 @@ mod tests {
             ["2025-12", "2026-01", "2026-02", "2026-03", "2026-04"]
         );
         assert_eq!(labels("2001-06-01T00:00:00Z", "2020-01-01T00:00:00Z"), ["2005", "2010", "2015", "2020"]);
-        // Mondays.
+        // Weekly ticks fall on Mondays.
         assert_eq!(
             labels("2026-01-01T00:00:00Z", "2026-02-05T00:00:00Z"),
             ["01-05", "01-12", "01-19", "01-26", "02-02"]
@@ -255,25 +271,25 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_written_for_people() {
-        for (value, want) in [
+    fn formats_numbers_and_times_for_display() {
+        for (value, expected) in [
             (0.0, "0"),
             (-1234.5, "−1234.5"),
             (1_234_567.891, "1\u{202f}234\u{202f}567.89"),
             (0.12345, "0.1235"),
             (1e20, "1e20"),
         ] {
-            assert_eq!(number(value), want);
+            assert_eq!(format_number(value), expected);
         }
-        for (text, want) in [
+        for (text, expected) in [
             ("1234", "1234"),
             ("-1234567", "−1\u{202f}234\u{202f}567"),
             ("12345.50", "12\u{202f}345.50"),
             ("12345e9", "12345e9"),
         ] {
-            assert_eq!(grouped(text), want);
+            assert_eq!(group_thousands(text), expected);
         }
-        assert_eq!(moment(0), "1970-01-01");
-        assert_eq!(moment(90 * 60 * SECOND), "1970-01-01 01:30");
+        assert_eq!(format_time(0), "1970-01-01");
+        assert_eq!(format_time(90 * 60 * SECOND_US), "1970-01-01 01:30");
     }
 }

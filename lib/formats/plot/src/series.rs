@@ -1,84 +1,88 @@
-//! What columns are for, and rows sorted into what is drawn with one colour.
+//! Assigns a role to each column and splits the rows into series.
 
-use crate::{Error, Kind, Result, Rows, Value};
+use crate::{ChartData, ColumnKind, Error, Result, Value};
 
-/// More colours nobody tells apart.
-pub(crate) const MOST: usize = 8;
+/// The maximum number of series; more colours would be hard to distinguish.
+pub(crate) const MAX_SERIES: usize = 8;
 
-/// What is drawn with one colour.
+/// The named points that are drawn in one colour.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Series {
     pub(crate) name: String,
     pub(crate) points: Vec<(Value, Option<f64>)>,
 }
 
-/// Everything, by series.
+/// The data of a chart, split into series.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Sorted {
-    /// The name and kind of what goes along the bottom.
-    pub(crate) along: (String, Kind),
-    /// What is measured, if it is one thing.
-    pub(crate) measure: Option<String>,
+pub(crate) struct SeriesSet {
+    /// The name and type of the x axis column.
+    pub(crate) x_column: (String, ColumnKind),
+    /// The name of the plotted column, if there is only one.
+    pub(crate) y_name: Option<String>,
     pub(crate) series: Vec<Series>,
 }
 
-impl Rows {
-    pub(crate) fn sorted(&self) -> Result<Sorted> {
-        let of = |kind: Kind| self.columns.iter().position(|column| column.kind == kind);
-        let along = of(Kind::Time).or_else(|| of(Kind::Text)).unwrap_or(0);
-        let others = |kind: Kind| {
+impl ChartData {
+    pub(crate) fn split_series(&self) -> Result<SeriesSet> {
+        let first_of_kind = |kind: ColumnKind| self.columns.iter().position(|column| column.kind == kind);
+        let x_index =
+            first_of_kind(ColumnKind::Time).or_else(|| first_of_kind(ColumnKind::Text)).unwrap_or(0);
+        let other_columns = |kind: ColumnKind| {
             let columns = self.columns.iter().enumerate();
-            columns.filter(move |(at, column)| *at != along && column.kind == kind).map(|(at, _)| at)
+            columns
+                .filter(move |(index, column)| *index != x_index && column.kind == kind)
+                .map(|(index, _)| index)
         };
-        let measures: Vec<_> = others(Kind::Number).collect();
-        let apart: Vec<_> = others(Kind::Text).collect();
-        if measures.is_empty() {
-            return Err(Error::NoNumber(
-                self.columns.get(along).map(|column| column.name.clone()).unwrap_or_default(),
+        let value_columns: Vec<_> = other_columns(ColumnKind::Number).collect();
+        let group_columns: Vec<_> = other_columns(ColumnKind::Text).collect();
+        if value_columns.is_empty() {
+            return Err(Error::NoNumberColumn(
+                self.columns.get(x_index).map(|column| column.name.clone()).unwrap_or_default(),
             ));
         }
         let mut series: Vec<Series> = Vec::new();
-        let mut last = vec![0; measures.len()];
+        let mut last_series = vec![0; value_columns.len()];
         for row in &self.rows {
-            let group: Vec<_> = apart.iter().map(|at| row[*at].label()).collect();
+            let group: Vec<_> = group_columns.iter().map(|index| row[*index].label()).collect();
             let group = group.join(" · ");
-            for (measure, last) in measures.iter().zip(&mut last) {
-                let title = &self.columns[*measure].name;
-                let name = match (group.is_empty() && apart.is_empty(), measures.len()) {
+            for (value_column, series_index) in value_columns.iter().zip(&mut last_series) {
+                let title = &self.columns[*value_column].name;
+                let name = match (group.is_empty() && group_columns.is_empty(), value_columns.len()) {
                     (true, _) => title.clone(),
                     (false, 1) => group.clone(),
                     (false, _) => format!("{group} · {title}"),
                 };
-                // Mostly that of the row before, or the one after it.
-                if series.get(*last).is_none_or(|series| series.name != name) {
-                    *last = series.iter().position(|series| series.name == name).unwrap_or(series.len());
+                // Try the series of the previous row before searching.
+                if series.get(*series_index).is_none_or(|series| series.name != name) {
+                    *series_index =
+                        series.iter().position(|series| series.name == name).unwrap_or(series.len());
                 }
-                if *last == series.len() {
+                if *series_index == series.len() {
                     series.push(Series { name, points: Vec::new() });
                 }
-                series[*last].points.push((row[along].clone(), row[*measure].place()));
+                series[*series_index].points.push((row[x_index].clone(), row[*value_column].axis_value()));
             }
             if series.len() > 1000 {
                 break;
             }
         }
-        if series.len() > MOST {
-            return Err(Error::TooMany { what: "series", count: series.len(), most: MOST });
+        if series.len() > MAX_SERIES {
+            return Err(Error::TooMany { items: "series", count: series.len(), max: MAX_SERIES });
         }
-        let along = (self.columns[along].name.clone(), self.columns[along].kind);
-        let measure = (measures.len() == 1).then(|| self.columns[measures[0]].name.clone());
-        Ok(Sorted { along, measure, series })
+        let x_column = (self.columns[x_index].name.clone(), self.columns[x_index].kind);
+        let y_name = (value_columns.len() == 1).then(|| self.columns[value_columns[0]].name.clone());
+        Ok(SeriesSet { x_column, y_name, series })
     }
 }
 
-impl Sorted {
-    /// The smallest and the largest measure.
-    pub(crate) fn span(&self) -> Option<(f64, f64)> {
+impl SeriesSet {
+    /// Returns the minimum and maximum plotted value.
+    pub(crate) fn value_range(&self) -> Option<(f64, f64)> {
         let values =
             self.series.iter().flat_map(|series| series.points.iter().filter_map(|(_, value)| *value));
-        values.fold(None, |span, value| {
-            let (least, most) = span.unwrap_or((value, value));
-            Some((least.min(value), most.max(value)))
+        values.fold(None, |range, value| {
+            let (min, max) = range.unwrap_or((value, value));
+            Some((min.min(value), max.max(value)))
         })
     }
 }

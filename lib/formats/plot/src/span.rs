@@ -1,81 +1,100 @@
-//! What went on from when to when: a row a name, a bar each time.
+//! Draws timelines (Gantt charts): one row for each name, and one bar for each time span.
 
 use std::fmt::Write;
 
-use crate::frame::{Frame, cut, escape, width};
-use crate::scale::{self, Scale, count};
-use crate::{Error, Kind, Result, Rows};
+use crate::frame::{Frame, ellipsize, escape_xml, text_width};
+use crate::scale::{self, Scale, to_f64};
+use crate::{ChartData, ColumnKind, Error, Result};
 
-/// The room of a row.
-const HIGH: f64 = 24.0;
-/// More rows than this nobody reads.
-const MOST: usize = 100;
-/// What is over at once is seen nonetheless.
-const LEAST: f64 = 2.0;
+/// The height of a row, in pixels.
+const ROW_HEIGHT: f64 = 24.0;
+/// The maximum number of rows in a readable chart.
+const MAX_ROWS: usize = 100;
+/// The minimum bar width in pixels, which keeps very short spans visible.
+const MIN_BAR_WIDTH: f64 = 2.0;
 
-pub(crate) fn draw(rows: &Rows) -> Result<String> {
-    let of = |kind: Kind| {
-        let columns = rows.columns.iter().enumerate();
-        columns.filter(move |(_, column)| column.kind == kind).map(|(at, _)| at)
+pub(crate) fn draw(data: &ChartData) -> Result<String> {
+    let columns_of_kind = |kind: ColumnKind| {
+        let columns = data.columns.iter().enumerate();
+        columns.filter(move |(_, column)| column.kind == kind).map(|(index, _)| index)
     };
-    let (mut times, mut texts) = (of(Kind::Time), of(Kind::Text));
-    let (Some(begin), Some(end), Some(name)) = (times.next(), times.next(), texts.next()) else {
-        return Err(Error::NoSpan);
+    let (mut times, mut texts) = (columns_of_kind(ColumnKind::Time), columns_of_kind(ColumnKind::Text));
+    let (Some(start_column), Some(end_column), Some(name_column)) =
+        (times.next(), times.next(), texts.next())
+    else {
+        return Err(Error::MissingSpanColumns);
     };
-    let apart = texts.next();
-    let places = || rows.rows.iter().flat_map(|row| [row[begin].place(), row[end].place()]).flatten();
-    let (from, to) = places().fold((f64::MAX, f64::MIN), |(from, to), at| (from.min(at), to.max(at)));
-    if from > to {
+    let kind_column = texts.next();
+    let all_times = || {
+        data.rows
+            .iter()
+            .flat_map(|row| [row[start_column].axis_value(), row[end_column].axis_value()])
+            .flatten()
+    };
+    let (earliest, latest) = all_times()
+        .fold((f64::MAX, f64::MIN), |(earliest, latest), time| (earliest.min(time), latest.max(time)));
+    if earliest > latest {
         return Err(Error::Empty);
     }
     let (mut names, mut kinds) = (Vec::new(), Vec::new());
     let mut spans = Vec::new();
-    for row in &rows.rows {
-        let Some(begins) = row[begin].place() else { continue };
-        // What has no end goes on.
-        let ends = row[end].place().unwrap_or(to).max(begins);
-        let kind = apart.map_or_else(String::new, |at| row[at].label().into_owned());
-        let (row, kind) = (number(&mut names, row[name].label().into_owned()), number(&mut kinds, kind));
-        spans.push((row, kind, begins, ends));
+    for row in &data.rows {
+        let Some(starts_at) = row[start_column].axis_value() else { continue };
+        // A span without an end is still running, so it extends to the latest time.
+        let ends_at = row[end_column].axis_value().unwrap_or(latest).max(starts_at);
+        let kind = kind_column.map_or_else(String::new, |column| row[column].label().into_owned());
+        let (row, kind) =
+            (intern(&mut names, row[name_column].label().into_owned()), intern(&mut kinds, kind));
+        spans.push((row, kind, starts_at, ends_at));
     }
-    for (what, count, most) in [("names", names.len(), MOST), ("kinds", kinds.len(), crate::series::MOST)] {
-        if count > most {
-            return Err(Error::TooMany { what, count, most });
+    for (items, count, max) in
+        [("names", names.len(), MAX_ROWS), ("kinds", kinds.len(), crate::series::MAX_SERIES)]
+    {
+        if count > max {
+            return Err(Error::TooMany { items, count, max });
         }
     }
     let legend: Vec<_> = kinds.iter().map(String::as_str).collect();
-    let mut frame = Frame::new(&rows.title, &legend, "");
-    let widest = names.iter().map(|name| width(&cut(name, 260.0, 13.0), 13.0)).fold(0.0, f64::max);
+    let mut frame = Frame::new(&data.title, &legend, "");
+    let widest = names
+        .iter()
+        .map(|name_column| text_width(&ellipsize(name_column, 260.0, 13.0), 13.0))
+        .fold(0.0, f64::max);
     frame.left += widest + 10.0;
-    frame.bottom = frame.top + HIGH * count(names.len()) + 4.0;
-    let room = if to <= from { 1e6 } else { 0.0 };
-    let across = Scale { from, to: to + room, start: frame.left, end: frame.right - LEAST };
-    let ticks = scale::times(from, to + room, 9);
-    frame.measure_across(across, &ticks);
-    for (row, name) in names.iter().enumerate() {
-        let y = frame.top + HIGH * (count(row) + 0.5) + 4.5;
-        frame.text((frame.left - 8.0, y), r#"class="name" text-anchor="end""#, &cut(name, 260.0, 13.0));
-    }
-    for (row, kind, begins, ends) in spans {
-        let (x, y) = (across.place(begins), frame.top + HIGH * count(row) + 4.0);
-        let wide = (across.place(ends) - x).max(LEAST);
-        let seconds = scale::number((ends - begins) / 1e6);
-        let (name, what) = (escape(&names[row]), escape(&kinds[kind]));
-        let _ = write!(
-            frame.svg,
-            r#"<rect class="f{kind}" x="{x:.1}" y="{y:.1}" width="{wide:.1}" height="{:.1}" rx="2"><title>{name}, {what}: {seconds} s</title></rect>"#,
-            HIGH - 8.0
+    frame.bottom = frame.top + ROW_HEIGHT * to_f64(names.len()) + 4.0;
+    let padding = if latest <= earliest { 1e6 } else { 0.0 };
+    let x_scale =
+        Scale { min: earliest, max: latest + padding, start: frame.left, end: frame.right - MIN_BAR_WIDTH };
+    let ticks = scale::time_ticks(earliest, latest + padding, 9);
+    frame.draw_x_grid(x_scale, &ticks);
+    for (row, name_column) in names.iter().enumerate() {
+        let y = frame.top + ROW_HEIGHT * (to_f64(row) + 0.5) + 4.5;
+        frame.draw_text(
+            (frame.left - 8.0, y),
+            r#"class="name" text-anchor="end""#,
+            &ellipsize(name_column, 260.0, 13.0),
         );
     }
-    let day = ticks.iter().find_map(|tick| tick.below.as_deref()).unwrap_or_default();
-    frame.named(format!("{day} (UTC)").trim());
-    let about = format!("{} bars of {} names over time", rows.len(), names.len());
-    Ok(frame.finish(&rows.title, &about))
+    for (row, kind, starts_at, ends_at) in spans {
+        let (x, y) = (x_scale.position(starts_at), frame.top + ROW_HEIGHT * to_f64(row) + 4.0);
+        let bar_width = (x_scale.position(ends_at) - x).max(MIN_BAR_WIDTH);
+        let seconds = scale::format_number((ends_at - starts_at) / 1e6);
+        let (name_column, kind_name) = (escape_xml(&names[row]), escape_xml(&kinds[kind]));
+        let _ = write!(
+            frame.svg,
+            r#"<rect class="f{kind}" x="{x:.1}" y="{y:.1}" width="{bar_width:.1}" height="{:.1}" rx="2"><title>{name_column}, {kind_name}: {seconds} s</title></rect>"#,
+            ROW_HEIGHT - 8.0
+        );
+    }
+    let day = ticks.iter().find_map(|tick| tick.sublabel.as_deref()).unwrap_or_default();
+    frame.draw_x_name(format!("{day} (UTC)").trim());
+    let description = format!("{} bars of {} names over time", data.len(), names.len());
+    Ok(frame.finish(&data.title, &description))
 }
 
-/// Where a text is among those there are.
-fn number(texts: &mut Vec<String>, text: String) -> usize {
-    texts.iter().position(|known| *known == text).unwrap_or_else(|| {
+/// Returns the index of `text` in `texts`, appending it if it is new.
+fn intern(texts: &mut Vec<String>, text: String) -> usize {
+    texts.iter().position(|existing| *existing == text).unwrap_or_else(|| {
         texts.push(text);
         texts.len() - 1
     })
@@ -84,23 +103,28 @@ fn number(texts: &mut Vec<String>, text: String) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Column, Shape, Value};
+    use crate::{ChartType, Column, Value};
 
     #[test]
-    fn what_has_no_end_goes_on_and_what_has_no_beginning_is_not_there_yet() {
-        let columns = [("task", Kind::Text), ("state", Kind::Text), ("from", Kind::Time), ("to", Kind::Time)];
-        let mut rows = Rows::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
+    fn extends_spans_without_an_end_and_omits_spans_without_a_start() {
+        let columns = [
+            ("task", ColumnKind::Text),
+            ("state", ColumnKind::Text),
+            ("from", ColumnKind::Time),
+            ("to", ColumnKind::Time),
+        ];
+        let mut rows = ChartData::new("", columns.map(|(name, kind)| Column::new(name, kind)).into());
         let mut push = |task: &str, state: &str, from: Value, to: Value| {
             rows.push(vec![Value::Text(task.into()), Value::Text(state.into()), from, to]);
         };
-        let at = |seconds: i64| Value::Time(seconds * 1_000_000);
-        push("a", "failed", at(0), at(10));
-        push("a", "running", at(20), Value::Null);
+        let time = |seconds: i64| Value::Time(seconds * 1_000_000);
+        push("a", "failed", time(0), time(10));
+        push("a", "running", time(20), Value::Null);
         push("b", "queued", Value::Null, Value::Null);
-        push("c", "done", at(5), at(100));
-        let svg = rows.svg(Shape::Span).unwrap();
-        let told: Vec<_> =
+        push("c", "done", time(5), time(100));
+        let svg = rows.to_svg(ChartType::Span).unwrap();
+        let tooltips: Vec<_> =
             svg.split("<title>").skip(2).filter_map(|rest| rest.split("</title>").next()).collect();
-        assert_eq!(told, ["a, failed: 10 s", "a, running: 80 s", "c, done: 95 s"]);
+        assert_eq!(tooltips, ["a, failed: 10 s", "a, running: 80 s", "c, done: 95 s"]);
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use page_records::Drawing;
-use plot::{Kind, Rows, Shape, Value, escape, grouped};
+use plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
 use records::Status;
 
 use crate::part::{Cell, Column, Part};
@@ -20,10 +20,14 @@ pub(crate) fn of(title: &str, parts: &[Part]) -> Result<String, String> {
     for part in parts {
         let head = &part.head;
         let title = if head.title.is_empty() { "Rows" } else { &head.title };
-        let _ =
-            write!(body, "<section{}>\n<h2>{}</h2>\n", class(head.status.map_or("", shade)), escape(title));
+        let _ = write!(
+            body,
+            "<section{}>\n<h2>{}</h2>\n",
+            class(head.status.map_or("", shade)),
+            escape_xml(title)
+        );
         if let Some(text) = &head.text {
-            let _ = writeln!(body, "<p>{}</p>", escape(text));
+            let _ = writeln!(body, "<p>{}</p>", escape_xml(text));
         }
         match head.draw {
             Some(drawing) if !part.rows.is_empty() => {
@@ -42,7 +46,7 @@ pub(crate) fn of(title: &str, parts: &[Part]) -> Result<String, String> {
         }
         body += "</section>\n";
     }
-    Ok(plot::page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape(title))))
+    Ok(plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
 }
 
 fn class(name: &str) -> String {
@@ -59,27 +63,29 @@ fn shade(status: Status) -> &'static str {
 }
 
 fn counted(rows: usize) -> String {
-    if rows == 1 { "1 row".to_owned() } else { format!("{} rows", grouped(&rows.to_string())) }
+    if rows == 1 { "1 row".to_owned() } else { format!("{} rows", group_thousands(&rows.to_string())) }
 }
 
 fn drawn(part: &Part, drawing: Drawing) -> plot::Result<String> {
     let columns = part.columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect();
-    let mut rows = Rows::new("", columns);
+    let mut rows = ChartData::new("", columns);
     let value = |(cell, column): (&Cell, &Column)| match cell {
         Cell::Nothing => Value::Null,
-        Cell::Time(time_us) if column.kind == Kind::Time => Value::Time(*time_us),
+        Cell::Time(time_us) if column.kind == ColumnKind::Time => Value::Time(*time_us),
         Cell::Time(time_us) => Value::Text(words::time(*time_us, true)),
-        Cell::Number(text) if column.kind == Kind::Number => text.parse().map_or(Value::Null, Value::Number),
+        Cell::Number(text) if column.kind == ColumnKind::Number => {
+            text.parse().map_or(Value::Null, Value::Number)
+        }
         Cell::Number(text) | Cell::Text(text) => Value::Text(text.clone()),
     };
     for row in &part.rows {
         rows.push(row.iter().zip(&part.columns).map(value).collect());
     }
-    rows.svg(match drawing {
-        Drawing::Line => Shape::Line,
-        Drawing::Bar => Shape::Bar,
-        Drawing::Heat => Shape::Heat,
-        Drawing::Span => Shape::Span,
+    rows.to_svg(match drawing {
+        Drawing::Line => ChartType::Line,
+        Drawing::Bar => ChartType::Bar,
+        Drawing::Heat => ChartType::Heat,
+        Drawing::Span => ChartType::Span,
     })
 }
 
@@ -99,20 +105,20 @@ fn table(part: &Part) -> String {
     let columns: Vec<_> = columns.into_iter().filter(|at| !is_checksum(at)).collect();
     let shown = |row: &[Cell], at: usize| match &row[at] {
         Cell::Nothing => String::new(),
-        Cell::Number(text) => grouped(text),
+        Cell::Number(text) => group_thousands(text),
         Cell::Time(time_us) => words::time(*time_us, days[at].is_none()),
-        Cell::Text(text) => text.lines().map(escape).collect::<Vec<_>>().join("\n"),
+        Cell::Text(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
     };
     let mut table = String::new();
     if !same.is_empty() {
-        let said = |at: &usize| format!("{} {}", escape(&part.columns[*at].name), shown(first, *at));
+        let said = |at: &usize| format!("{} {}", escape_xml(&part.columns[*at].name), shown(first, *at));
         let _ = writeln!(table, "<p>All: {}</p>", same.iter().map(said).collect::<Vec<_>>().join(", "));
     }
     table += "<div><table>\n<tr>";
     for &at in &columns {
         let (column, day) = (&part.columns[at], &days[at]);
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
-        let _ = write!(table, "<th{}>{}{day}", class(side(column)), escape(&column.name));
+        let _ = write!(table, "<th{}>{}{day}", class(side(column)), escape_xml(&column.name));
     }
     for row in part.rows.iter().take(MOST) {
         table += "\n<tr>";
@@ -134,7 +140,7 @@ fn table(part: &Part) -> String {
 }
 
 fn side(column: &Column) -> &'static str {
-    if column.kind == Kind::Number { "n" } else { "" }
+    if column.kind == ColumnKind::Number { "n" } else { "" }
 }
 
 /// The day all times of a column are of, if there is one.
@@ -145,7 +151,7 @@ fn only_day(part: &Part, at: usize) -> Option<String> {
     });
     let mut days = days.peekable();
     let first = *days.peek()?;
-    let one = part.columns[at].kind == Kind::Time && days.all(|day| day == first);
+    let one = part.columns[at].kind == ColumnKind::Time && days.all(|day| day == first);
     one.then(|| words::time(first * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }
 

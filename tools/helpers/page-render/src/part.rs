@@ -17,7 +17,7 @@ pub(crate) struct Part {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    pub(crate) kind: plot::Kind,
+    pub(crate) kind: plot::ColumnKind,
 }
 
 /// What a field holds.
@@ -114,7 +114,7 @@ impl Part {
         let mut row = vec![Cell::Nothing; self.columns.len()];
         for (name, cell) in fields {
             let at = self.columns.iter().position(|column| column.name == name).unwrap_or_else(|| {
-                self.columns.push(Column { name, kind: plot::Kind::Text });
+                self.columns.push(Column { name, kind: plot::ColumnKind::Text });
                 row.push(Cell::Nothing);
                 row.len() - 1
             });
@@ -181,9 +181,9 @@ impl Part {
             }
             let all = |is: fn(&Cell) -> bool| cells.clone().all(is);
             self.columns[at].kind = match () {
-                () if all(|cell| matches!(cell, Cell::Number(_))) => plot::Kind::Number,
-                () if all(|cell| matches!(cell, Cell::Time(_))) => plot::Kind::Time,
-                () => plot::Kind::Text,
+                () if all(|cell| matches!(cell, Cell::Number(_))) => plot::ColumnKind::Number,
+                () if all(|cell| matches!(cell, Cell::Time(_))) => plot::ColumnKind::Time,
+                () => plot::ColumnKind::Text,
             };
         }
     }
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("[1]".into())]);
         assert_eq!(
             (parts[0].columns[0].kind, parts[1].columns[0].kind),
-            (plot::Kind::Number, plot::Kind::Time)
+            (plot::ColumnKind::Number, plot::ColumnKind::Time)
         );
     }
 
@@ -228,7 +228,7 @@ mod tests {
             parts.iter().map(|part| (&*part.head.title, part.rows.len())).collect::<Vec<_>>(),
             [("One", 2), ("None", 0)]
         );
-        assert_eq!(parts[0].columns[0].kind, plot::Kind::Text);
+        assert_eq!(parts[0].columns[0].kind, plot::ColumnKind::Text);
         assert!(read(b"{\"x\":1}\n{\"x\":").unwrap_err().starts_with("line 2: column "));
         assert!(read(b"{\"record\":\"page-part\",\"titel\":\"x\"}").unwrap_err().contains("titel"));
     }

@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn only_a_word_about_how_things_are_has_a_colour() {
-        let column = |name: &str| Column { name: name.into(), kind: plot::Kind::Text };
+        let column = |name: &str| Column { name: name.into(), kind: plot::ColumnKind::Text };
         let word = Cell::Text("failed".into());
         assert_eq!((colour(&column("state"), &word), colour(&column("task"), &word)), ("fail", ""));
     }

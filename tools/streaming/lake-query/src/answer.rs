@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use cli::{Answer, Error, Out};
-use plot::{Kind, Shape, Value};
+use plot::{ChartType, ColumnKind, Value};
 use values::time;
 
 use crate::print::Printer;
@@ -47,7 +47,7 @@ pub(crate) struct Printed<'a> {
 
 enum To {
     Lines(Printer),
-    Picture(Vec<Column>, plot::Rows),
+    Picture(Vec<Column>, plot::ChartData),
 }
 
 impl<'a> Printed<'a> {
@@ -71,7 +71,7 @@ impl<'a> Printed<'a> {
         self.to = Some(match (self.plot, self.format) {
             (Some(_), _) => {
                 let kinds = columns.iter().map(|column| plot::Column::new(&*column.name, kind(column)));
-                let rows = plot::Rows::new(&*self.title, kinds.collect());
+                let rows = plot::ChartData::new(&*self.title, kinds.collect());
                 To::Picture(columns, rows)
             }
             (None, Format::Csv) => To::Lines(Printer::csv(&columns, self.out)?),
@@ -109,11 +109,12 @@ impl<'a> Printed<'a> {
             (Some(To::Lines(mut printer)), _) => printer.finish(self.out)?,
             (Some(To::Picture(_, rows)), Some(plot)) if self.rows > 0 => {
                 let shape = match plot {
-                    Plot::Line => Shape::Line,
-                    Plot::Bar => Shape::Bar,
-                    Plot::Heat => Shape::Heat,
+                    Plot::Line => ChartType::Line,
+                    Plot::Bar => ChartType::Bar,
+                    Plot::Heat => ChartType::Heat,
                 };
-                let drawn = if self.format == Format::Html { rows.html(shape) } else { rows.svg(shape) };
+                let drawn =
+                    if self.format == Format::Html { rows.to_html(shape) } else { rows.to_svg(shape) };
                 self.out.write(drawn.map_err(|why| Error::invalid("drawing", why))?.as_bytes())?;
             }
             _ => {}
@@ -125,22 +126,22 @@ impl<'a> Printed<'a> {
     }
 }
 
-fn kind(column: &Column) -> Kind {
+fn kind(column: &Column) -> ColumnKind {
     match column {
-        Column { is_number: true, .. } => Kind::Number,
-        Column { is_time: true, .. } => Kind::Time,
-        _ => Kind::Text,
+        Column { is_number: true, .. } => ColumnKind::Number,
+        Column { is_time: true, .. } => ColumnKind::Time,
+        _ => ColumnKind::Text,
     }
 }
 
 fn value(form: Form, text: &str, column: &Column) -> Value {
     match (form, kind(column)) {
         (Form::Null, _) => Value::Null,
-        (_, Kind::Number) => text.parse().map_or(Value::Null, Value::Number),
-        (_, Kind::Time) => {
+        (_, ColumnKind::Number) => text.parse().map_or(Value::Null, Value::Number),
+        (_, ColumnKind::Time) => {
             let day = || time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY);
             time::parse_micros(text).or_else(day).map_or(Value::Null, Value::Time)
         }
-        (_, Kind::Text) => Value::Text(text.to_owned()),
+        (_, ColumnKind::Text) => Value::Text(text.to_owned()),
     }
 }
