@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use snmp::{Binding, Kind, Oid, Pdu, Value};
+use snmp::{Oid, Pdu, PduType, Value, VarBind};
 
 use crate::error::of_status;
 use crate::exchange::Exchange;
@@ -32,7 +32,7 @@ type Open = (usize, Oid);
 
 /// Who takes the values of a walk: the name it stands below, by its place, and the value, or why
 /// there are no more of that name.
-pub type Each<'a> = dyn FnMut(usize, Result<Binding>) -> ControlFlow<()> + 'a;
+pub type Each<'a> = dyn FnMut(usize, Result<VarBind>) -> ControlFlow<()> + 'a;
 
 impl Agent {
     /// The machine at an address, perhaps with a port. It is not asked yet.
@@ -55,22 +55,22 @@ impl Agent {
     /// # Errors
     /// Fails if the machine does not answer at all.
     pub fn get(&mut self, names: &[Oid]) -> Result<Vec<Result<Value>>> {
-        Ok(self.each(Kind::Get, names)?.into_iter().map(|one| one.map(|binding| binding.value)).collect())
+        Ok(self.each(PduType::Get, names)?.into_iter().map(|one| one.map(|binding| binding.value)).collect())
     }
 
     /// What comes next after each of these names.
     ///
     /// # Errors
     /// As [`Agent::get`].
-    pub fn next(&mut self, names: &[Oid]) -> Result<Vec<Result<Binding>>> {
-        self.each(Kind::GetNext, names)
+    pub fn next(&mut self, names: &[Oid]) -> Result<Vec<Result<VarBind>>> {
+        self.each(PduType::GetNext, names)
     }
 
-    fn each(&mut self, kind: Kind, names: &[Oid]) -> Result<Vec<Result<Binding>>> {
+    fn each(&mut self, kind: PduType, names: &[Oid]) -> Result<Vec<Result<VarBind>>> {
         let mut found = Vec::with_capacity(names.len());
         for names in names.chunks(NAMES) {
-            let answer = self.exchange.ask(Pdu { kind, ..Pdu::asking(names) }, self.tries)?;
-            match (of_status(answer.status), names) {
+            let answer = self.exchange.ask(Pdu { kind, ..Pdu::request(names) }, self.tries)?;
+            match (of_status(answer.error_status), names) {
                 (None, _) if answer.bindings.len() == names.len() => {
                     found.extend(answer.bindings.into_iter().map(Ok));
                 }
@@ -78,7 +78,7 @@ impl Agent {
                     return Err(Error::unavailable("protocol", "its answer does not match the request"));
                 }
                 (Some(error), [name]) if error.is_not_found() => {
-                    found.push(Ok(Binding { oid: name.clone(), value: Value::NoObject }));
+                    found.push(Ok(VarBind { oid: name.clone(), value: Value::NoSuchObject }));
                 }
                 (Some(error), [_]) => found.push(Err(error)),
                 // One of them is to blame, or they are too many.
@@ -144,7 +144,7 @@ impl Agent {
     /// Some are silent about one table alone.
     fn is_of_one(&mut self, error: &Error) -> bool {
         match error.code {
-            "timeout" => self.exchange.is_answered && self.get(&[Oid::default().with(UPTIME)]).is_ok(),
+            "timeout" => self.exchange.is_answered && self.get(&[Oid::default().join(UPTIME)]).is_ok(),
             word => matches!(word, "absent" | "failed" | "forbidden" | "too-big"),
         }
     }
@@ -155,7 +155,7 @@ impl Agent {
         while !self.is_plain {
             // The first question is small: silence then means that nobody is there.
             let rows = if self.exchange.is_answered { (self.repetitions / width).max(1) } else { 1 };
-            let question = Pdu { kind: Kind::GetBulk, index: rows, ..Pdu::asking(after) };
+            let question = Pdu { kind: PduType::GetBulk, error_index: rows, ..Pdu::request(after) };
             let answer = self.put(question, if rows > 1 { 1 } else { self.tries });
             let is_too_much =
                 |error: &Error| matches!(error.code, "timeout" | "protocol" | "failed" | "too-big");
@@ -164,25 +164,25 @@ impl Agent {
             }
             if rows == 1 {
                 // Some do not know this question at all.
-                let plain = self.put(Pdu { kind: Kind::GetNext, ..Pdu::asking(after) }, 1);
+                let plain = self.put(Pdu { kind: PduType::GetNext, ..Pdu::request(after) }, 1);
                 self.is_plain = plain.is_ok();
                 return plain.or(answer);
             }
             self.repetitions = rows * width / 2;
         }
-        self.put(Pdu { kind: Kind::GetNext, ..Pdu::asking(after) }, self.tries)
+        self.put(Pdu { kind: PduType::GetNext, ..Pdu::request(after) }, self.tries)
     }
 
     /// Puts a question whose answer has to be one.
     fn put(&mut self, question: Pdu, tries: u32) -> Result<Pdu> {
         let answer = self.exchange.ask(question, tries)?;
-        of_status(answer.status).map_or(Ok(answer), Err)
+        of_status(answer.error_status).map_or(Ok(answer), Err)
     }
 }
 
 /// Hands over what an answer has for each name, and notes where each has come to. Names that have
 /// come to their end are open no more.
-fn sort(names: &[Oid], open: &mut Vec<Open>, bindings: Vec<Binding>, each: &mut Each) -> ControlFlow<()> {
+fn sort(names: &[Oid], open: &mut Vec<Open>, bindings: Vec<VarBind>, each: &mut Each) -> ControlFlow<()> {
     let mut ended = vec![false; open.len()];
     for (at, binding) in bindings.into_iter().enumerate() {
         let at = at % open.len();
@@ -190,7 +190,7 @@ fn sort(names: &[Oid], open: &mut Vec<Open>, bindings: Vec<Binding>, each: &mut 
         if ended[at] {
             continue;
         }
-        if binding.value == Value::End || binding.oid.below(&names[*name]).is_none() {
+        if binding.value == Value::EndOfMibView || binding.oid.strip_prefix(&names[*name]).is_none() {
             ended[at] = true;
         } else if binding.oid > *last {
             last.clone_from(&binding.oid);

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{setsockopt, sockopt};
-use snmp::{Kind, Pdu};
+use snmp::{Pdu, PduType};
 
 use crate::session::{Heard, Session};
 use crate::{Access, Error, Result};
@@ -66,7 +66,7 @@ impl Exchange {
     pub(crate) fn ask(&mut self, mut question: Pdu, tries: u32) -> Result<Pdu> {
         self.asked += 1;
         self.id = self.id.checked_add(1).unwrap_or(1);
-        question.id = self.id;
+        question.request_id = self.id;
         let (mut greetings, mut odd) = (0, None);
         for _ in 0..tries {
             while let Some(heard) = self.once(&question, &mut odd)? {
@@ -96,9 +96,10 @@ impl Exchange {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 Err(error) => return Err(lost(&error)),
             };
-            match self.session.read(&self.room[..length], question.id) {
+            match self.session.read(&self.room[..length], question.request_id) {
                 // A late answer to an earlier question is none.
-                Ok(Heard::Answer(pdu)) if pdu.id != question.id || pdu.kind != Kind::Response => {}
+                Ok(Heard::Answer(pdu))
+                    if pdu.request_id != question.request_id || pdu.kind != PduType::Response => {}
                 Ok(heard) => return Ok(Some(heard)),
                 Err(error) if error.code == "auth" => return Err(error),
                 Err(error) => *odd = Some(error),

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use process::Stop;
-use snmp::Login;
+use snmp::UsmUser;
 
 /// Who asks, and how patiently.
 #[derive(Clone, Debug)]
@@ -44,7 +44,7 @@ pub enum Who {
     /// The same by v1, for what is too old for more.
     Old(String),
     /// A user: v3. The second is the part of the machine that is asked, mostly empty.
-    User(Login, String),
+    User(UsmUser, String),
 }
 
 /// Without the community, which stands in the place of a password.

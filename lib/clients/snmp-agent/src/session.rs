@@ -2,7 +2,10 @@
 
 use std::time::Instant;
 
-use snmp::{Body, Keys, Kind, Login, Message, Oid, Outside, Pdu, Refused, Scoped, Sealed, V1, V2C};
+use snmp::{
+    Body, LocalizedKeys, Message, Oid, Pdu, PduType, ScopedPdu, SecurityError, UsmUser, V1, V2C, V3Header,
+    V3Message,
+};
 
 use crate::{Error, Result, Who};
 
@@ -17,11 +20,11 @@ pub(crate) enum Session {
 /// A user at one machine.
 #[derive(Debug)]
 pub(crate) struct User {
-    login: Login,
+    login: UsmUser,
     context: Vec<u8>,
     /// The machine's engine; empty until it has told it.
     engine: Vec<u8>,
-    keys: Option<Keys>,
+    keys: Option<LocalizedKeys>,
     clock: Clock,
     salt: u64,
 }
@@ -72,7 +75,7 @@ impl Session {
         match self {
             Self::Community(word, version) => {
                 let body = Body::Pdu(question.clone());
-                Message { version: *version, community: word.clone(), body }.write()
+                Message { version: *version, community: word.clone(), body }.encode()
             }
             Self::User(user) => user.write(question),
         }
@@ -82,11 +85,11 @@ impl Session {
     pub(crate) fn read(&mut self, bytes: &[u8], id: i32) -> Result<Heard> {
         let odd = |error: snmp::Error| Error::unavailable("protocol", format!("unexpected answer: {error}"));
         match self {
-            Self::Community(..) => match Message::read(bytes).map_err(odd)?.body {
+            Self::Community(..) => match Message::decode(bytes).map_err(odd)?.body {
                 Body::Pdu(pdu) => Ok(Heard::Answer(pdu)),
-                Body::OldTrap(_) => Err(Error::unavailable("protocol", "its answer is a trap")),
+                Body::V1Trap(_) => Err(Error::unavailable("protocol", "its answer is a trap")),
             },
-            Self::User(user) => user.read(&Sealed::read(bytes).map_err(odd)?, bytes, id),
+            Self::User(user) => user.read(&V3Message::decode(bytes).map_err(odd)?, bytes, id),
         }
     }
 }
@@ -94,58 +97,65 @@ impl Session {
 impl User {
     fn write(&mut self, question: &Pdu) -> Vec<u8> {
         self.salt = self.salt.wrapping_add(1);
-        let mut outside = Outside { id: question.id, ..Outside::default() };
+        let mut outside = V3Header { message_id: question.request_id, ..V3Header::default() };
         if self.engine.is_empty() {
             // Who nobody is asks for nothing: the machine says who it is.
-            let nothing = Pdu { id: question.id, ..Pdu::asking(&[]) };
-            return Scoped { engine: Vec::new(), context: Vec::new(), pdu: nothing }
+            let nothing = Pdu { request_id: question.request_id, ..Pdu::request(&[]) };
+            return ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu: nothing }
                 .seal(&outside, None, [0; 8]);
         }
         let since = u32::try_from(self.clock.read.elapsed().as_secs()).unwrap_or(u32::MAX);
-        outside.engine.clone_from(&self.engine);
-        outside.user = self.login.user.clone().into_bytes();
-        (outside.boots, outside.time) = (self.clock.boots, self.clock.time.saturating_add(since));
-        let inside =
-            Scoped { engine: self.engine.clone(), context: self.context.clone(), pdu: question.clone() };
+        outside.engine_id.clone_from(&self.engine);
+        outside.user = self.login.name.clone().into_bytes();
+        (outside.engine_boots, outside.engine_time) =
+            (self.clock.boots, self.clock.time.saturating_add(since));
+        let inside = ScopedPdu {
+            context_engine_id: self.engine.clone(),
+            context_name: self.context.clone(),
+            pdu: question.clone(),
+        };
         inside.seal(&outside, self.keys.as_ref(), self.salt.to_be_bytes())
     }
 
-    fn read(&mut self, sealed: &Sealed, bytes: &[u8], id: i32) -> Result<Heard> {
+    fn read(&mut self, sealed: &V3Message, bytes: &[u8], id: i32) -> Result<Heard> {
         let keys = if sealed.is_signed() { self.keys.as_ref() } else { None };
         let scoped = match sealed.open(bytes, keys) {
             Ok(scoped) => scoped,
             // Reports about the clock are signed, but not encrypted.
-            Err(Refused::Level) => self.signed_only(sealed, bytes)?,
+            Err(SecurityError::LevelTooLow) => self.signed_only(sealed, bytes)?,
             Err(why) => {
                 return Err(Error::unavailable("protocol", format!("its answer is not trusted: {why}")));
             }
         };
         match scoped.pdu.kind {
-            Kind::Report if sealed.outside.id == id => self.report(sealed, &scoped.pdu),
-            Kind::Response if keys.is_some() || self.keys.is_none() => Ok(Heard::Answer(scoped.pdu)),
+            PduType::Report if sealed.header.message_id == id => self.report(sealed, &scoped.pdu),
+            PduType::Response if keys.is_some() || self.keys.is_none() => Ok(Heard::Answer(scoped.pdu)),
             _ => Err(Error::unavailable("protocol", "its answer is not signed")),
         }
     }
 
-    fn signed_only(&self, sealed: &Sealed, bytes: &[u8]) -> Result<Scoped> {
-        let keys = self.login.signing().keys(&self.engine);
+    fn signed_only(&self, sealed: &V3Message, bytes: &[u8]) -> Result<ScopedPdu> {
+        let keys = self.login.without_privacy().localize(&self.engine);
         let scoped = sealed.open(bytes, keys.as_ref()).ok();
-        let report = scoped.filter(|scoped| scoped.pdu.kind == Kind::Report);
+        let report = scoped.filter(|scoped| scoped.pdu.kind == PduType::Report);
         report.ok_or_else(|| Error::unavailable("protocol", "its answer is not encrypted"))
     }
 
-    fn report(&mut self, sealed: &Sealed, report: &Pdu) -> Result<Heard> {
-        let reports = Oid::default().with(REPORTS);
-        let reason = report.bindings.first().and_then(|one| one.oid.below(&reports)?.first().copied());
+    fn report(&mut self, sealed: &V3Message, report: &Pdu) -> Result<Heard> {
+        let reports = Oid::default().join(REPORTS);
+        let reason = report.bindings.first().and_then(|one| one.oid.strip_prefix(&reports)?.first().copied());
         let refused = |why: String| Error::invalid("auth", why);
-        let user = &self.login.user;
+        let user = &self.login.name;
         Err(match reason {
-            Some(2 | 4) if !sealed.outside.engine.is_empty() => {
-                self.clock =
-                    Clock { boots: sealed.outside.boots, time: sealed.outside.time, read: Instant::now() };
-                if self.engine != sealed.outside.engine {
-                    self.engine.clone_from(&sealed.outside.engine);
-                    self.keys = self.login.keys(&self.engine);
+            Some(2 | 4) if !sealed.header.engine_id.is_empty() => {
+                self.clock = Clock {
+                    boots: sealed.header.engine_boots,
+                    time: sealed.header.engine_time,
+                    read: Instant::now(),
+                };
+                if self.engine != sealed.header.engine_id {
+                    self.engine.clone_from(&sealed.header.engine_id);
+                    self.keys = self.login.localize(&self.engine);
                 }
                 return Ok(Heard::Again);
             }

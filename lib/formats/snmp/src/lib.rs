@@ -1,35 +1,36 @@
-//! Messages of SNMP v1, v2c and v3: read, written, signed, encrypted. Nobody is asked here.
+//! Encodes, decodes, authenticates and encrypts SNMP v1, v2c and v3 messages. This crate does no I/O.
 //!
-//! [`Message`] is what v1 and v2c send, with a community in the open. [`Sealed`] is one of v3:
-//! [`Sealed::read`] tells who sent it, [`Sealed::open`] proves it and gives the [`Scoped`] PDU.
+//! [`Message`] is a v1 or v2c message, with a plaintext community. [`V3Message`] is a v3 message:
+//! [`V3Message::decode`] parses its unauthenticated header, and [`V3Message::open`] verifies and decrypts it
+//! with the user's [`LocalizedKeys`] to return the [`ScopedPdu`].
 //!
 //! ```
-//! use snmp::{Body, Kind, Message, Pdu, V2C, Value};
-//! let question = Pdu { kind: Kind::Get, id: 7, ..Pdu::asking(&["1.3.6.1.2.1.1.3.0".parse().unwrap()]) };
-//! let bytes = Message { version: V2C, community: b"public".to_vec(), body: Body::Pdu(question) }.write();
-//! let Body::Pdu(read) = Message::read(&bytes).unwrap().body else { panic!("another body") };
-//! assert_eq!((read.id, &read.bindings[0].value), (7, &Value::Null));
+//! use snmp::{Body, PduType, Message, Pdu, V2C, Value};
+//! let request = Pdu { kind: PduType::Get, request_id: 7, ..Pdu::request(&["1.3.6.1.2.1.1.3.0".parse().unwrap()]) };
+//! let bytes = Message { version: V2C, community: b"public".to_vec(), body: Body::Pdu(request) }.encode();
+//! let Body::Pdu(pdu) = Message::decode(&bytes).unwrap().body else { panic!("expected a PDU") };
+//! assert_eq!((pdu.request_id, &pdu.bindings[0].value), (7, &Value::Null));
 //! ```
 
 mod ber;
-mod keys;
 mod message;
 mod oid;
 mod pdu;
-mod sealed;
+mod usm;
+mod v3;
 mod value;
 
-pub use keys::{Auth, Keys, Login, Privacy};
-pub use message::{Body, Message, V1, V2C, V3, version};
+pub use message::{Body, Message, V1, V2C, V3, peek_version};
 pub use oid::Oid;
-pub use pdu::{Binding, Kind, OldTrap, Pdu};
-pub use sealed::{Outside, Refused, Scoped, Sealed};
+pub use pdu::{Pdu, PduType, V1Trap, VarBind};
+pub use usm::{AuthProtocol, LocalizedKeys, PrivacyProtocol, UsmUser};
+pub use v3::{ScopedPdu, SecurityError, V3Header, V3Message};
 pub use value::Value;
 
-/// Why bytes are no message of SNMP.
+/// An error from decoding a malformed SNMP message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub(crate) &'static str);
 
-/// What reading returns.
+/// The result of decoding.
 pub type Result<T> = std::result::Result<T, Error>;

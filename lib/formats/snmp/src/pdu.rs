@@ -1,156 +1,180 @@
-//! What is asked, answered and told, whoever may read it.
+//! Protocol data units (PDUs): requests, responses and notifications.
 
 use std::net::Ipv4Addr;
 
 use crate::ber::{self, Reader};
 use crate::{Error, Oid, Result, Value};
 
-/// What a PDU is for.
+/// The type of a PDU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Asks for these values.
+pub enum PduType {
+    /// Requests the values of the given OIDs.
     Get,
-    /// Asks for those that come after these names.
+    /// Requests the variable that follows each given OID.
     GetNext,
-    /// Answers.
+    /// Replies to a request or an inform.
     Response,
-    /// Asks for many that come after these names.
+    /// Requests several variables that follow each given OID.
     GetBulk,
-    /// Tells something, and wants it acknowledged.
+    /// A notification that the receiver must acknowledge.
     Inform,
-    /// Tells something.
+    /// An unacknowledged notification.
     Trap,
-    /// Says why a message of v3 was not taken.
+    /// Reports why a v3 message was rejected.
     Report,
 }
 
-const KINDS: [(u8, Kind); 7] = [
-    (0xa0, Kind::Get),
-    (0xa1, Kind::GetNext),
-    (0xa2, Kind::Response),
-    (0xa5, Kind::GetBulk),
-    (0xa6, Kind::Inform),
-    (0xa7, Kind::Trap),
-    (0xa8, Kind::Report),
+const PDU_TAGS: [(u8, PduType); 7] = [
+    (0xa0, PduType::Get),
+    (0xa1, PduType::GetNext),
+    (0xa2, PduType::Response),
+    (0xa5, PduType::GetBulk),
+    (0xa6, PduType::Inform),
+    (0xa7, PduType::Trap),
+    (0xa8, PduType::Report),
 ];
 
-/// A name with its value.
+/// A variable binding: an OID and its value.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Binding {
-    /// Its name.
+pub struct VarBind {
+    /// The OID of the variable.
     pub oid: Oid,
-    /// Its value.
+    /// The value; [`Value::Null`] in requests.
     pub value: Value,
 }
 
-/// A question, an answer or a trap.
+/// A request, response or notification.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pdu {
-    /// What it is for.
-    pub kind: Kind,
-    /// Which answer belongs to which question.
-    pub id: i32,
-    /// Why there is no answer, 0 if there is one; of `GetBulk` how many names are asked for once.
-    pub status: u32,
-    /// Which binding is to blame, from 1; of `GetBulk` how often the others are asked for.
-    pub index: u32,
-    /// Names and values.
-    pub bindings: Vec<Binding>,
+    /// The PDU type.
+    pub kind: PduType,
+    /// Matches a response to its request.
+    pub request_id: i32,
+    /// The error status, 0 on success. In `GetBulk` this field is `non-repeaters`.
+    pub error_status: u32,
+    /// The 1-based index of the binding that caused the error. In `GetBulk` this field is `max-repetitions`.
+    pub error_index: u32,
+    /// The variable bindings.
+    pub bindings: Vec<VarBind>,
 }
 
-/// A trap of SNMP v1.
+/// An SNMP v1 trap PDU.
 #[derive(Clone, Debug, PartialEq)]
-pub struct OldTrap {
-    /// Who defined it.
+pub struct V1Trap {
+    /// The OID of the enterprise that defines the trap.
     pub enterprise: Oid,
-    /// Where the machine says it is.
-    pub address: Ipv4Addr,
-    /// 0 to 5 are everybody's, 6 is the enterprise's own.
+    /// The address that the agent reports as its own.
+    pub agent_address: Ipv4Addr,
+    /// The generic trap type: 0 to 5 are standard traps, and 6 means enterprise-specific.
     pub generic: u32,
-    /// Which of the enterprise's own.
+    /// The enterprise-specific trap code.
     pub specific: u32,
-    /// How long the machine has been up, in hundredths of a second.
-    pub ticks: u32,
-    /// Names and values.
-    pub bindings: Vec<Binding>,
+    /// The agent's uptime in hundredths of a second.
+    pub uptime_ticks: u32,
+    /// The variable bindings.
+    pub bindings: Vec<VarBind>,
 }
 
 impl Pdu {
-    /// A question for these names, without its kind and number.
-    pub fn asking(names: &[Oid]) -> Self {
-        let bindings = names.iter().map(|oid| Binding { oid: oid.clone(), value: Value::Null });
-        Self { kind: Kind::Get, id: 0, status: 0, index: 0, bindings: bindings.collect() }
+    /// Creates a `Get` request for the OIDs with request ID 0. The caller overrides the type and ID.
+    pub fn request(oids: &[Oid]) -> Self {
+        let bindings = oids.iter().map(|oid| VarBind { oid: oid.clone(), value: Value::Null });
+        Self {
+            kind: PduType::Get,
+            request_id: 0,
+            error_status: 0,
+            error_index: 0,
+            bindings: bindings.collect(),
+        }
     }
 
-    pub(crate) fn read(tag: u8, mut value: Reader) -> Result<Self> {
-        let kind = KINDS.iter().find(|(known, _)| *known == tag);
+    pub(crate) fn decode(tag: u8, mut fields: Reader) -> Result<Self> {
+        let kind = PDU_TAGS.iter().find(|(pdu_tag, _)| *pdu_tag == tag);
         let (_, kind) = kind.ok_or(Error("unsupported request"))?;
         Ok(Self {
             kind: *kind,
-            id: value.number()?,
-            status: value.number()?,
-            index: value.number()?,
-            bindings: bindings(&mut value)?,
+            request_id: fields.read_integer()?,
+            error_status: fields.read_integer()?,
+            error_index: fields.read_integer()?,
+            bindings: decode_bindings(&mut fields)?,
         })
     }
 
-    pub(crate) fn write(&self) -> Vec<u8> {
-        let tag = KINDS.iter().find(|(_, kind)| *kind == self.kind).map_or(0, |(tag, _)| *tag);
-        let [id, status, index] = [self.id.into(), self.status.into(), self.index.into()].map(number);
-        ber::value(tag, &[&id, &status, &index, &list(&self.bindings)])
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let tag = PDU_TAGS.iter().find(|(_, kind)| *kind == self.kind).map_or(0, |(tag, _)| *tag);
+        let [id, status, index] =
+            [self.request_id.into(), self.error_status.into(), self.error_index.into()].map(encode_integer);
+        ber::encode(tag, &[&id, &status, &index, &encode_bindings(&self.bindings)])
     }
 }
 
-impl OldTrap {
+impl V1Trap {
     pub(crate) const TAG: u8 = 0xa4;
 
-    pub(crate) fn read(mut value: Reader) -> Result<Self> {
-        let enterprise = Oid::read(&value.take(ber::OID)?)?;
-        let (tag, address) = value.next()?;
-        let Value::Address(address) = Value::read(tag, &address)? else {
+    pub(crate) fn decode(mut fields: Reader) -> Result<Self> {
+        let enterprise = Oid::decode(&fields.read_tagged(ber::OID)?)?;
+        let (tag, address) = fields.read_any()?;
+        let Value::IpAddress(address) = Value::decode(tag, &address)? else {
             return Err(Error("a trap without its source"));
         };
-        let (generic, specific) = (value.number()?, value.number()?);
-        let (tag, ticks) = value.next()?;
-        let Value::Ticks(ticks) = Value::read(tag, &ticks)? else {
+        let (generic, specific) = (fields.read_integer()?, fields.read_integer()?);
+        let (tag, ticks) = fields.read_any()?;
+        let Value::TimeTicks(ticks) = Value::decode(tag, &ticks)? else {
             return Err(Error("a trap without its time"));
         };
-        Ok(Self { enterprise, address, generic, specific, ticks, bindings: bindings(&mut value)? })
+        Ok(Self {
+            enterprise,
+            agent_address: address,
+            generic,
+            specific,
+            uptime_ticks: ticks,
+            bindings: decode_bindings(&mut fields)?,
+        })
     }
 
-    pub(crate) fn write(&self) -> Vec<u8> {
-        let [generic, specific] = [self.generic.into(), self.specific.into()].map(number);
-        let (address, ticks) = (Value::Address(self.address).write(), Value::Ticks(self.ticks).write());
-        let parts = [&self.enterprise.write(), &address, &generic, &specific, &ticks, &list(&self.bindings)];
-        ber::value(Self::TAG, &parts.map(Vec::as_slice))
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let [generic, specific] = [self.generic.into(), self.specific.into()].map(encode_integer);
+        let (address, ticks) =
+            (Value::IpAddress(self.agent_address).encode(), Value::TimeTicks(self.uptime_ticks).encode());
+        let parts = [
+            &self.enterprise.encode(),
+            &address,
+            &generic,
+            &specific,
+            &ticks,
+            &encode_bindings(&self.bindings),
+        ];
+        ber::encode(Self::TAG, &parts.map(Vec::as_slice))
     }
 
-    /// The name the same trap has in v2 (RFC 3584).
-    pub fn name(&self) -> Oid {
+    /// Returns the equivalent SNMP v2 trap OID (RFC 3584).
+    pub fn trap_oid(&self) -> Oid {
         match self.generic {
-            6 => self.enterprise.with(&[0, self.specific]),
-            generic => Oid::default().with(&[1, 3, 6, 1, 6, 3, 1, 1, 5, generic.saturating_add(1)]),
+            6 => self.enterprise.join(&[0, self.specific]),
+            generic => Oid::default().join(&[1, 3, 6, 1, 6, 3, 1, 1, 5, generic.saturating_add(1)]),
         }
     }
 }
 
-fn number(number: i64) -> Vec<u8> {
-    ber::signed(ber::INTEGER, number)
+fn encode_integer(number: i64) -> Vec<u8> {
+    ber::encode_signed(ber::INTEGER, number)
 }
 
-fn list(bindings: &[Binding]) -> Vec<u8> {
-    let each = bindings.iter().map(|one| ber::value(ber::SEQUENCE, &[&one.oid.write(), &one.value.write()]));
-    ber::value(ber::SEQUENCE, &[&each.collect::<Vec<_>>().concat()])
+fn encode_bindings(bindings: &[VarBind]) -> Vec<u8> {
+    let encoded = bindings
+        .iter()
+        .map(|binding| ber::encode(ber::SEQUENCE, &[&binding.oid.encode(), &binding.value.encode()]));
+    ber::encode(ber::SEQUENCE, &[&encoded.collect::<Vec<_>>().concat()])
 }
 
-fn bindings(value: &mut Reader) -> Result<Vec<Binding>> {
-    let mut list = value.take(ber::SEQUENCE)?;
+fn decode_bindings(fields: &mut Reader) -> Result<Vec<VarBind>> {
+    let mut list = fields.read_tagged(ber::SEQUENCE)?;
     let mut bindings = Vec::new();
     while !list.is_empty() {
-        let mut binding = list.take(ber::SEQUENCE)?;
-        let oid = Oid::read(&binding.take(ber::OID)?)?;
-        let (tag, value) = binding.next()?;
-        bindings.push(Binding { oid, value: Value::read(tag, &value)? });
+        let mut binding = list.read_tagged(ber::SEQUENCE)?;
+        let oid = Oid::decode(&binding.read_tagged(ber::OID)?)?;
+        let (tag, content) = binding.read_any()?;
+        bindings.push(VarBind { oid, value: Value::decode(tag, &content)? });
     }
     Ok(bindings)
 }

@@ -1,4 +1,4 @@
-//! What stands at an object identifier.
+//! The value types of SNMP variables.
 
 use std::net::Ipv4Addr;
 
@@ -6,128 +6,136 @@ use data_encoding::HEXLOWER;
 use monitoring_records::{SnmpKind, VariableBinding};
 
 use crate::ber::{self, Reader};
-use crate::pdu::Binding;
+use crate::pdu::VarBind;
 use crate::{Error, Oid, Result};
 
-/// A value, as the machine typed it.
+/// The value of an SNMP variable, with the type that the agent sent.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
-    /// A number with a sign; also a word of a list.
+    /// A signed integer, also used for enumerations.
     Integer(i64),
-    /// Text, or any bytes.
-    Octets(Vec<u8>),
-    /// Nothing: what stands in questions.
+    /// An octet string: text or arbitrary bytes.
+    OctetString(Vec<u8>),
+    /// The placeholder value in requests.
     Null,
-    /// The name of another value.
+    /// An object identifier.
     Oid(Oid),
     /// An IPv4 address.
-    Address(Ipv4Addr),
-    /// What only grows, of 32 bits.
-    Counter(u32),
-    /// What goes up and down.
-    Gauge(u32),
-    /// Hundredths of a second.
-    Ticks(u32),
-    /// What only grows, of 64 bits.
+    IpAddress(Ipv4Addr),
+    /// A 32-bit counter.
+    Counter32(u32),
+    /// A 32-bit value that can rise and fall.
+    Gauge32(u32),
+    /// A duration in hundredths of a second.
+    TimeTicks(u32),
+    /// A 64-bit counter.
     Counter64(u64),
-    /// A number with a fraction, as net-snmp's relatives wrap it.
+    /// A floating-point number, wrapped in `Opaque` as net-snmp does it.
     Float(f64),
-    /// Bytes nobody here knows the meaning of.
+    /// Bytes of an unknown type.
     Opaque(Vec<u8>),
-    /// The machine has nothing of this name.
-    NoObject,
-    /// The machine has no such row.
-    NoInstance,
-    /// Nothing comes after it.
-    End,
+    /// The agent does not implement this object.
+    NoSuchObject,
+    /// The object has no such instance or table row.
+    NoSuchInstance,
+    /// No variable follows the requested OID.
+    EndOfMibView,
 }
 
-const ADDRESS: u8 = 0x40;
-const COUNTER: u8 = 0x41;
-const GAUGE: u8 = 0x42;
-const TICKS: u8 = 0x43;
+const IP_ADDRESS: u8 = 0x40;
+const COUNTER32: u8 = 0x41;
+const GAUGE32: u8 = 0x42;
+const TIME_TICKS: u8 = 0x43;
 const OPAQUE: u8 = 0x44;
 const COUNTER64: u8 = 0x46;
-/// An unsigned number of RFC 1442, which old agents still send.
-const UNSIGNED: u8 = 0x47;
+/// The `UInteger32` type of RFC 1442, which old agents still send.
+const UINTEGER32: u8 = 0x47;
 
 impl Value {
-    /// Whether there is one.
-    pub fn is_there(&self) -> bool {
-        !matches!(self, Self::NoObject | Self::NoInstance | Self::End | Self::Null)
+    /// Returns whether this is an actual value, not null or an exception such as `NoSuchObject`.
+    pub fn is_present(&self) -> bool {
+        !matches!(self, Self::NoSuchObject | Self::NoSuchInstance | Self::EndOfMibView | Self::Null)
     }
 
-    /// It as a number; also text that is one, as many machines write their readings.
-    pub fn number(&self) -> Option<f64> {
+    /// Returns the value as a finite number. Also parses numeric text, because many devices report readings
+    /// as strings.
+    pub fn to_f64(&self) -> Option<f64> {
         match self {
-            #[expect(clippy::cast_precision_loss, reason = "metrics are such numbers")]
+            #[expect(clippy::cast_precision_loss, reason = "metric values are f64")]
             Self::Integer(number) => Some(*number as f64),
-            #[expect(clippy::cast_precision_loss, reason = "the same")]
+            #[expect(clippy::cast_precision_loss, reason = "metric values are f64")]
             Self::Counter64(number) => Some(*number as f64),
-            Self::Counter(number) | Self::Gauge(number) | Self::Ticks(number) => Some(f64::from(*number)),
+            Self::Counter32(number) | Self::Gauge32(number) | Self::TimeTicks(number) => {
+                Some(f64::from(*number))
+            }
             Self::Float(number) => Some(*number).filter(|number| number.is_finite()),
-            Self::Octets(_) => self.text()?.trim().parse().ok().filter(|number: &f64| number.is_finite()),
+            Self::OctetString(_) => {
+                self.as_text()?.trim().parse().ok().filter(|number: &f64| number.is_finite())
+            }
             _ => None,
         }
     }
 
-    /// It as text, where it is some: without the zeros that C leaves at its end.
-    pub fn text(&self) -> Option<&str> {
-        let Self::Octets(bytes) = self else { return None };
+    /// Returns an octet string as text if it is printable UTF-8, without trailing NUL bytes.
+    pub fn as_text(&self) -> Option<&str> {
+        let Self::OctetString(bytes) = self else { return None };
         let length = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let text = std::str::from_utf8(&bytes[..length]).ok()?;
-        let shown = |c: char| !c.is_control() || matches!(c, '\n' | '\r' | '\t');
-        text.chars().all(shown).then_some(text)
+        let is_printable = |c: char| !c.is_control() || matches!(c, '\n' | '\r' | '\t');
+        text.chars().all(is_printable).then_some(text)
     }
 
-    pub(crate) fn read(tag: u8, value: &Reader) -> Result<Self> {
-        let small = || u32::try_from(value.unsigned()?).map_err(|_| Error("a number is out of its range"));
+    pub(crate) fn decode(tag: u8, value: &Reader) -> Result<Self> {
+        let read_u32 =
+            || u32::try_from(value.decode_unsigned()?).map_err(|_| Error("a number is out of its range"));
         Ok(match tag {
-            ber::INTEGER => Self::Integer(value.signed()?),
-            ber::OCTETS => Self::Octets(value.bytes().to_vec()),
+            ber::INTEGER => Self::Integer(value.decode_signed()?),
+            ber::OCTET_STRING => Self::OctetString(value.bytes().to_vec()),
             ber::NULL => Self::Null,
-            ber::OID => Self::Oid(Oid::read(value)?),
-            ADDRESS => {
+            ber::OID => Self::Oid(Oid::decode(value)?),
+            IP_ADDRESS => {
                 let bytes: [u8; 4] =
                     value.bytes().try_into().map_err(|_| Error("an address is not of four bytes"))?;
-                Self::Address(bytes.into())
+                Self::IpAddress(bytes.into())
             }
-            COUNTER => Self::Counter(small()?),
-            GAUGE | UNSIGNED => Self::Gauge(small()?),
-            TICKS => Self::Ticks(small()?),
-            COUNTER64 => Self::Counter64(value.unsigned()?),
-            OPAQUE => wrapped(value.bytes()),
-            0x80 => Self::NoObject,
-            0x81 => Self::NoInstance,
-            0x82 => Self::End,
-            // Kinds of ASN.1 that SNMP does not have, and some machines send: text first.
-            0x0c | 0x13 | 0x16 => Self::Octets(value.bytes().to_vec()),
+            COUNTER32 => Self::Counter32(read_u32()?),
+            GAUGE32 | UINTEGER32 => Self::Gauge32(read_u32()?),
+            TIME_TICKS => Self::TimeTicks(read_u32()?),
+            COUNTER64 => Self::Counter64(value.decode_unsigned()?),
+            OPAQUE => decode_opaque(value.bytes()),
+            0x80 => Self::NoSuchObject,
+            0x81 => Self::NoSuchInstance,
+            0x82 => Self::EndOfMibView,
+            // Some devices send ASN.1 types that SNMP does not define. Treat the string types as text and the
+            // rest as opaque.
+            0x0c | 0x13 | 0x16 => Self::OctetString(value.bytes().to_vec()),
             _ => Self::Opaque(value.bytes().to_vec()),
         })
     }
 
-    pub(crate) fn write(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         match self {
-            Self::Integer(number) => ber::signed(ber::INTEGER, *number),
-            Self::Octets(bytes) => ber::value(ber::OCTETS, &[bytes]),
-            Self::Null => ber::value(ber::NULL, &[]),
-            Self::Oid(oid) => oid.write(),
-            Self::Address(address) => ber::value(ADDRESS, &[&address.octets()]),
-            Self::Counter(number) => ber::unsigned(COUNTER, (*number).into()),
-            Self::Gauge(number) => ber::unsigned(GAUGE, (*number).into()),
-            Self::Ticks(number) => ber::unsigned(TICKS, (*number).into()),
-            Self::Counter64(number) => ber::unsigned(COUNTER64, *number),
-            Self::Float(number) => ber::value(OPAQUE, &[&[0x9f, 0x79, 8], &number.to_be_bytes()]),
-            Self::Opaque(bytes) => ber::value(OPAQUE, &[bytes]),
-            Self::NoObject => ber::value(0x80, &[]),
-            Self::NoInstance => ber::value(0x81, &[]),
-            Self::End => ber::value(0x82, &[]),
+            Self::Integer(number) => ber::encode_signed(ber::INTEGER, *number),
+            Self::OctetString(bytes) => ber::encode(ber::OCTET_STRING, &[bytes]),
+            Self::Null => ber::encode(ber::NULL, &[]),
+            Self::Oid(oid) => oid.encode(),
+            Self::IpAddress(address) => ber::encode(IP_ADDRESS, &[&address.octets()]),
+            Self::Counter32(number) => ber::encode_unsigned(COUNTER32, (*number).into()),
+            Self::Gauge32(number) => ber::encode_unsigned(GAUGE32, (*number).into()),
+            Self::TimeTicks(number) => ber::encode_unsigned(TIME_TICKS, (*number).into()),
+            Self::Counter64(number) => ber::encode_unsigned(COUNTER64, *number),
+            Self::Float(number) => ber::encode(OPAQUE, &[&[0x9f, 0x79, 8], &number.to_be_bytes()]),
+            Self::Opaque(bytes) => ber::encode(OPAQUE, &[bytes]),
+            Self::NoSuchObject => ber::encode(0x80, &[]),
+            Self::NoSuchInstance => ber::encode(0x81, &[]),
+            Self::EndOfMibView => ber::encode(0x82, &[]),
         }
     }
 }
 
-/// Numbers with a fraction are not in SNMP; net-snmp and others wrap them so.
-fn wrapped(bytes: &[u8]) -> Value {
+/// Decodes an `Opaque` value. SNMP has no floating-point type, so net-snmp and others wrap floats and doubles
+/// in one.
+fn decode_opaque(bytes: &[u8]) -> Value {
     match bytes {
         [0x9f, 0x78, 4, number @ ..] => number.try_into().map(f32::from_be_bytes).map(f64::from),
         [0x9f, 0x79, 8, number @ ..] => number.try_into().map(f64::from_be_bytes),
@@ -136,24 +144,24 @@ fn wrapped(bytes: &[u8]) -> Value {
     .map_or_else(|_| Value::Opaque(bytes.to_vec()), Value::Float)
 }
 
-/// What records say of it.
-impl From<&Binding> for VariableBinding {
-    fn from(binding: &Binding) -> Self {
+/// Converts a binding to its representation in output records.
+impl From<&VarBind> for VariableBinding {
+    fn from(binding: &VarBind) -> Self {
         let (kind, value) = match &binding.value {
             Value::Integer(number) => (SnmpKind::Integer, (*number).into()),
-            Value::Octets(bytes) => match binding.value.text() {
+            Value::OctetString(bytes) => match binding.value.as_text() {
                 Some(text) => (SnmpKind::Text, text.into()),
                 None => (SnmpKind::Hex, HEXLOWER.encode(bytes).into()),
             },
             Value::Oid(oid) => (SnmpKind::Oid, oid.to_string().into()),
-            Value::Address(address) => (SnmpKind::Address, address.to_string().into()),
-            Value::Counter(number) => (SnmpKind::Counter, (*number).into()),
-            Value::Gauge(number) => (SnmpKind::Gauge, (*number).into()),
-            Value::Ticks(number) => (SnmpKind::Ticks, (*number).into()),
+            Value::IpAddress(address) => (SnmpKind::Address, address.to_string().into()),
+            Value::Counter32(number) => (SnmpKind::Counter, (*number).into()),
+            Value::Gauge32(number) => (SnmpKind::Gauge, (*number).into()),
+            Value::TimeTicks(number) => (SnmpKind::Ticks, (*number).into()),
             Value::Counter64(number) => (SnmpKind::Counter64, (*number).into()),
             Value::Float(number) => (SnmpKind::Float, (*number).into()),
             Value::Opaque(bytes) => (SnmpKind::Opaque, HEXLOWER.encode(bytes).into()),
-            Value::Null | Value::NoObject | Value::NoInstance | Value::End => {
+            Value::Null | Value::NoSuchObject | Value::NoSuchInstance | Value::EndOfMibView => {
                 (SnmpKind::Absent, serde_json::Value::Null)
             }
         };
@@ -166,8 +174,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readings_written_as_text_are_numbers() {
-        let number = |text: &[u8]| Value::Octets(text.to_vec()).number();
+    fn parses_numeric_text_as_a_number() {
+        let number = |text: &[u8]| Value::OctetString(text.to_vec()).to_f64();
         assert_eq!(
             (number(b" 38.000 \0"), number(b"n/a"), number(b"nan"), number(b"")),
             (Some(38.0), None, None, None)
@@ -175,32 +183,34 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_text_only_if_people_can_read_them() {
-        let told = |bytes: &[u8]| {
-            let variable =
-                VariableBinding::from(&Binding { oid: Oid::default(), value: Value::Octets(bytes.to_vec()) });
+    fn reports_unprintable_bytes_as_hex() {
+        let to_record = |bytes: &[u8]| {
+            let variable = VariableBinding::from(&VarBind {
+                oid: Oid::default(),
+                value: Value::OctetString(bytes.to_vec()),
+            });
             (variable.kind, variable.value)
         };
-        assert_eq!(told("Gerät\0".as_bytes()), (SnmpKind::Text, "Gerät".into()));
-        assert_eq!(told(&[0, 0x1b, 0x21]), (SnmpKind::Hex, "001b21".into()));
-        assert_eq!(told(b""), (SnmpKind::Text, "".into()));
+        assert_eq!(to_record("Gerät\0".as_bytes()), (SnmpKind::Text, "Gerät".into()));
+        assert_eq!(to_record(&[0, 0x1b, 0x21]), (SnmpKind::Hex, "001b21".into()));
+        assert_eq!(to_record(b""), (SnmpKind::Text, "".into()));
     }
 
     #[test]
-    fn a_kind_that_snmp_does_not_have_costs_no_other_value() {
-        let read = |tag| Value::read(tag, &Reader::new(b"ap"));
+    fn tolerates_types_that_snmp_does_not_define() {
+        let decode = |tag| Value::decode(tag, &Reader::new(b"ap"));
         assert_eq!(
-            (read(0x0c), read(0x01)),
-            (Ok(Value::Octets(b"ap".into())), Ok(Value::Opaque(b"ap".into())))
+            (decode(0x0c), decode(0x01)),
+            (Ok(Value::OctetString(b"ap".into())), Ok(Value::Opaque(b"ap".into())))
         );
     }
 
     #[test]
-    fn a_fraction_comes_out_of_its_wrapping() {
-        let value = Value::Float(0.25).write();
-        let (tag, bytes) = Reader::new(&value).next().unwrap();
-        assert_eq!(Value::read(tag, &bytes), Ok(Value::Float(0.25)));
-        assert_eq!(wrapped(&[0x9f, 0x78, 4, 0x3e, 0x80, 0, 0]), Value::Float(0.25));
-        assert_eq!(wrapped(&[0x9f, 0x78, 4, 0]), Value::Opaque(vec![0x9f, 0x78, 4, 0]));
+    fn decodes_floats_wrapped_in_opaque() {
+        let value = Value::Float(0.25).encode();
+        let (tag, bytes) = Reader::new(&value).read_any().unwrap();
+        assert_eq!(Value::decode(tag, &bytes), Ok(Value::Float(0.25)));
+        assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0x3e, 0x80, 0, 0]), Value::Float(0.25));
+        assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0]), Value::Opaque(vec![0x9f, 0x78, 4, 0]));
     }
 }

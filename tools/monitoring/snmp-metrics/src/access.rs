@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cli::{Duration, Error, Look, secret};
 use fault::SecretRef;
-use snmp::{Auth, Login, Privacy};
+use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use snmp_agent::{Access, Who};
 
 /// The options of it. Only places of secrets stand here, never one itself.
@@ -25,13 +25,13 @@ pub(crate) struct Options {
     password: Option<SecretRef>,
     /// Authentication protocol: md5, sha1, sha224, sha256, sha384 or sha512
     #[arg(long, value_name = "WAY", default_value = "sha1")]
-    auth: Auth,
+    auth: AuthProtocol,
     /// Privacy password, from a variable or a file [default: no encryption]
     #[arg(long, value_name = "env:NAME|file:PATH", requires = "password")]
     privacy_password: Option<SecretRef>,
     /// Privacy protocol: des, aes128, aes192 or aes256; for Cisco aes192c or aes256c
     #[arg(long, value_name = "WAY", default_value = "aes128")]
-    privacy: Privacy,
+    privacy: PrivacyProtocol,
     /// SNMP v3 context name
     #[arg(long, value_name = "NAME", requires = "user", default_value = "", hide_default_value = true)]
     context: String,
@@ -62,7 +62,7 @@ impl Options {
         };
         let (password, privacy) = (read(&self.password)?, read(&self.privacy_password)?);
         let auth = password.as_deref().map(|password| (self.auth, password));
-        let login = Login::new(user, auth, privacy.as_deref().map(|password| (self.privacy, password)));
+        let login = UsmUser::new(user, auth, privacy.as_deref().map(|password| (self.privacy, password)));
         Ok(Who::User(login, self.context.clone()))
     }
 

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime};
 use cli::{Answer, Context, Out};
 use metric_options::Target;
 use monitoring_records::{Scrape, SnmpValue};
-use snmp::{Binding, Oid};
+use snmp::{Oid, VarBind};
 use snmp_agent::{Access, Agent, Result};
 
 /// Walks one machine after the other, and prints values as they come. Yes if all were read to the end.
@@ -53,7 +53,7 @@ pub(crate) fn walk(machines: &[Target], below: &Oid, access: &Access, out: &mut 
 fn one(
     agent: &mut Agent,
     below: &Oid,
-    print: &mut dyn FnMut(&Binding) -> cli::Result<()>,
+    print: &mut dyn FnMut(&VarBind) -> cli::Result<()>,
 ) -> Result<cli::Result<()>> {
     let (mut printed, mut ended, mut found) = (Ok(()), Ok(()), false);
     agent.walk(std::slice::from_ref(below), &mut |_, value| {
@@ -69,8 +69,8 @@ fn one(
     ended?;
     if !found {
         for value in agent.get(std::slice::from_ref(below))? {
-            let binding = Binding { oid: below.clone(), value: value? };
-            if binding.value.is_there() {
+            let binding = VarBind { oid: below.clone(), value: value? };
+            if binding.value.is_present() {
                 printed = print(&binding);
             }
         }

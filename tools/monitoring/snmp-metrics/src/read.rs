@@ -48,7 +48,7 @@ fn of_it<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<Vec<&'a Profi
         .iter()
         .zip(next)
         .filter(|(tree, next)| {
-            next.as_ref().is_ok_and(|next| next.value.is_there() && next.oid.below(tree).is_some())
+            next.as_ref().is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(tree).is_some())
         })
         .map(|(tree, _)| tree)
         .collect();
@@ -102,7 +102,7 @@ fn table<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
     agent.walk(names, &mut |at, found| {
         match found {
             Ok(binding) => {
-                let index = binding.oid.below(&names[at]).unwrap_or_default().to_vec();
+                let index = binding.oid.strip_prefix(&names[at]).unwrap_or_default().to_vec();
                 rows.entry(index).or_default().insert(&names[at], binding.value);
             }
             Err(error) => failed.push((names[at].clone(), error.code, error.message)),
@@ -120,7 +120,7 @@ fn single<'a>(agent: &mut Agent, names: &'a [Oid]) -> Result<Found<'a>> {
     let (mut cells, mut failed) = (Cells::new(), Vec::new());
     for (name, found) in names.iter().zip(agent.get(names)?) {
         match found {
-            Ok(value) if value.is_there() => drop(cells.insert(name, value)),
+            Ok(value) if value.is_present() => drop(cells.insert(name, value)),
             Ok(_) => {}
             Err(error) => failed.push((name.clone(), error.code, error.message)),
         }

@@ -76,10 +76,10 @@ fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> 
     }
     if measure.column.means.is_empty() {
         let times = match &measure.times {
-            Some(column) => cells.get(column).and_then(Value::number),
+            Some(column) => cells.get(column).and_then(Value::to_f64),
             None => Some(1.0),
         };
-        let number = cell.number().filter(|number| !measure.none.contains(number));
+        let number = cell.to_f64().filter(|number| !measure.none.contains(number));
         metric.value = number.zip(times).map(|(number, times)| scaled(number * times, measure.scale));
         // Sizes that outgrew 31 bits come out below zero: nobody knows what they were.
         metric.value = metric.value.filter(|value| measure.unit != "bytes" || *value >= 0.0);
@@ -98,7 +98,7 @@ fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> 
         }
     }
     let limit = |at: usize| {
-        let limit = measure.limits[at].as_ref().and_then(|column| cells.get(column)?.number());
+        let limit = measure.limits[at].as_ref().and_then(|column| cells.get(column)?.to_f64());
         // Machines write 0 where they have no limit.
         limit
             .filter(|limit| *limit != 0.0 && !measure.none.contains(limit))
@@ -119,7 +119,7 @@ fn value(measure: &Measure, cell: &Value, cells: &Cells, odd: &mut Vec<Odd>) -> 
 /// What is not there reads the same as all its limits, which is what the machine makes of nothing.
 fn is_absent(measure: &Measure, cell: &Value, cells: &Cells) -> bool {
     let limits: Vec<_> = measure.limits.iter().flatten().filter_map(|column| cells.get(column)).collect();
-    limits.len() > 1 && limits.iter().all(|limit| limit.number() == cell.number())
+    limits.len() > 1 && limits.iter().all(|limit| limit.to_f64() == cell.to_f64())
 }
 
 /// Tenths are divided by ten, not multiplied by what is nearly a tenth: 235 is 23.5.
@@ -132,10 +132,10 @@ fn scaled(number: f64, scale: f64) -> f64 {
 fn plain(value: &Value) -> Option<String> {
     match value {
         Value::Integer(number) => Some(number.to_string()),
-        Value::Octets(_) => value.text().map(|text| text.trim().to_owned()),
+        Value::OctetString(_) => value.as_text().map(|text| text.trim().to_owned()),
         Value::Oid(oid) => Some(oid.to_string()),
-        Value::Address(address) => Some(address.to_string()),
-        other => other.number().map(|number| number.to_string()),
+        Value::IpAddress(address) => Some(address.to_string()),
+        other => other.to_f64().map(|number| number.to_string()),
     }
 }
 
@@ -170,9 +170,9 @@ groups:
 
     fn told(cells: [i64; 3], name: &str) -> (Vec<Metric>, usize) {
         let profile = Profile::parse("x", TABLE).unwrap();
-        let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().with(&[number]);
+        let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().join(&[number]);
         let columns = [column(3), column(4), column(5), column(2)];
-        let values = cells.map(Value::Integer).into_iter().chain([Value::Octets(name.into())]);
+        let values = cells.map(Value::Integer).into_iter().chain([Value::OctetString(name.into())]);
         let mut odd = Vec::new();
         let found = metrics(&profile.groups[0], "7", &columns.iter().zip(values).collect(), &mut odd);
         (found, odd.len())
@@ -203,10 +203,10 @@ groups:
     fn what_reads_the_same_as_its_limits_is_absent() {
         let table = TABLE.replace("{upper_critical: 5}", "{lower_critical: 4, upper_critical: 5}");
         let profile = Profile::parse("x", &table).unwrap();
-        let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().with(&[number]);
+        let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().join(&[number]);
         let columns = [2, 3, 4, 5].map(column);
         let of = |reading: &str, lower: &str, upper: &str| {
-            let values = ["Temp", reading, lower, upper].map(|text| Value::Octets(text.into()));
+            let values = ["Temp", reading, lower, upper].map(|text| Value::OctetString(text.into()));
             let found =
                 metrics(&profile.groups[0], "7", &columns.iter().zip(values).collect(), &mut Vec::new());
             (found[0].value, found[0].state.clone())

@@ -38,7 +38,7 @@ impl Informs {
         }
         // The datagrams of SNMP v3 differ between retransmissions; their PDUs do not.
         let community = inform.user.clone().unwrap_or_default().into_bytes();
-        let content = Message { version: V2C, community, body: inform.body.clone() }.write();
+        let content = Message { version: V2C, community, body: inform.body.clone() }.encode();
         let entry = self.0.entry((from, files::sha256_hex(&content))).or_insert((Progress::New, now));
         if now - entry.1 >= TTL {
             entry.0 = Progress::New;
@@ -50,13 +50,13 @@ impl Informs {
 
 #[cfg(test)]
 mod tests {
-    use snmp::{Binding, Body, Kind, Oid, Pdu, Value};
+    use snmp::{Body, Oid, Pdu, PduType, Value, VarBind};
 
     use super::*;
 
-    fn inform(id: i32, count: u32) -> Told {
-        let bindings = vec![Binding { oid: Oid::default().with(&[1, 3, 6]), value: Value::Counter(count) }];
-        let pdu = Pdu { kind: Kind::Inform, id, bindings, ..Pdu::asking(&[]) };
+    fn inform(request_id: i32, count: u32) -> Told {
+        let bindings = vec![VarBind { oid: Oid::default().join(&[1, 3, 6]), value: Value::Counter32(count) }];
+        let pdu = Pdu { kind: PduType::Inform, request_id, bindings, ..Pdu::request(&[]) };
         Told { version: "2c", user: None, body: Body::Pdu(pdu) }
     }
 

@@ -2,7 +2,10 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use snmp::{Binding, Body, Kind, Message, Oid, Outside, Pdu, Refused, Scoped, Sealed, V1, V2C, V3, Value};
+use snmp::{
+    Body, Message, Oid, Pdu, PduType, ScopedPdu, SecurityError, V1, V2C, V3, V3Header, V3Message, Value,
+    VarBind,
+};
 
 use crate::clock::{Clocks, OwnClock};
 use crate::listener::Datagram;
@@ -62,9 +65,9 @@ impl Receiver {
     /// Reads one message.
     pub(crate) fn hear(&mut self, datagram: &Datagram) -> Heard {
         let bytes = &datagram.bytes;
-        match snmp::version(bytes) {
+        match snmp::peek_version(bytes) {
             Ok(V1 | V2C) => self.open_for_all(datagram),
-            Ok(V3) => match Sealed::read(bytes) {
+            Ok(V3) => match V3Message::decode(bytes) {
                 Ok(sealed) => self.sealed(&sealed, datagram),
                 Err(error) => refused(error),
             },
@@ -74,7 +77,7 @@ impl Receiver {
     }
 
     fn open_for_all(&self, datagram: &Datagram) -> Heard {
-        let message = match Message::read(&datagram.bytes) {
+        let message = match Message::decode(&datagram.bytes) {
             Ok(message) => message,
             Err(error) => return refused(error),
         };
@@ -83,76 +86,85 @@ impl Receiver {
         }
         let version = if message.version == V1 { "1" } else { "2c" };
         let reply = match &message.body {
-            Body::Pdu(pdu) if pdu.kind == Kind::Inform => {
-                let body = Body::Pdu(Pdu { kind: Kind::Response, ..pdu.clone() });
-                Some(Message { body, ..message.clone() }.write())
+            Body::Pdu(pdu) if pdu.kind == PduType::Inform => {
+                let body = Body::Pdu(Pdu { kind: PduType::Response, ..pdu.clone() });
+                Some(Message { body, ..message.clone() }.encode())
             }
             _ => None,
         };
         notification(Told { version, user: None, body: message.body }, reply)
     }
 
-    fn sealed(&mut self, sealed: &Sealed, datagram: &Datagram) -> Heard {
-        let Outside { engine, boots, time, user, .. } = &sealed.outside;
-        if engine.is_empty() && sealed.is_reportable() {
+    fn sealed(&mut self, sealed: &V3Message, datagram: &Datagram) -> Heard {
+        let V3Header { engine_id, engine_boots, engine_time, user, .. } = &sealed.header;
+        if engine_id.is_empty() && sealed.is_reportable() {
             return Heard::Question(self.report(sealed, ENGINE, None));
         }
         let Some(login) = self.users.login(user).cloned() else {
             let why = format!("no user {} in --users", String::from_utf8_lossy(user));
             return Heard::Refused(why, self.answer(sealed, USER));
         };
-        let keys = login.keys(engine);
+        let keys = login.localize(engine_id);
         let scoped = match sealed.open(&datagram.bytes, keys.as_ref()) {
             Ok(scoped) => scoped,
             Err(error) => {
                 let reason = match error {
-                    Refused::Level | Refused::NoPrivacy => LEVEL,
-                    Refused::Signature => SIGNATURE,
-                    Refused::Privacy => PRIVACY,
-                    Refused::Malformed(_) => return refused(error),
+                    SecurityError::LevelTooLow | SecurityError::MissingKey => LEVEL,
+                    SecurityError::WrongDigest => SIGNATURE,
+                    SecurityError::DecryptionFailed => PRIVACY,
+                    SecurityError::Malformed(_) => return refused(error),
                 };
-                return Heard::Refused(format!("user {}: {error}", login.user), self.answer(sealed, reason));
+                return Heard::Refused(format!("user {}: {error}", login.name), self.answer(sealed, reason));
             }
         };
         // Who wants an acknowledgement goes by our engine and our clock, all others by their own.
-        let is_ours = *engine == self.engine;
-        if scoped.pdu.kind == Kind::Inform && !is_ours {
+        let is_ours = *engine_id == self.engine;
+        if scoped.pdu.kind == PduType::Inform && !is_ours {
             return Heard::Question(self.report(sealed, ENGINE, None));
         }
-        if keys.is_some() && is_ours && !self.clock.is_met(*boots, *time) {
+        if keys.is_some() && is_ours && !self.clock.is_met(*engine_boots, *engine_time) {
             // Signed, or anybody could set their clocks.
-            let keys = login.signing().keys(engine);
+            let keys = login.without_privacy().localize(engine_id);
             return Heard::Question(self.report(sealed, CLOCK, keys.as_ref()));
         }
-        if keys.is_some() && !is_ours && !self.clocks.is_new(engine, *boots, *time) {
+        if keys.is_some() && !is_ours && !self.clocks.is_new(engine_id, *engine_boots, *engine_time) {
             let why = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
             return refused(why);
         }
-        let reply = (scoped.pdu.kind == Kind::Inform).then(|| {
-            let pdu = Pdu { kind: Kind::Response, ..scoped.pdu.clone() };
+        let reply = (scoped.pdu.kind == PduType::Inform).then(|| {
+            let pdu = Pdu { kind: PduType::Response, ..scoped.pdu.clone() };
             let (boots, time) = self.clock.now();
-            let outside = Outside { boots, time, ..sealed.outside.clone() };
-            Scoped { pdu, ..scoped.clone() }.seal(&outside, keys.as_ref(), self.salt())
+            let outside = V3Header { engine_boots: boots, engine_time: time, ..sealed.header.clone() };
+            ScopedPdu { pdu, ..scoped.clone() }.seal(&outside, keys.as_ref(), self.salt())
         });
-        notification(Told { version: "3", user: Some(login.user), body: Body::Pdu(scoped.pdu) }, reply)
+        notification(Told { version: "3", user: Some(login.name), body: Body::Pdu(scoped.pdu) }, reply)
     }
 
-    fn answer(&mut self, sealed: &Sealed, reason: u32) -> Option<Vec<u8>> {
+    fn answer(&mut self, sealed: &V3Message, reason: u32) -> Option<Vec<u8>> {
         sealed.is_reportable().then(|| self.report(sealed, reason, None))
     }
 
     /// Tells a sender why we do not take its message, with our engine and our clock.
-    fn report(&mut self, sealed: &Sealed, reason: u32, keys: Option<&snmp::Keys>) -> Vec<u8> {
+    fn report(&mut self, sealed: &V3Message, reason: u32, keys: Option<&snmp::LocalizedKeys>) -> Vec<u8> {
         let (boots, time) = self.clock.now();
-        let outside = Outside { engine: self.engine.clone(), boots, time, ..sealed.outside.clone() };
-        let oid = Oid::default().with(&[1, 3, 6, 1, 6, 3, 15, 1, 1, reason, 0]);
-        let pdu = Pdu {
-            kind: Kind::Report,
-            id: sealed.outside.id,
-            bindings: vec![Binding { oid, value: Value::Counter(1) }],
-            ..Pdu::asking(&[])
+        let outside = V3Header {
+            engine_id: self.engine.clone(),
+            engine_boots: boots,
+            engine_time: time,
+            ..sealed.header.clone()
         };
-        Scoped { engine: self.engine.clone(), context: Vec::new(), pdu }.seal(&outside, keys, self.salt())
+        let oid = Oid::default().join(&[1, 3, 6, 1, 6, 3, 15, 1, 1, reason, 0]);
+        let pdu = Pdu {
+            kind: PduType::Report,
+            request_id: sealed.header.message_id,
+            bindings: vec![VarBind { oid, value: Value::Counter32(1) }],
+            ..Pdu::request(&[])
+        };
+        ScopedPdu { context_engine_id: self.engine.clone(), context_name: Vec::new(), pdu }.seal(
+            &outside,
+            keys,
+            self.salt(),
+        )
     }
 
     fn salt(&mut self) -> [u8; 8] {
@@ -163,7 +175,7 @@ impl Receiver {
 
 fn notification(told: Told, acknowledgement: Option<Vec<u8>>) -> Heard {
     match &told.body {
-        Body::Pdu(pdu) if !matches!(pdu.kind, Kind::Trap | Kind::Inform) => {
+        Body::Pdu(pdu) if !matches!(pdu.kind, PduType::Trap | PduType::Inform) => {
             refused("it is a request, which trap-recv does not answer")
         }
         _ => Heard::Trap(told, acknowledgement),
@@ -179,10 +191,16 @@ mod tests {
     use super::*;
 
     /// A message of v3 by a user without a password, and perhaps one that wants to hear of trouble.
-    fn message(user: &str, kind: Kind, is_reportable: bool) -> Datagram {
-        let outside = Outside { id: 1, engine: b"switch".to_vec(), user: user.into(), ..Outside::default() };
-        let pdu = Pdu { kind, ..Pdu::asking(&[]) };
-        let mut bytes = Scoped { engine: Vec::new(), context: Vec::new(), pdu }.seal(&outside, None, [0; 8]);
+    fn message(user: &str, kind: PduType, is_reportable: bool) -> Datagram {
+        let outside = V3Header {
+            message_id: 1,
+            engine_id: b"switch".to_vec(),
+            user: user.into(),
+            ..V3Header::default()
+        };
+        let pdu = Pdu { kind, ..Pdu::request(&[]) };
+        let mut bytes = ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu }
+            .seal(&outside, None, [0; 8]);
         if is_reportable {
             // The flags are the first text, and of one byte.
             let at = bytes.windows(3).position(|bytes| bytes == [4, 1, 0]).unwrap();
@@ -195,10 +213,10 @@ mod tests {
     fn a_trap_of_a_switch_that_wants_to_hear_of_trouble_is_one_all_the_same() {
         let mut receiver = Receiver::new(Users::one("lab"));
         for is_reportable in [false, true] {
-            let heard = receiver.hear(&message("lab", Kind::Trap, is_reportable));
+            let heard = receiver.hear(&message("lab", PduType::Trap, is_reportable));
             assert!(matches!(heard, Heard::Trap(_, None)), "{heard:?}");
         }
-        let heard = receiver.hear(&message("nobody", Kind::Trap, true));
+        let heard = receiver.hear(&message("nobody", PduType::Trap, true));
         assert!(matches!(heard, Heard::Refused(_, Some(_))), "{heard:?}");
     }
 

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use monitoring_records::{HardwareEvent, Trap, VariableBinding};
-use snmp::{Binding, Body, Kind, Oid, Value};
+use snmp::{Body, Oid, PduType, Value, VarBind};
 
 use crate::receiver::Told;
 
@@ -33,22 +33,23 @@ fn platform_event(enterprise: &Oid, specific: u32, octets: &[u8]) -> Option<Hard
 /// The record of what somebody told.
 pub(crate) fn record(told: &Told, from: SocketAddr, now: SystemTime) -> Trap {
     let (name, ticks, agent, bindings, inform) = match &told.body {
-        Body::OldTrap(trap) => {
-            let agent =
-                Some(trap.address).filter(|address| !address.is_unspecified() && !address.is_loopback());
-            (trap.name(), Some(trap.ticks), agent, &trap.bindings[..], false)
+        Body::V1Trap(trap) => {
+            let agent = Some(trap.agent_address)
+                .filter(|address| !address.is_unspecified() && !address.is_loopback());
+            (trap.trap_oid(), Some(trap.uptime_ticks), agent, &trap.bindings[..], false)
         }
         Body::Pdu(pdu) => {
             let find = |name: &str| {
                 pdu.bindings.iter().find(|one| one.oid.to_string() == name).map(|one| &one.value)
             };
             let name = if let Some(Value::Oid(oid)) = find(HAPPENED) { oid.clone() } else { Oid::default() };
-            let ticks = if let Some(Value::Ticks(ticks)) = find(UPTIME) { Some(*ticks) } else { None };
-            let agent = if let Some(Value::Address(address)) = find(ORIGIN) { Some(*address) } else { None };
-            (name, ticks, agent, &pdu.bindings[..], pdu.kind == Kind::Inform)
+            let ticks = if let Some(Value::TimeTicks(ticks)) = find(UPTIME) { Some(*ticks) } else { None };
+            let agent =
+                if let Some(Value::IpAddress(address)) = find(ORIGIN) { Some(*address) } else { None };
+            (name, ticks, agent, &pdu.bindings[..], pdu.kind == PduType::Inform)
         }
     };
-    let is_head = |one: &&Binding| ![UPTIME, HAPPENED].contains(&one.oid.to_string().as_str());
+    let is_head = |one: &&VarBind| ![UPTIME, HAPPENED].contains(&one.oid.to_string().as_str());
     Trap {
         time: cli::rfc3339(now).to_string(),
         from: from.ip().to_string(),
@@ -63,11 +64,11 @@ pub(crate) fn record(told: &Told, from: SocketAddr, now: SystemTime) -> Trap {
     }
 }
 
-fn event(name: &Oid, bindings: &[Binding]) -> Option<HardwareEvent> {
-    let [enterprise @ .., 0, specific] = name.numbers() else { return None };
-    let enterprise = Oid::default().with(enterprise);
+fn event(name: &Oid, bindings: &[VarBind]) -> Option<HardwareEvent> {
+    let [enterprise @ .., 0, specific] = name.arcs() else { return None };
+    let enterprise = Oid::default().join(enterprise);
     bindings.iter().find_map(|one| match &one.value {
-        Value::Octets(octets) => DECODERS.iter().find_map(|read| read(&enterprise, *specific, octets)),
+        Value::OctetString(octets) => DECODERS.iter().find_map(|read| read(&enterprise, *specific, octets)),
         _ => None,
     })
 }
@@ -75,7 +76,7 @@ fn event(name: &Oid, bindings: &[Binding]) -> Option<HardwareEvent> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use snmp::{OldTrap, Pdu};
+    use snmp::{Pdu, V1Trap};
 
     fn told(body: Body) -> Trap {
         let told = Told { version: "2c", user: None, body };
@@ -85,20 +86,20 @@ mod tests {
     #[test]
     fn a_trap_of_v1_is_called_as_in_v2() {
         let enterprise: Oid = "1.3.6.1.4.1.3183.1.1".parse().unwrap();
-        let old = |generic, address: [u8; 4]| OldTrap {
+        let old = |generic, address: [u8; 4]| V1Trap {
             enterprise: enterprise.clone(),
-            address: address.into(),
+            agent_address: address.into(),
             generic,
             specific: 65801,
-            ticks: 7,
+            uptime_ticks: 7,
             bindings: Vec::new(),
         };
-        let own = told(Body::OldTrap(old(6, [10, 0, 0, 5])));
+        let own = told(Body::V1Trap(old(6, [10, 0, 0, 5])));
         assert_eq!(
             (own.oid.as_deref(), own.uptime_ms, own.agent),
             (Some("1.3.6.1.4.1.3183.1.1.0.65801"), Some(70), None)
         );
-        let link_down = told(Body::OldTrap(old(2, [10, 0, 0, 9])));
+        let link_down = told(Body::V1Trap(old(2, [10, 0, 0, 9])));
         assert_eq!(
             (link_down.oid.as_deref(), link_down.agent.as_deref()),
             (Some("1.3.6.1.6.3.1.1.5.3"), Some("10.0.0.9"))
@@ -107,14 +108,14 @@ mod tests {
 
     #[test]
     fn what_a_trap_of_v2_says_first_is_no_variable_of_it() {
-        let binding = |oid: &str, value| Binding { oid: oid.parse().unwrap(), value };
+        let binding = |oid: &str, value| VarBind { oid: oid.parse().unwrap(), value };
         let happened = Value::Oid("1.3.6.1.6.3.1.1.5.4".parse().unwrap());
         let bindings = vec![
-            binding(UPTIME, Value::Ticks(100)),
+            binding(UPTIME, Value::TimeTicks(100)),
             binding(HAPPENED, happened),
             binding("1.3.6.1.2.1.2.2.1.1.3", Value::Integer(3)),
         ];
-        let trap = told(Body::Pdu(Pdu { kind: Kind::Trap, bindings, ..Pdu::asking(&[]) }));
+        let trap = told(Body::Pdu(Pdu { kind: PduType::Trap, bindings, ..Pdu::request(&[]) }));
         assert_eq!(
             (trap.oid.as_deref(), trap.uptime_ms, trap.variables.len()),
             (Some("1.3.6.1.6.3.1.1.5.4"), Some(1000), 1)

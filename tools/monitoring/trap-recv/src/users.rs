@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cli::{Error, Input, Result, secret};
 use fault::SecretRef;
-use snmp::{Auth, Login, Privacy};
+use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
 use yaml::{Field, Problem, Problems};
 
 /// Who is believed.
@@ -12,7 +12,7 @@ use yaml::{Field, Problem, Problems};
 pub(crate) struct Users {
     /// The communities of v1 and v2c; all if there is no list.
     communities: Option<Vec<String>>,
-    logins: BTreeMap<Vec<u8>, Login>,
+    logins: BTreeMap<Vec<u8>, UsmUser>,
 }
 
 /// The same as it is written, with the places of secrets.
@@ -23,8 +23,8 @@ struct Written {
 
 struct User {
     name: String,
-    password: Option<(Auth, SecretRef)>,
-    privacy: Option<(Privacy, SecretRef)>,
+    password: Option<(AuthProtocol, SecretRef)>,
+    privacy: Option<(PrivacyProtocol, SecretRef)>,
 }
 
 impl Users {
@@ -41,7 +41,7 @@ impl Users {
             let privacy = user.privacy.as_ref().map(|(_, place)| read(place)).transpose()?;
             let auth = user.password.as_ref().map(|(way, _)| *way).zip(password.as_deref());
             let privacy = user.privacy.as_ref().map(|(way, _)| *way).zip(privacy.as_deref());
-            Ok((user.name.clone().into_bytes(), Login::new(&user.name, auth, privacy)))
+            Ok((user.name.clone().into_bytes(), UsmUser::new(&user.name, auth, privacy)))
         });
         let logins = logins.collect::<Result<_>>()?;
         let communities =
@@ -55,7 +55,7 @@ impl Users {
     }
 
     /// The user of this name.
-    pub(crate) fn login(&self, name: &[u8]) -> Option<&Login> {
+    pub(crate) fn login(&self, name: &[u8]) -> Option<&UsmUser> {
         self.logins.get(name)
     }
 }
@@ -87,8 +87,8 @@ fn user(name: &str, field: &Field) -> Option<User> {
     let password = if signs { keys.required("password", Field::parse) } else { None };
     let privacy_password = if encrypts { keys.required("privacy_password", Field::parse) } else { None };
     keys.finish();
-    let auth = auth.map_or(Some(Auth::Sha1), |field| field.parse());
-    let privacy = privacy.map_or(Some(Privacy::Aes128), |field| field.parse());
+    let auth = auth.map_or(Some(AuthProtocol::Sha1), |field| field.parse());
+    let privacy = privacy.map_or(Some(PrivacyProtocol::Aes128), |field| field.parse());
     Some(User { name: name.to_owned(), password: auth.zip(password), privacy: privacy.zip(privacy_password) })
 }
 
@@ -96,7 +96,7 @@ fn user(name: &str, field: &Field) -> Option<User> {
 impl Users {
     /// One user without passwords, and all communities.
     pub(crate) fn one(name: &str) -> Self {
-        let login = Login::new(name, None, None);
+        let login = UsmUser::new(name, None, None);
         Self { communities: None, logins: BTreeMap::from([(name.as_bytes().to_vec(), login)]) }
     }
 }

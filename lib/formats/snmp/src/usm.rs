@@ -1,0 +1,359 @@
+//! The user-based security model (USM) of SNMP v3: key derivation, authentication and encryption (RFC 3414,
+//! 3826, 7860).
+
+use std::fmt;
+use std::str::FromStr;
+
+use aes::cipher::{
+    Array, Block, BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, KeyInit, consts::U16,
+};
+use md5::Digest;
+
+/// The HMAC algorithm that authenticates v3 messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuthProtocol {
+    /// HMAC-MD5-96.
+    Md5,
+    /// HMAC-SHA-96.
+    Sha1,
+    /// HMAC-SHA-224.
+    Sha224,
+    /// HMAC-SHA-256.
+    Sha256,
+    /// HMAC-SHA-384.
+    Sha384,
+    /// HMAC-SHA-512.
+    Sha512,
+}
+
+/// The cipher that encrypts v3 messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PrivacyProtocol {
+    /// DES in CBC mode.
+    Des,
+    /// AES-128 in CFB mode.
+    Aes128,
+    /// AES-192 in CFB mode.
+    Aes192,
+    /// AES-256 in CFB mode.
+    Aes256,
+    /// AES-192 with Cisco's method of extending a short key.
+    Aes192Cisco,
+    /// AES-256 with Cisco's method of extending a short key.
+    Aes256Cisco,
+}
+
+/// The accepted protocol names. Parsing ignores hyphens and case.
+const AUTH_PROTOCOLS: [(&str, AuthProtocol); 7] = [
+    ("md5", AuthProtocol::Md5),
+    ("sha1", AuthProtocol::Sha1),
+    ("sha", AuthProtocol::Sha1),
+    ("sha224", AuthProtocol::Sha224),
+    ("sha256", AuthProtocol::Sha256),
+    ("sha384", AuthProtocol::Sha384),
+    ("sha512", AuthProtocol::Sha512),
+];
+
+const PRIVACY_PROTOCOLS: [(&str, PrivacyProtocol); 7] = [
+    ("des", PrivacyProtocol::Des),
+    ("aes128", PrivacyProtocol::Aes128),
+    ("aes", PrivacyProtocol::Aes128),
+    ("aes192", PrivacyProtocol::Aes192),
+    ("aes256", PrivacyProtocol::Aes256),
+    ("aes192c", PrivacyProtocol::Aes192Cisco),
+    ("aes256c", PrivacyProtocol::Aes256Cisco),
+];
+
+fn parse_protocol<T: Copy>(text: &str, protocols: &[(&str, T)]) -> Result<T, String> {
+    let normalized = text.replace('-', "").to_ascii_lowercase();
+    let protocol = protocols.iter().find(|(name, _)| *name == normalized).map(|(_, protocol)| *protocol);
+    let names = || protocols.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
+    protocol.ok_or_else(|| format!("it must be one of: {}", names()))
+}
+
+impl FromStr for AuthProtocol {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_protocol(text, &AUTH_PROTOCOLS)
+    }
+}
+
+impl FromStr for PrivacyProtocol {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        parse_protocol(text, &PRIVACY_PROTOCOLS)
+    }
+}
+
+/// The credentials of an SNMP v3 user. Holds master keys instead of passwords; they are equally secret.
+#[derive(Clone)]
+pub struct UsmUser {
+    /// The USM user name.
+    pub name: String,
+    auth: Option<(AuthProtocol, Vec<u8>)>,
+    privacy: Option<(PrivacyProtocol, Vec<u8>)>,
+}
+
+/// The authentication and privacy keys of one user, localized to one SNMP engine.
+#[derive(Clone)]
+pub struct LocalizedKeys {
+    auth: AuthProtocol,
+    auth_key: Vec<u8>,
+    privacy: Option<(PrivacyProtocol, Vec<u8>)>,
+}
+
+impl UsmUser {
+    /// Derives a user's master keys from the optional authentication and privacy passwords.
+    pub fn new(
+        user: &str,
+        auth: Option<(AuthProtocol, &str)>,
+        privacy: Option<(PrivacyProtocol, &str)>,
+    ) -> Self {
+        let hash = auth.map_or(AuthProtocol::Sha1, |(hash, _)| hash);
+        Self {
+            name: user.to_owned(),
+            auth: auth.map(|(hash, password)| (hash, hash.master_key(password.as_bytes()))),
+            privacy: privacy.map(|(cipher, password)| (cipher, hash.master_key(password.as_bytes()))),
+        }
+    }
+
+    /// Returns the same user without the privacy key, for messages that are authenticated but not encrypted.
+    #[must_use]
+    pub fn without_privacy(&self) -> Self {
+        Self { privacy: None, ..self.clone() }
+    }
+
+    /// Localizes the keys to an engine ID. Returns `None` if the user has no authentication password.
+    pub fn localize(&self, engine_id: &[u8]) -> Option<LocalizedKeys> {
+        let (auth, master) = self.auth.as_ref()?;
+        let privacy = self.privacy.as_ref().map(|(cipher, master)| {
+            let mut key = auth.localize_key(master, engine_id);
+            if key.len() < cipher.key_len() {
+                let extension = match cipher {
+                    PrivacyProtocol::Aes192Cisco | PrivacyProtocol::Aes256Cisco => {
+                        auth.localize_key(&auth.master_key(&key), engine_id)
+                    }
+                    _ => auth.hash(&[&key]),
+                };
+                key.extend(extension);
+            }
+            key.truncate(cipher.key_len());
+            (*cipher, key)
+        });
+        Some(LocalizedKeys { auth: *auth, auth_key: auth.localize_key(master, engine_id), privacy })
+    }
+}
+
+impl fmt::Debug for UsmUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("UsmUser").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for LocalizedKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LocalizedKeys").field("auth", &self.auth).finish_non_exhaustive()
+    }
+}
+
+impl AuthProtocol {
+    fn hash(self, parts: &[&[u8]]) -> Vec<u8> {
+        fn digest<D: Digest>(parts: &[&[u8]]) -> Vec<u8> {
+            let mut hash = D::new();
+            parts.iter().for_each(|part| hash.update(part));
+            hash.finalize().to_vec()
+        }
+        match self {
+            Self::Md5 => digest::<md5::Md5>(parts),
+            Self::Sha1 => digest::<sha1::Sha1>(parts),
+            Self::Sha224 => digest::<sha2::Sha224>(parts),
+            Self::Sha256 => digest::<sha2::Sha256>(parts),
+            Self::Sha384 => digest::<sha2::Sha384>(parts),
+            Self::Sha512 => digest::<sha2::Sha512>(parts),
+        }
+    }
+
+    /// Derives the master key by hashing the password repeated to 1 MiB, which slows down guessing.
+    fn master_key(self, password: &[u8]) -> Vec<u8> {
+        const EXPANDED_BYTES: usize = 1 << 20;
+        let expanded = password.repeat(EXPANDED_BYTES / password.len().max(1) + 1);
+        self.hash(&[&expanded[..EXPANDED_BYTES.min(expanded.len())]])
+    }
+
+    fn localize_key(self, master: &[u8], engine_id: &[u8]) -> Vec<u8> {
+        self.hash(&[master, engine_id, master])
+    }
+
+    /// Returns the length in bytes of the truncated MAC in a message.
+    fn mac_len(self) -> usize {
+        match self {
+            Self::Md5 | Self::Sha1 => 12,
+            Self::Sha224 => 16,
+            Self::Sha256 => 24,
+            Self::Sha384 => 32,
+            Self::Sha512 => 48,
+        }
+    }
+
+    /// Computes the truncated HMAC of the concatenated parts. Keys are digests, so they never exceed the
+    /// block size.
+    fn hmac(self, key: &[u8], parts: &[&[u8]]) -> Vec<u8> {
+        let block_size = if matches!(self, Self::Sha384 | Self::Sha512) { 128 } else { 64 };
+        let pad = |fill: u8| {
+            let mut pad = vec![fill; block_size];
+            pad.iter_mut().zip(key).for_each(|(pad, key)| *pad ^= key);
+            pad
+        };
+        let inner = self.hash(&[&[&pad(0x36)[..]], parts].concat());
+        let mut mac = self.hash(&[&pad(0x5c), &inner]);
+        mac.truncate(self.mac_len());
+        mac
+    }
+}
+
+impl PrivacyProtocol {
+    fn key_len(self) -> usize {
+        match self {
+            Self::Des | Self::Aes128 => 16,
+            Self::Aes192 | Self::Aes192Cisco => 24,
+            Self::Aes256 | Self::Aes256Cisco => 32,
+        }
+    }
+}
+
+impl LocalizedKeys {
+    /// Returns whether a privacy key is set, so that messages are encrypted.
+    pub(crate) fn has_privacy(&self) -> bool {
+        self.privacy.is_some()
+    }
+
+    /// Returns the zeros that fill the MAC field while the MAC is computed.
+    pub(crate) fn mac_placeholder(&self) -> Vec<u8> {
+        vec![0; self.auth.mac_len()]
+    }
+
+    /// Computes the MAC of a message given as consecutive parts.
+    pub(crate) fn sign(&self, parts: &[&[u8]]) -> Vec<u8> {
+        self.auth.hmac(&self.auth_key, parts)
+    }
+
+    /// Encrypts `data` in place, or decrypts it if `decrypt` is set. `clock` is the engine's boot count and
+    /// time.
+    pub(crate) fn apply_cipher(
+        &self,
+        clock: [u32; 2],
+        salt: [u8; 8],
+        data: &mut Vec<u8>,
+        decrypt: bool,
+    ) -> Option<()> {
+        let (cipher, key) = self.privacy.as_ref()?;
+        let [boots, time] = clock.map(u32::to_be_bytes);
+        let iv: [u8; 16] = [&boots[..], &time, &salt].concat().try_into().ok()?;
+        match cipher {
+            PrivacyProtocol::Des => des_cbc(key, salt, data, decrypt),
+            PrivacyProtocol::Aes128 => aes_cfb::<aes::Aes128>(key, iv, data, decrypt),
+            PrivacyProtocol::Aes192 | PrivacyProtocol::Aes192Cisco => {
+                aes_cfb::<aes::Aes192>(key, iv, data, decrypt)
+            }
+            PrivacyProtocol::Aes256 | PrivacyProtocol::Aes256Cisco => {
+                aes_cfb::<aes::Aes256>(key, iv, data, decrypt)
+            }
+        }
+    }
+}
+
+/// Encrypts or decrypts in place with AES in 128-bit cipher feedback (CFB) mode.
+fn aes_cfb<C>(key: &[u8], iv: [u8; 16], data: &mut [u8], decrypt: bool) -> Option<()>
+where
+    C: BlockCipherEncrypt + KeyInit + BlockSizeUser<BlockSize = U16>,
+{
+    let cipher = C::new_from_slice(key).ok()?;
+    let mut feedback: Block<C> = Array(iv);
+    for block in data.chunks_mut(16) {
+        let mut keystream = feedback;
+        cipher.encrypt_block(&mut keystream);
+        for ((byte, key_byte), feedback_byte) in block.iter_mut().zip(keystream).zip(&mut feedback) {
+            let output = *byte ^ key_byte;
+            *feedback_byte = if decrypt { *byte } else { output };
+            *byte = output;
+        }
+    }
+    Some(())
+}
+
+/// Encrypts or decrypts in place with DES-CBC. Pads the last 8-byte block with zeros, which decoders ignore.
+fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Option<()> {
+    let cipher = des::Des::new_from_slice(key.get(..8)?).ok()?;
+    let mut chain: [u8; 8] = key.get(8..16)?.try_into().ok()?;
+    chain.iter_mut().zip(salt).for_each(|(byte, salt)| *byte ^= salt);
+    if decrypt && !data.len().is_multiple_of(8) {
+        return None;
+    }
+    data.resize(data.len().next_multiple_of(8), 0);
+    for bytes in data.chunks_exact_mut(8) {
+        let mut block: Block<des::Des> = Array(bytes.try_into().ok()?);
+        let input_block = block;
+        if decrypt {
+            cipher.decrypt_block(&mut block);
+            block.iter_mut().zip(chain).for_each(|(byte, chain_byte)| *byte ^= chain_byte);
+            chain = input_block.0;
+        } else {
+            block.iter_mut().zip(chain).for_each(|(byte, chain_byte)| *byte ^= chain_byte);
+            cipher.encrypt_block(&mut block);
+            chain = block.0;
+        }
+        bytes.copy_from_slice(&block);
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use data_encoding::HEXLOWER;
+
+    /// Test vectors from RFC 3414, appendix A.3.
+    #[test]
+    fn derives_the_keys_of_rfc_3414() {
+        let engine = HEXLOWER.decode(b"000000000000000000000002").unwrap();
+        let key = |auth: AuthProtocol| {
+            HEXLOWER.encode(&auth.localize_key(&auth.master_key(b"maplesyrup"), &engine))
+        };
+        assert_eq!(key(AuthProtocol::Md5), "526f5eed9fcce26f8964c2930787d82b");
+        assert_eq!(key(AuthProtocol::Sha1), "6695febc9288e36282235fc7151f128497b38f3f");
+    }
+
+    #[test]
+    fn parses_protocol_names_ignoring_case_and_hyphens() {
+        assert_eq!(("SHA-256".parse(), "sha".parse()), (Ok(AuthProtocol::Sha256), Ok(AuthProtocol::Sha1)));
+        assert_eq!("AES-256-C".parse(), Ok(PrivacyProtocol::Aes256Cisco));
+        assert!("rot13".parse::<AuthProtocol>().unwrap_err().contains("sha512"));
+    }
+
+    #[test]
+    fn encryption_round_trips_with_every_protocol() {
+        for auth in AUTH_PROTOCOLS.map(|(_, auth)| auth) {
+            for cipher in PRIVACY_PROTOCOLS.map(|(_, cipher)| cipher) {
+                let user = UsmUser::new("u", Some((auth, "authpass")), Some((cipher, "privpass")));
+                let keys = user.localize(b"engine").unwrap();
+                let plaintext = b"a text of some twenty-nine bytes".to_vec();
+                let mut data = plaintext.clone();
+                keys.apply_cipher([3, 4], [7; 8], &mut data, false).unwrap();
+                assert_ne!(data, plaintext);
+                keys.apply_cipher([3, 4], [7; 8], &mut data, true).unwrap();
+                assert_eq!(data[..plaintext.len()], plaintext, "{auth:?} {cipher:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn debug_output_contains_no_secrets() {
+        let user = UsmUser::new("u", Some((AuthProtocol::Sha1, "hunter22")), None);
+        assert_eq!(
+            format!("{user:?} {:?}", user.localize(b"e")),
+            "UsmUser { name: \"u\", .. } Some(LocalizedKeys { auth: Sha1, .. })"
+        );
+    }
+}
