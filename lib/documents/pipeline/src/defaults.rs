@@ -20,7 +20,7 @@ pub(crate) fn roll_size() -> Size {
 }
 
 pub(crate) fn roll_age() -> Span {
-    Span::ms(300_000)
+    Span::from_millis(300_000)
 }
 
 pub(crate) fn timezone() -> String {
@@ -36,7 +36,7 @@ pub(crate) fn retries() -> u32 {
 }
 
 pub(crate) fn delay() -> Span {
-    Span::ms(30_000)
+    Span::from_millis(30_000)
 }
 
 pub(crate) fn backoff() -> u32 {
@@ -44,9 +44,9 @@ pub(crate) fn backoff() -> u32 {
 }
 
 pub(crate) fn timeout() -> Span {
-    Span::ms(1_200_000)
+    Span::from_millis(1_200_000)
 }
 
 pub(crate) fn lag_for() -> Span {
-    Span::ms(120_000)
+    Span::from_millis(120_000)
 }

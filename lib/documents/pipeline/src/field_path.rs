@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
-use units::shown;
+use units::excerpt;
 
 /// A field: `country` at the top of a row, `meta.country` in an object there, or
 /// either as RFC 6901 has it, `/meta/country`, for names that hold a dot.
@@ -99,7 +99,7 @@ impl FromStr for FieldPath {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut names = ndjson::path_segments(text).map_err(|error| error.to_string())?;
         if !names.iter().all(|name| crate::rules::is_field(name)) {
-            let shown = shown(text);
+            let shown = excerpt(text);
             return Err(format!("`{shown}`: a field's name is 1 to 256 bytes without control characters"));
         }
         let below = names.split_off(1);

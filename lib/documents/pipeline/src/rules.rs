@@ -163,7 +163,7 @@ pub(crate) fn cron(field: &Field) -> Option<String> {
     }
     for (word, (what, least, most)) in words.iter().zip(FIELDS) {
         if !word.split(',').all(|item| is_cron_item(item, least, most)) {
-            let shown = units::shown(word);
+            let shown = units::excerpt(word);
             field.wrong(format!(
                 "`{shown}` is not a valid {what}: use *, {least}-{most}, steps such as */5, lists with commas"
             ));

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 pub use fault::SecretRef;
 use serde::{Serialize, Serializer};
-use units::shown;
+use units::excerpt;
 
 /// What is made of the rows of a window: `count`, `sum(amount)`, `quantile(amount,0.99)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl FromStr for Aggregate {
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || {
             let known = FUNCTIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
-            format!("`{}` is not one of: count, {known}, quantile(FIELD,0.99)", shown(text))
+            format!("`{}` is not one of: count, {known}, quantile(FIELD,0.99)", excerpt(text))
         };
         if text == "count" {
             return Ok(Self::Count);
@@ -133,7 +133,7 @@ impl FromStr for Partition {
         let wrong = || {
             format!(
                 "`{}` is not one of: topic, FIELD, NAME=FIELD, NAME=day(FIELD), NAME=hour(FIELD)",
-                shown(text)
+                excerpt(text)
             )
         };
         let (name, rest) = match text.split_once('=') {
@@ -162,8 +162,8 @@ impl FromStr for Partition {
         if !(1..=128).contains(&name.len()) || !name.chars().all(fine) {
             return Err(format!(
                 "`{}`: a folder's name is 1 to 128 letters, digits and `_`: NAME={}",
-                shown(name),
-                shown(rest)
+                excerpt(name),
+                excerpt(rest)
             ));
         }
         Ok(Self { name: name.to_owned(), of })

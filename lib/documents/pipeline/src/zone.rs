@@ -37,7 +37,7 @@ pub struct NoZone {
 
 impl fmt::Display for NoZone {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "no time zone `{}`", units::shown(&self.asked))
+        write!(f, "no time zone `{}`", units::excerpt(&self.asked))
     }
 }
 

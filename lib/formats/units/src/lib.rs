@@ -1,4 +1,7 @@
-//! Quantities with their unit: `90s`, `128MiB`.
+//! Parses and formats quantities with a unit: [`Span`] for durations such as `90s`, and [`Size`] for byte
+//! sizes such as `128MiB`.
+//!
+//! Both are displayed and serialized in the largest unit that represents them exactly.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,23 +9,24 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
-/// A length of time, in whole milliseconds: `250ms`, `30s`, `2m`, `1h 30m`, `7d`.
+/// A duration in whole milliseconds, written like `250ms`, `30s`, `2m`, `1h 30m` or `7d`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
-    /// How many milliseconds.
+    /// The duration in milliseconds.
     pub ms: u64,
 }
 
-const SPANS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+const DURATION_UNITS: [(&str, u64); 5] =
+    [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
 impl Span {
-    /// So many milliseconds.
-    pub const fn ms(ms: u64) -> Self {
+    /// Creates a span from milliseconds.
+    pub const fn from_millis(ms: u64) -> Self {
         Self { ms }
     }
 
-    /// In microseconds, as times of events count.
-    pub fn us(self) -> i64 {
+    /// Returns the duration in microseconds, the unit of event times. Saturates on overflow.
+    pub fn as_micros(self) -> i64 {
         i64::try_from(self.ms).unwrap_or(i64::MAX).saturating_mul(1000)
     }
 }
@@ -37,18 +41,18 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // A hundred years: what is longer was not meant.
+        // Anything above 100 years is assumed to be a mistake.
         let span = values::parse_duration(text).filter(|span| *span <= Duration::from_hours(24 * 36_525));
         let ms = span.filter(|span| span.subsec_nanos() % 1_000_000 == 0).map(|span| span.as_millis());
         ms.and_then(|ms| u64::try_from(ms).ok())
-            .map(Self::ms)
-            .ok_or_else(|| format!("`{}` is not a duration such as 250ms, 30s, 2m, 1h or 7d", shown(text)))
+            .map(Self::from_millis)
+            .ok_or_else(|| format!("`{}` is not a duration such as 250ms, 30s, 2m, 1h or 7d", excerpt(text)))
     }
 }
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        written(self.ms, &SPANS, "0s", f)
+        write_quantity(self.ms, &DURATION_UNITS, "0s", f)
     }
 }
 
@@ -58,29 +62,29 @@ impl Serialize for Span {
     }
 }
 
-/// A number of bytes: `512B`, `64KiB`, `128MiB`, `2GiB`.
+/// A size in bytes, written like `512B`, `64KiB`, `128MiB` or `2GiB`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Size {
-    /// How many bytes.
+    /// The size in bytes.
     pub bytes: u64,
 }
 
-const SIZES: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
+const SIZE_UNITS: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
 impl FromStr for Size {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bytes = quantity(text, &SIZES).filter(|bytes| *bytes <= 1 << 50);
+        let bytes = parse_quantity(text, &SIZE_UNITS).filter(|bytes| *bytes <= 1 << 50);
         bytes
             .map(|bytes| Self { bytes })
-            .ok_or_else(|| format!("`{}` is not a size such as 512B, 64KiB, 128MiB or 2GiB", shown(text)))
+            .ok_or_else(|| format!("`{}` is not a size such as 512B, 64KiB, 128MiB or 2GiB", excerpt(text)))
     }
 }
 
 impl fmt::Display for Size {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        written(self.bytes, &SIZES, "0B", f)
+        write_quantity(self.bytes, &SIZE_UNITS, "0B", f)
     }
 }
 
@@ -90,24 +94,24 @@ impl Serialize for Size {
     }
 }
 
-/// A whole number and one of these units.
-fn quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
+/// Parses an integer followed by one of `units`, and returns it in the base unit.
+fn parse_quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit())?;
     let (number, unit) = text.split_at(end);
     let (_, factor) = units.iter().find(|(name, _)| *name == unit)?;
     number.parse::<u64>().ok()?.checked_mul(*factor)
 }
 
-/// In the largest unit that leaves a whole number.
-fn written(value: u64, units: &[(&str, u64)], none: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+/// Writes `value` in the largest unit that divides it evenly, or `zero` if it is 0.
+fn write_quantity(value: u64, units: &[(&str, u64)], zero: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     match units.iter().find(|(_, factor)| value > 0 && value.is_multiple_of(*factor)) {
         Some((unit, factor)) => write!(f, "{}{unit}", value / factor),
-        None => f.write_str(none),
+        None => f.write_str(zero),
     }
 }
 
 /// Truncates user input to 64 characters for an error message.
-pub fn shown(text: &str) -> String {
+pub fn excerpt(text: &str) -> String {
     text.chars().take(64).collect()
 }
 
@@ -116,12 +120,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_duration_is_a_number_and_a_unit_and_prints_as_short_as_it_can() {
-        for (text, ms, again) in
+    fn parses_durations_and_formats_them_in_the_largest_unit() {
+        for (text, ms, formatted) in
             [("250ms", 250, "250ms"), ("90s", 90_000, "90s"), ("120s", 120_000, "2m"), ("0s", 0, "0s")]
         {
             let span: Span = text.parse().unwrap();
-            assert_eq!((span.ms, span.to_string().as_str()), (ms, again));
+            assert_eq!((span.ms, span.to_string().as_str()), (ms, formatted));
         }
         assert_eq!("1h 30m".parse(), "1.5h".parse::<Span>());
         for bad in ["", "5", "s", "-5s", "5S", "1us", "99999999999999999999s", "999999d"] {
@@ -130,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_size_counts_in_powers_of_two_and_says_so() {
+    fn sizes_require_binary_units() {
         assert_eq!("128MiB".parse::<Size>().unwrap().bytes, 128 << 20);
         assert_eq!("2048KiB".parse::<Size>().unwrap().to_string(), "2MiB");
         for bad in ["128MB", "128", "1.5GiB", "9999999GiB"] {

@@ -70,11 +70,11 @@ impl Windows {
 impl From<&pipeline::Shape> for Windows {
     fn from(asked: &pipeline::Shape) -> Self {
         match asked {
-            pipeline::Shape::Tumbling(size) => Self::Tumbling { size_us: size.us() },
+            pipeline::Shape::Tumbling(size) => Self::Tumbling { size_us: size.as_micros() },
             pipeline::Shape::Hop { size, every } => {
-                Self::Hopping { size_us: size.us(), every_us: every.us() }
+                Self::Hopping { size_us: size.as_micros(), every_us: every.as_micros() }
             }
-            pipeline::Shape::Session(gap) => Self::Session { gap_us: gap.us() },
+            pipeline::Shape::Session(gap) => Self::Session { gap_us: gap.as_micros() },
             pipeline::Shape::Day { timezone } => Self::Days { count: 1, first: 0, zone: *timezone },
             pipeline::Shape::Week { timezone, begins } => {
                 Self::Days { count: 7, first: begins.since_1970(), zone: *timezone }

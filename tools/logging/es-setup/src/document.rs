@@ -19,7 +19,7 @@ pub(crate) struct Stream {
     pub(crate) fields: BTreeMap<String, String>,
 }
 
-const DAY: Span = Span::ms(86_400_000);
+const DAY: Span = Span::from_millis(86_400_000);
 const SIZE: Size = Size { bytes: 50 << 30 };
 /// Above Elasticsearch's own template for logs, which has 100.
 const PRIORITY: u32 = 200;
@@ -101,7 +101,7 @@ fn stream(field: &Field) -> Option<Stream> {
     let mut keys = field.keys()?;
     let names = keys.required("names", |field| field.list(Field::text));
     let keep = keys.optional("keep", Field::parse::<Span>);
-    let age = if keep.is_some() { DAY } else { Span::ms(30 * DAY.ms) };
+    let age = if keep.is_some() { DAY } else { Span::from_millis(30 * DAY.ms) };
     let (size, age) = keys.or("rollover", (SIZE, age), |field| {
         let mut keys = field.keys()?;
         let rollover = (keys.or("size", SIZE, Field::parse), keys.or("age", age, Field::parse));

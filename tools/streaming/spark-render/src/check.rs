@@ -159,8 +159,8 @@ fn text(step: &Step, row: &event_windows::Row) -> String {
 fn plan(windows: &Windows) -> Plan {
     Plan {
         windows: (&windows.window).into(),
-        bound_us: windows.time.watermark.us(),
-        lateness_us: windows.time.lateness.us(),
+        bound_us: windows.time.watermark.as_micros(),
+        lateness_us: windows.time.lateness.as_micros(),
         emit: event_windows::Emit::Final,
         aggregates: windows.aggregates.values().map(Into::into).collect(),
     }

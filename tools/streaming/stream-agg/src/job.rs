@@ -163,8 +163,8 @@ impl Asked {
         }
         let plan = Plan {
             windows: self.windows,
-            bound_us: self.watermark.us(),
-            lateness_us: self.lateness.us(),
+            bound_us: self.watermark.as_micros(),
+            lateness_us: self.lateness.as_micros(),
             emit: match self.emit {
                 Emit::Final => event_windows::Emit::Final,
                 Emit::Update => event_windows::Emit::Updates,
@@ -242,8 +242,8 @@ impl Asked {
             plain: wanted.plain,
             keys: self.keys.iter().map(|key| json(&key.name)).collect(),
             aggregates: self.aggregates.iter().map(|agg| json(&agg.name)).collect(),
-            within_us: self.dedupe.map(|dedupe| dedupe.within.us()),
-            join_us: self.join.map(|join| join.within.us()),
+            within_us: self.dedupe.map(|dedupe| dedupe.within.as_micros()),
+            join_us: self.join.map(|join| join.within.as_micros()),
             partitions: if args.envelope { args.partitions } else { 0 },
             fingerprint,
         })
@@ -396,8 +396,9 @@ impl FromStr for Shape {
                 "`{text}` is not a window such as tumbling:1m, hop:10m,1m, session:15m, day:Europe/Berlin, week{why}"
             )
         };
-        let length =
-            |text: &str| text.parse::<Span>().map(Span::us).map_err(|error| wrong(&format!(": {error}")));
+        let length = |text: &str| {
+            text.parse::<Span>().map(Span::as_micros).map_err(|error| wrong(&format!(": {error}")))
+        };
         let (kind, lengths) = text.split_once(':').unwrap_or((text, ""));
         if matches!(kind, "day" | "week") {
             let (zone, begins) = lengths.split_once(',').unwrap_or((lengths, "monday"));

@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
-use units::{Span, shown};
+use units::{Span, excerpt};
 
 use crate::field_path::FieldPath;
 use crate::words::SecretRef;
@@ -259,7 +259,7 @@ impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{}`: write a field in braces, and a literal brace twice", shown(text));
+        let wrong = || format!("`{}`: write a field in braces, and a literal brace twice", excerpt(text));
         let mut parts = Vec::new();
         let mut plain = String::new();
         let mut rest = text;
@@ -323,7 +323,7 @@ impl FromStr for Cast {
         let wrong = || {
             format!(
                 "`{}` is not one of: int, decimal, decimal(12,2), bool, text, timestamp, timestamp:FORMAT|FORMAT",
-                shown(text)
+                excerpt(text)
             )
         };
         let formats = text.strip_prefix("timestamp:");
@@ -380,7 +380,7 @@ impl FromStr for Range {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{}` is not a range such as 0..100, 0.. or ..99.5", shown(text));
+        let wrong = || format!("`{}` is not a range such as 0..100, 0.. or ..99.5", excerpt(text));
         let (from, to) = text.split_once("..").ok_or_else(wrong)?;
         let bound = |text: &str| match text {
             "" => Ok(None),
@@ -389,7 +389,7 @@ impl FromStr for Range {
         let range = Self { from: bound(from)?, to: bound(to)? };
         match (&range.from, &range.to) {
             (None, None) => Err(wrong()),
-            (Some(from), Some(to)) if from > to => Err(format!("the range `{}` is empty", shown(text))),
+            (Some(from), Some(to)) if from > to => Err(format!("the range `{}` is empty", excerpt(text))),
             _ => Ok(range),
         }
     }
