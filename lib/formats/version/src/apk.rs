@@ -1,28 +1,28 @@
-//! Alpine: `1.2.3b_rc1~c0ffee-r4`, as apk-tools orders them (apk-package(5)).
-//! What only its second version knew, such as the number in `6.6.2p1`, counts as well.
+//! Alpine versions such as `1.2.3b_rc1~c0ffee-r4`, ordered as in apk-tools (apk-package(5)). Syntax that only
+//! apk-tools 2 accepted, such as the last number in `6.6.2p1`, is also supported.
 //!
-//! apk reads both versions token by token until two differ. Tokens of one kind
-//! differ by value; of two kinds, the one that may stand further left is newer,
-//! except for a suffix before a release, which is older than everything.
+//! apk compares versions token by token until two differ. Tokens of the same kind compare by value. Of two
+//! different kinds, the one that can appear earlier in a version is newer, except that a prerelease suffix is
+//! older than everything.
 
 use std::cmp::Ordering;
 
 use crate::number::{Number, split_while};
 
-/// Tokens, the oldest first.
+/// A token of a version. Variants are in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Token<'a> {
     /// `_alpha`, `_beta`, `_pre`, `_rc`.
-    Before(usize),
-    /// What no version may have; there is nothing after it.
+    PreSuffix(usize),
+    /// Invalid syntax, which ends the token stream.
     Invalid,
     End,
     Revision(Number<'a>),
     Commit(&'a str),
     SuffixNumber(Number<'a>),
     /// `_cvs`, `_svn`, `_git`, `_hg`, `_p`.
-    After(usize),
-    /// A dot, or the beginning, without a number.
+    PostSuffix(usize),
+    /// A missing number at the start or after a dot.
     Missing,
     Letter(char),
     /// A number with a leading zero is a decimal fraction, and sorts as text.
@@ -30,8 +30,8 @@ enum Token<'a> {
     Number(Number<'a>),
 }
 
-const BEFORE: [&str; 4] = ["alpha", "beta", "pre", "rc"];
-const AFTER: [&str; 5] = ["cvs", "svn", "git", "hg", "p"];
+const PRE_SUFFIXES: [&str; 4] = ["alpha", "beta", "pre", "rc"];
+const POST_SUFFIXES: [&str; 5] = ["cvs", "svn", "git", "hg", "p"];
 
 pub(crate) fn compare(a: &str, b: &str) -> Ordering {
     tokens(a).cmp(tokens(b))
@@ -44,25 +44,29 @@ fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> {
         let token;
         (token, rest) = match last {
             Token::Invalid | Token::End => return None,
-            _ => follow(*last, rest).unwrap_or((Token::Invalid, "")),
+            _ => next_token(*last, rest).unwrap_or((Token::Invalid, "")),
         };
         Some(token)
     };
     std::iter::successors(Some(first), next)
 }
 
-/// The token after `last`, and what follows it; none if it may not stand there.
-fn follow<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)> {
-    let Some(mark) = text.chars().next() else {
+/// Parses the token that follows `last`, and returns it with the remaining text. Returns `None` if it is not
+/// allowed there.
+fn next_token<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)> {
+    let Some(first) = text.chars().next() else {
         return Some((Token::End, ""));
     };
-    let rest = &text[mark.len_utf8()..];
+    let rest = &text[first.len_utf8()..];
     let digits = |text| split_while(text, |c| c.is_ascii_digit());
     let in_numbers = matches!(last, Token::Number(_) | Token::Fraction(_) | Token::Missing);
     let in_suffixes = in_numbers
-        || matches!(last, Token::Letter(_) | Token::Before(_) | Token::After(_) | Token::SuffixNumber(_));
-    match mark {
-        'a'..='z' if in_numbers => Some((Token::Letter(mark), rest)),
+        || matches!(
+            last,
+            Token::Letter(_) | Token::PreSuffix(_) | Token::PostSuffix(_) | Token::SuffixNumber(_)
+        );
+    match first {
+        'a'..='z' if in_numbers => Some((Token::Letter(first), rest)),
         '.' if in_numbers => {
             let (digits, rest) = digits(rest);
             let token = match digits.chars().next() {
@@ -76,14 +80,18 @@ fn follow<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)> {
             let (digits, rest) = digits(text);
             match last {
                 Token::Letter(_) => Some((Token::Number(Number::new(digits)), rest)),
-                Token::Before(_) | Token::After(_) => Some((Token::SuffixNumber(Number::new(digits)), rest)),
+                Token::PreSuffix(_) | Token::PostSuffix(_) => {
+                    Some((Token::SuffixNumber(Number::new(digits)), rest))
+                }
                 _ => None,
             }
         }
         '_' if in_suffixes => {
             let (suffix, rest) = split_while(rest, |c| c.is_ascii_lowercase());
-            let rank = |known: &[&str]| known.iter().position(|known| *known == suffix);
-            let token = rank(&BEFORE).map(Token::Before).or_else(|| rank(&AFTER).map(Token::After))?;
+            let rank = |names: &[&str]| names.iter().position(|name| *name == suffix);
+            let token = rank(&PRE_SUFFIXES)
+                .map(Token::PreSuffix)
+                .or_else(|| rank(&POST_SUFFIXES).map(Token::PostSuffix))?;
             Some((token, rest))
         }
         '~' if in_suffixes => {

@@ -1,14 +1,13 @@
-//! PHP: Composer orders versions by PHP's `version_compare`, after it has filled
-//! up the numbers they begin with.
+//! PHP versions. Composer pads the leading numbers with zeros and then compares with PHP's `version_compare`.
 //!
-//! Any word that is not known is older than `dev`, which is older than
-//! `alpha`, `beta`, `RC`, the end, numbers and `pl`. A `#` stands for any number.
+//! The ascending order is: unknown words, `dev`, `alpha`, `beta`, `RC`, the end of the version, numbers,
+//! `pl`. A `#` equals any number.
 
 use std::cmp::Ordering;
 
 use crate::number::{Number, split_while};
 
-/// Parts, the oldest first.
+/// A component of a version. Variants are in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Part<'a> {
     Word(u8),
@@ -18,18 +17,18 @@ enum Part<'a> {
     AnyNumber,
 }
 
-/// So many numbers a version has for Composer (`VersionParser::normalize`).
-pub(crate) const NUMBERS: usize = 4;
+/// The number of numeric components that Composer pads versions to (`VersionParser::normalize`).
+pub(crate) const NORMALIZED_NUMBERS: usize = 4;
 
-/// Compares two versions, each with at least so many numbers.
-pub(crate) fn compare(a: &str, b: &str, numbers: usize) -> Ordering {
-    let (mut a, mut b) = (filled(parts(a), numbers), filled(parts(b), numbers));
+/// Compares two versions after padding each to at least `min_numbers` numeric components.
+pub(crate) fn compare(a: &str, b: &str, min_numbers: usize) -> Ordering {
+    let (mut a, mut b) = (pad_numbers(parts(a), min_numbers), pad_numbers(parts(b), min_numbers));
     loop {
         let pair = (a.next().unwrap_or(Part::End), b.next().unwrap_or(Part::End));
         let order = match pair {
             (Part::End, Part::End) => return Ordering::Equal,
-            (Part::AnyNumber, other) => any_number_to(other),
-            (other, Part::AnyNumber) => any_number_to(other).reverse(),
+            (Part::AnyNumber, other) => compare_wildcard_to(other),
+            (other, Part::AnyNumber) => compare_wildcard_to(other).reverse(),
             (a, b) => a.cmp(&b),
         };
         if order.is_ne() {
@@ -38,7 +37,7 @@ pub(crate) fn compare(a: &str, b: &str, numbers: usize) -> Ordering {
     }
 }
 
-fn any_number_to(other: Part<'_>) -> Ordering {
+fn compare_wildcard_to(other: Part<'_>) -> Ordering {
     match other {
         Part::Word(_) => Ordering::Greater,
         Part::End | Part::Number(_) | Part::AnyNumber => Ordering::Equal,
@@ -46,7 +45,7 @@ fn any_number_to(other: Part<'_>) -> Ordering {
     }
 }
 
-/// Numbers and words; build metadata (after `+`) is not part of the order.
+/// Splits a version into numbers and words. Build metadata (after `+`) is ignored.
 fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
     let mut rest = text.split('+').next().unwrap_or_default();
     std::iter::from_fn(move || {
@@ -55,36 +54,39 @@ fn parts(text: &str) -> impl Iterator<Item = Part<'_>> {
         let is_digit = rest.chars().next()?.is_ascii_digit();
         let part;
         (part, rest) = split_while(rest, |c| c.is_ascii_digit() == is_digit && !is_separator(c));
-        Some(if is_digit { Part::Number(Number::new(part)) } else { word(part) })
+        Some(if is_digit { Part::Number(Number::new(part)) } else { classify_word(part) })
     })
 }
 
-/// Puts zeros after the numbers at the beginning, if there is one, until there are enough.
-fn filled<'a>(parts: impl Iterator<Item = Part<'a>>, enough: usize) -> impl Iterator<Item = Part<'a>> {
+/// Pads the leading numbers with zeros to `min_numbers`. A version that starts with a word is not padded.
+fn pad_numbers<'a>(
+    parts: impl Iterator<Item = Part<'a>>,
+    min_numbers: usize,
+) -> impl Iterator<Item = Part<'a>> {
     let mut parts = parts.peekable();
-    let mut numbers = 0;
+    let mut count = 0;
     std::iter::from_fn(move || {
         if matches!(parts.peek(), Some(Part::Number(_) | Part::AnyNumber)) {
-            numbers += 1;
-        } else if (1..enough).contains(&numbers) {
-            numbers += 1;
+            count += 1;
+        } else if (1..min_numbers).contains(&count) {
+            count += 1;
             return Some(Part::Number(Number::ZERO));
         } else {
-            numbers = enough;
+            count = min_numbers;
         }
         parts.next()
     })
 }
 
-/// PHP knows a word by its beginning, and only `RC` in two cases.
-fn word(text: &str) -> Part<'static> {
-    const KNOWN: [(&str, u8); 5] = [("dev", 1), ("a", 2), ("b", 3), ("RC", 4), ("rc", 4)];
+/// Classifies a word by its prefix, as PHP does. Only `RC` is accepted in both upper and lower case.
+fn classify_word(text: &str) -> Part<'static> {
+    const RANKS: [(&str, u8); 5] = [("dev", 1), ("a", 2), ("b", 3), ("RC", 4), ("rc", 4)];
     if text.starts_with('#') {
         Part::AnyNumber
     } else if text.starts_with('p') {
         Part::Patch
     } else {
-        let known = KNOWN.iter().find(|(known, _)| text.starts_with(known));
-        Part::Word(known.map_or(0, |(_, rank)| *rank))
+        let entry = RANKS.iter().find(|(entry, _)| text.starts_with(entry));
+        Part::Word(entry.map_or(0, |(_, rank)| *rank))
     }
 }

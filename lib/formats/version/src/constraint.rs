@@ -1,138 +1,142 @@
-//! Which versions somebody wants: `^1.4`, `>=2 <3 || 4.x`, `1.1 - 2`.
+//! Semantic version constraints such as `^1.4`, `>=2 <3 || 4.x` and `1.1 - 2`.
 //!
-//! The rules are those of [Masterminds/semver](https://github.com/Masterminds/semver#checking-version-constraints),
-//! by which Helm, Flux and Argo CD choose.
+//! Follows [Masterminds/semver](https://github.com/Masterminds/semver#checking-version-constraints), which
+//! Helm, Flux and Argo CD use.
 
 use std::str::FromStr;
 
 use crate::number::split_while;
-use crate::{Invalid, Triple};
+use crate::{ParseError, SemanticVersion};
 
-/// Versions that are wanted. An empty one takes every release.
+/// A range of acceptable versions. The empty constraint allows every release.
 ///
 /// ```
 /// use version::Constraint;
 ///
-/// let wanted: Constraint = ">=1.2, <2 || 3.x".parse().unwrap();
-/// let allows = |version: &str| wanted.allows(&version.parse().unwrap(), false);
+/// let constraint: Constraint = ">=1.2, <2 || 3.x".parse().unwrap();
+/// let allows = |version: &str| constraint.allows(&version.parse().unwrap(), false);
 /// assert!(allows("1.9.9") && allows("3.1"));
 /// assert!(!allows("2.0.0") && !allows("3.1.0-rc.1"));
 /// ```
 #[derive(Clone, Debug)]
-pub struct Constraint(Vec<All>);
+pub struct Constraint(Vec<Conjunction>);
 
-/// Terms that all have to hold.
-type All = Vec<Term>;
+/// Comparators that must all match.
+type Conjunction = Vec<Comparator>;
 
 #[derive(Clone, Debug)]
-struct Term {
-    sign: Sign,
-    version: Triple,
+struct Comparator {
+    operator: Operator,
+    version: SemanticVersion,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sign {
-    Like,
-    Not,
-    Above,
-    Below,
-    AtLeast,
-    AtMost,
+enum Operator {
+    Equal,
+    NotEqual,
+    Greater,
+    Less,
+    GreaterOrEqual,
+    LessOrEqual,
     Tilde,
     Caret,
 }
 
-/// The longer ones first.
-const SIGNS: [(&str, Sign); 11] = [
-    ("!=", Sign::Not),
-    (">=", Sign::AtLeast),
-    ("=>", Sign::AtLeast),
-    ("<=", Sign::AtMost),
-    ("=<", Sign::AtMost),
-    ("~>", Sign::Tilde),
-    ("=", Sign::Like),
-    (">", Sign::Above),
-    ("<", Sign::Below),
-    ("~", Sign::Tilde),
-    ("^", Sign::Caret),
+/// Two-character operators come first, so that the first match is the longest.
+const OPERATORS: [(&str, Operator); 11] = [
+    ("!=", Operator::NotEqual),
+    (">=", Operator::GreaterOrEqual),
+    ("=>", Operator::GreaterOrEqual),
+    ("<=", Operator::LessOrEqual),
+    ("=<", Operator::LessOrEqual),
+    ("~>", Operator::Tilde),
+    ("=", Operator::Equal),
+    (">", Operator::Greater),
+    ("<", Operator::Less),
+    ("~", Operator::Tilde),
+    ("^", Operator::Caret),
 ];
 
 impl Constraint {
-    /// Whether a version is wanted. What comes before a release is so only if `prereleases`
-    /// are, or if one is named beside: `>=1.2-0`.
-    pub fn allows(&self, version: &Triple, prereleases: bool) -> bool {
+    /// Returns whether a version satisfies the constraint. A prerelease matches only if `include_prereleases`
+    /// is set or the same alternative names a prerelease, as in `>=1.2-0`.
+    pub fn allows(&self, version: &SemanticVersion, include_prereleases: bool) -> bool {
         self.0.iter().any(|terms| {
-            let is_named = terms.iter().any(|term| !term.version.prerelease.is_empty());
-            (version.prerelease.is_empty() || prereleases || is_named)
-                && terms.iter().all(|term| term.holds(version))
+            let names_prerelease = terms.iter().any(|term| !term.version.prerelease.is_empty());
+            (version.prerelease.is_empty() || include_prereleases || names_prerelease)
+                && terms.iter().all(|term| term.matches(version))
         })
     }
 }
 
-impl Term {
-    fn holds(&self, version: &Triple) -> bool {
-        let (wanted, written) = (&self.version, self.version.written);
-        let is_same = |numbers: usize| version.numbers[..numbers] == wanted.numbers[..numbers];
-        // `<=1.1` and `>1.1` mean every 1.1.
-        let rough = version.numbers[..written].cmp(&wanted.numbers[..written]);
-        match self.sign {
-            Sign::Like if written == 3 => version == wanted,
-            Sign::Like | Sign::Tilde => {
+impl Comparator {
+    fn matches(&self, version: &SemanticVersion) -> bool {
+        let (bound, precision) = (&self.version, self.version.precision);
+        let shares_prefix = |count: usize| version.numbers[..count] == bound.numbers[..count];
+        // In `<=1.1` and `>1.1`, the bound covers all of 1.1.x.
+        let prefix_order = version.numbers[..precision].cmp(&bound.numbers[..precision]);
+        match self.operator {
+            Operator::Equal if precision == 3 => version == bound,
+            Operator::Equal | Operator::Tilde => {
                 // `~0.0.0` is `>=0.0.0`, unlike `~0.0.1`.
-                let is_zero = written == 3 && wanted.numbers == [0; 3];
-                version >= wanted && (is_zero || is_same(written.min(2)))
+                let is_zero = precision == 3 && bound.numbers == [0; 3];
+                version >= bound && (is_zero || shares_prefix(precision.min(2)))
             }
-            // The first number that is not 0 has to stay.
-            Sign::Caret => {
-                let zeros = wanted.numbers.iter().take_while(|number| **number == 0).count();
-                version >= wanted && is_same(written.min(zeros + 1))
+            // The first non-zero component must not change.
+            Operator::Caret => {
+                let zeros = bound.numbers.iter().take_while(|number| **number == 0).count();
+                version >= bound && shares_prefix(precision.min(zeros + 1))
             }
-            Sign::Not if written == 3 => version != wanted,
-            Sign::Not => !is_same(written) || (written == 2 && version.prerelease != wanted.prerelease),
-            Sign::Above if written == 3 => version > wanted,
-            Sign::Above => rough.is_gt(),
-            Sign::AtMost if written == 3 => version <= wanted,
-            Sign::AtMost => rough.is_le(),
-            Sign::Below => version < wanted,
-            Sign::AtLeast => version >= wanted,
+            Operator::NotEqual if precision == 3 => version != bound,
+            Operator::NotEqual => {
+                !shares_prefix(precision) || (precision == 2 && version.prerelease != bound.prerelease)
+            }
+            Operator::Greater if precision == 3 => version > bound,
+            Operator::Greater => prefix_order.is_gt(),
+            Operator::LessOrEqual if precision == 3 => version <= bound,
+            Operator::LessOrEqual => prefix_order.is_le(),
+            Operator::Less => version < bound,
+            Operator::GreaterOrEqual => version >= bound,
         }
     }
 }
 
 impl Default for Constraint {
     fn default() -> Self {
-        Self(vec![All::new()])
+        Self(vec![Conjunction::new()])
     }
 }
 
 impl FromStr for Constraint {
-    type Err = Invalid;
+    type Err = ParseError;
 
-    fn from_str(text: &str) -> Result<Self, Invalid> {
+    fn from_str(text: &str) -> Result<Self, ParseError> {
         if text.trim().is_empty() {
             return Ok(Self::default());
         }
-        let wrong = |error: Invalid| Invalid { what: "constraint", ..Invalid::new(text, error.why) };
-        text.split("||").map(all).collect::<Result<_, _>>().map(Self).map_err(wrong)
+        let constraint_error =
+            |error: ParseError| ParseError { expected: "constraint", ..ParseError::new(text, error.reason) };
+        text.split("||").map(parse_conjunction).collect::<Result<_, _>>().map(Self).map_err(constraint_error)
     }
 }
 
-/// Terms with blanks or a comma between them.
-fn all(text: &str) -> Result<All, Invalid> {
+/// Parses comparators separated by whitespace or commas.
+fn parse_conjunction(text: &str) -> Result<Conjunction, ParseError> {
     let (mut terms, mut rest) = (Vec::new(), text.trim());
     loop {
-        let signed = SIGNS.iter().find_map(|(text, sign)| Some((*sign, rest.strip_prefix(text)?)));
-        let (sign, bare) = signed.unwrap_or((Sign::Like, rest));
-        let (version, mut behind) = version(bare)?;
-        if let Some(upper) = up_to(behind).filter(|_| signed.is_none()) {
-            terms.push(Term { sign: Sign::AtLeast, version });
-            let (version, after) = self::version(upper)?;
-            terms.push(Term { sign: Sign::AtMost, version });
-            behind = after;
+        let prefixed =
+            OPERATORS.iter().find_map(|(text, operator)| Some((*operator, rest.strip_prefix(text)?)));
+        let (operator, operand) = prefixed.unwrap_or((Operator::Equal, rest));
+        let (version, mut tail) = parse_version(operand)?;
+        if let Some(upper) = range_upper_bound(tail).filter(|_| prefixed.is_none()) {
+            terms.push(Comparator { operator: Operator::GreaterOrEqual, version });
+            let (version, after) = self::parse_version(upper)?;
+            terms.push(Comparator { operator: Operator::LessOrEqual, version });
+            tail = after;
         } else {
-            terms.push(Term { sign, version });
+            terms.push(Comparator { operator, version });
         }
-        rest = behind.trim_start();
+        rest = tail.trim_start();
         if rest.is_empty() {
             return Ok(terms);
         }
@@ -140,19 +144,20 @@ fn all(text: &str) -> Result<All, Invalid> {
     }
 }
 
-/// The version a text begins with, and what is behind it.
-fn version(text: &str) -> Result<(Triple, &str), Invalid> {
-    let (word, behind) = split_while(text.trim_start(), |c| !c.is_whitespace() && c != ',');
-    if word.is_empty() {
-        return Err(Invalid::new(text, "a version is missing"));
+/// Parses the version at the start of `text`, and returns it with the remaining text.
+fn parse_version(text: &str) -> Result<(SemanticVersion, &str), ParseError> {
+    let (token, rest) = split_while(text.trim_start(), |c| !c.is_whitespace() && c != ',');
+    if token.is_empty() {
+        return Err(ParseError::new(text, "a version is missing"));
     }
-    Ok((Triple::with_wildcards(word)?, behind))
+    Ok((SemanticVersion::parse_with_wildcards(token)?, rest))
 }
 
-/// What follows the dash of `1.1 - 2`; without blanks it is a prerelease.
-fn up_to(behind: &str) -> Option<&str> {
-    let upper = behind.trim_start().strip_prefix('-')?;
-    (behind.starts_with(char::is_whitespace) && upper.starts_with(char::is_whitespace)).then_some(upper)
+/// Returns the text after the hyphen of a range such as `1.1 - 2`. A hyphen without surrounding spaces starts
+/// a prerelease instead.
+fn range_upper_bound(text: &str) -> Option<&str> {
+    let upper = text.trim_start().strip_prefix('-')?;
+    (text.starts_with(char::is_whitespace) && upper.starts_with(char::is_whitespace)).then_some(upper)
 }
 
 #[cfg(test)]
@@ -160,18 +165,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_constraint_that_says_nothing_takes_every_release() {
-        for any in ["", " ", "*", "x", "~*", "^*", ">=0"] {
-            let any: Constraint = any.parse().unwrap();
-            assert!(any.allows(&"1.2.3".parse().unwrap(), false));
-            assert!(!any.allows(&"1.2.3-rc1".parse().unwrap(), false));
-            assert!(any.allows(&"1.2.3-rc1".parse().unwrap(), true));
+    fn empty_and_wildcard_constraints_allow_every_release() {
+        for text in ["", " ", "*", "x", "~*", "^*", ">=0"] {
+            let constraint: Constraint = text.parse().unwrap();
+            assert!(constraint.allows(&"1.2.3".parse().unwrap(), false));
+            assert!(!constraint.allows(&"1.2.3-rc1".parse().unwrap(), false));
+            assert!(constraint.allows(&"1.2.3-rc1".parse().unwrap(), true));
         }
     }
 
     #[test]
-    fn what_is_no_constraint_is_refused() {
-        for wrong in [
+    fn rejects_invalid_constraints() {
+        for invalid in [
             "latest",
             ">",
             "1 ||",
@@ -187,7 +192,7 @@ mod tests {
             "==1",
             ">>1",
         ] {
-            assert!(wrong.parse::<Constraint>().is_err(), "{wrong}");
+            assert!(invalid.parse::<Constraint>().is_err(), "{invalid}");
         }
     }
 }

@@ -1,34 +1,35 @@
-//! Debian: `[epoch:]upstream[-revision]`, as deb-version(7) orders them.
+//! Debian versions, `[epoch:]upstream[-revision]`, ordered as in deb-version(7).
 
 use std::cmp::Ordering;
 
-use crate::Invalid;
+use crate::ParseError;
 use crate::number::{Number, is_number, split_while};
 
-/// A version by its parts, most important first.
+/// A Debian version. The field order defines the derived ordering.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Deb<'a> {
+pub(crate) struct DebVersion<'a> {
     epoch: Number<'a>,
     upstream: Part<'a>,
     revision: Part<'a>,
 }
 
-pub(crate) fn parse(text: &str) -> Result<Deb<'_>, Invalid> {
+pub(crate) fn parse(text: &str) -> Result<DebVersion<'_>, ParseError> {
     let (epoch, rest) = text.split_once(':').unwrap_or(("0", text));
     if !is_number(epoch) {
-        return Err(Invalid::new(text, "its epoch is not a number"));
+        return Err(ParseError::new(text, "its epoch is not a number"));
     }
     let (upstream, revision) = rest.rsplit_once('-').unwrap_or((rest, ""));
     if upstream.is_empty() {
-        return Err(Invalid::new(text, "it is empty"));
+        return Err(ParseError::new(text, "it is empty"));
     }
     if rest.contains(char::is_whitespace) {
-        return Err(Invalid::new(text, "it has a space"));
+        return Err(ParseError::new(text, "it has a space"));
     }
-    Ok(Deb { epoch: Number::new(epoch), upstream: Part(upstream), revision: Part(revision) })
+    Ok(DebVersion { epoch: Number::new(epoch), upstream: Part(upstream), revision: Part(revision) })
 }
 
-/// Text and numbers in turn. Text sorts by `~`, then its end, letters, everything else.
+/// An upstream version or revision: alternating text and numbers. In text, the ascending order is `~`, the
+/// end, letters, other characters.
 #[derive(Clone, Copy, Debug)]
 struct Part<'a>(&'a str);
 
@@ -41,17 +42,17 @@ impl Ord for Part<'_> {
             let (a_digits, b_digits);
             (a_digits, a) = split_while(a_rest, |c| c.is_ascii_digit());
             (b_digits, b) = split_while(b_rest, |c| c.is_ascii_digit());
-            let texts = weights(a_text).cmp(weights(b_text));
-            let unequal = texts.then_with(|| Number::new(a_digits).cmp(&Number::new(b_digits)));
-            if unequal.is_ne() {
-                return unequal;
+            let text_order = weights(a_text).cmp(weights(b_text));
+            let order = text_order.then_with(|| Number::new(a_digits).cmp(&Number::new(b_digits)));
+            if order.is_ne() {
+                return order;
             }
         }
         Ordering::Equal
     }
 }
 
-/// The end weighs 1, so that `~` alone is lighter.
+/// Maps text to sort weights. The end has weight 1, so that only `~` sorts before it.
 fn weights(text: &str) -> impl Iterator<Item = u16> {
     let weight = |byte: u8| match byte {
         b'~' => 0,

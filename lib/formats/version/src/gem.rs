@@ -1,11 +1,11 @@
-//! Ruby: numbers and words, as `Gem::Version` orders them. A word makes a prerelease.
+//! Ruby versions, ordered as in `Gem::Version`. A version that contains a word is a prerelease.
 
 use std::cmp::Ordering;
 
-use crate::Invalid;
-use crate::number::{Number, compare_filled, split_while};
+use crate::ParseError;
+use crate::number::{Number, compare_padded, split_while};
 
-/// Segments, the oldest first.
+/// A segment of a version. Variants are in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Segment<'a> {
     Word(&'a str),
@@ -14,8 +14,8 @@ pub(crate) enum Segment<'a> {
 
 const ZERO: Segment<'static> = Segment::Number(Number::ZERO);
 
-/// Zeros at the end, and at the end of the numbers before the first word, mean nothing.
-pub(crate) fn parse(text: &str) -> Result<Vec<Segment<'_>>, Invalid> {
+/// Splits a version into segments. Drops trailing zeros, both at the end and before the first word.
+pub(crate) fn parse(text: &str) -> Result<Vec<Segment<'_>>, ParseError> {
     let mut segments = Vec::new();
     let mut has_word = false;
     let mut rest = text;
@@ -36,26 +36,26 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Segment<'_>>, Invalid> {
                 if first == '.' {
                     continue;
                 }
-                Segment::Word("pre") // as Gem::Version reads it
+                Segment::Word("pre") // `Gem::Version` treats `-` as `.pre.`
             }
-            _ => return Err(Invalid::new(text, "it has a character that gem versions cannot have")),
+            _ => return Err(ParseError::new(text, "it has a character that gem versions cannot have")),
         };
         if !has_word && matches!(segment, Segment::Word(_)) {
             has_word = true;
-            drop_zeros(&mut segments);
+            trim_trailing_zeros(&mut segments);
         }
         segments.push(segment);
     }
-    drop_zeros(&mut segments);
+    trim_trailing_zeros(&mut segments);
     Ok(segments)
 }
 
-fn drop_zeros(segments: &mut Vec<Segment<'_>>) {
+fn trim_trailing_zeros(segments: &mut Vec<Segment<'_>>) {
     while segments.last() == Some(&ZERO) {
         segments.pop();
     }
 }
 
 pub(crate) fn compare(a: &[Segment<'_>], b: &[Segment<'_>]) -> Ordering {
-    compare_filled(a.iter(), b.iter(), || &ZERO)
+    compare_padded(a.iter(), b.iter(), || &ZERO)
 }

@@ -1,4 +1,4 @@
-//! Versions from which an unset variable has removed a part.
+//! Detects versions that lack a part because a variable was unset.
 
 /// Whether a version, tag or digest looks like a template such as `v$VERSION` or `main-$SHA` whose variable
 /// was empty, or like the output of `jq -r` for a missing field.

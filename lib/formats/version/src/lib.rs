@@ -1,8 +1,8 @@
-//! Which of two versions is newer, by the rules of their own ecosystem.
+//! Compares package versions by the rules of their ecosystem, and matches semantic versions
+//! ([`SemanticVersion`]) against a [`Constraint`] as Helm does.
 //!
-//! Each [`Scheme`] keeps the published rules of one packaging system. Versions
-//! are read leniently, as images hold them (a leading `v`, a missing patch
-//! number), and numbers may have any length.
+//! Each [`Scheme`] implements the published rules of one packaging system. Parsing is lenient, to accept the
+//! versions found in images (a leading `v`, a missing patch number), and numbers may have any length.
 //!
 //! ```
 //! use std::cmp::Ordering;
@@ -13,7 +13,7 @@
 //! assert_eq!(Scheme::Golang.compare("go1.21rc2", "v1.21.0"), Ok(Ordering::Less));
 //! ```
 //!
-//! Where one version meets many, [`Scheme::parse`] reads it once:
+//! To compare one version with many, parse it once with [`Scheme::parse`]:
 //!
 //! ```
 //! # use version::Scheme;
@@ -22,9 +22,8 @@
 //! assert!(installed.compare(&fixed).is_lt());
 //! ```
 //!
-//! Two ecosystems have no total order of their own: Maven puts `1.sp` below
-//! `1-alpha`, which is below `1`, which is below `1.sp`; Composer's `#` equals
-//! every number. Do not sort by them with a routine that relies on one.
+//! Two schemes are not total orders. In Maven, `1.sp` < `1-alpha` < `1` < `1.sp`; in Composer, `#` equals
+//! every number. Do not use them with a sort that requires a total order.
 
 mod apk;
 mod composer;
@@ -36,8 +35,8 @@ mod maven;
 mod number;
 mod pypi;
 mod rpm;
+mod semantic_version;
 mod semver;
-mod triple;
 
 use std::cmp::Ordering;
 
@@ -47,84 +46,84 @@ use semver::Semver;
 
 pub use constraint::Constraint;
 pub use incomplete::is_incomplete;
-pub use triple::Triple;
+pub use semantic_version::SemanticVersion;
 
-/// No package's version is longer, in bytes; what is longer is hostile.
-const LONGEST: usize = 1024;
+/// The maximum length of a version. No real package has a longer one, so longer input is treated as hostile.
+const MAX_VERSION_BYTES: usize = 1024;
 
 /// The rules by which one ecosystem orders its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scheme {
     /// Alpine: apk-tools.
     Apk,
-    /// PHP: Composer, which asks `version_compare`.
+    /// PHP: Composer, which uses `version_compare`.
     Composer,
-    /// R: numbers between dots and dashes.
+    /// R: numbers separated by dots and dashes.
     Cran,
-    /// Debian and its children: deb-version(7).
+    /// Debian and its derivatives: deb-version(7).
     Deb,
     /// Ruby: `Gem::Version`.
     Gem,
     /// Go: modules (`v1.2.3`, pseudo-versions, `+incompatible`) and the toolchain (`go1.21rc2`).
     Golang,
-    /// Haskell: the PVP.
+    /// Haskell: the Package Versioning Policy (PVP).
     Hackage,
     /// Java: the POM reference's version order.
     Maven,
-    /// .NET: semantic versions of four numbers, in any case.
+    /// .NET: case-insensitive semantic versions with up to four numbers.
     Nuget,
-    /// Dart: semantic versions whose build numbers count.
+    /// Dart: semantic versions whose build metadata affects the order.
     Pub,
-    /// Python: PEP 440; what it does not know is older, in the order of old setuptools.
+    /// Python: PEP 440. Other versions sort lower, in the legacy order of setuptools.
     Pypi,
-    /// Red Hat, SUSE and their children: `rpmvercmp`, with epoch and release.
+    /// Red Hat, SUSE and their derivatives: `rpmvercmp`, with epoch and release.
     Rpm,
     /// Semantic Versioning 2.0.0: Rust, Node and most others.
     Semver,
 }
 
-/// What is no version in its ecosystem, or no constraint.
+/// The error for an invalid version or constraint.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is not a valid {what}: {why}")]
-pub struct Invalid {
-    /// What it should be: a version, a constraint.
-    pub what: &'static str,
-    /// What was given, cut short if it is long.
+#[error("{text:?} is not a valid {expected}: {reason}")]
+pub struct ParseError {
+    /// The expected kind of input: `version` or `constraint`.
+    pub expected: &'static str,
+    /// The input, truncated to 80 characters.
     pub text: String,
-    /// What is wrong with it.
-    pub why: &'static str,
+    /// The reason that the input is invalid.
+    pub reason: &'static str,
 }
 
-impl Invalid {
-    pub(crate) fn new(text: &str, why: &'static str) -> Self {
-        Self { what: "version", text: text.chars().take(80).collect(), why }
+impl ParseError {
+    pub(crate) fn new(text: &str, reason: &'static str) -> Self {
+        Self { expected: "version", text: text.chars().take(80).collect(), reason }
     }
 }
 
-/// A version that has been read, for comparing it often.
+/// A parsed version, for repeated comparisons.
 #[derive(Clone, Debug)]
 pub struct Version<'a> {
     scheme: Scheme,
-    read: Read<'a>,
+    parsed: ParsedVersion<'a>,
 }
 
 #[derive(Clone, Debug)]
-enum Read<'a> {
+enum ParsedVersion<'a> {
     Apk(&'a str),
-    /// With the least count of its numbers.
+    /// The version, and the minimum number of numeric components to pad it to.
     Composer(&'a str, usize),
     Numbers(&'a str),
-    Deb(deb::Deb<'a>),
+    Deb(deb::DebVersion<'a>),
     Gem(Vec<gem::Segment<'a>>),
     Maven(Vec<maven::Token<'a>>),
-    Pypi(pypi::Pypi<'a>),
-    Rpm(rpm::Rpm<'a>),
+    Pypi(pypi::PypiVersion<'a>),
+    Rpm(rpm::RpmVersion<'a>),
     Semver(Semver<'a>),
 }
 
 impl Scheme {
-    /// The rules of a kind of packages.
-    pub fn of(kind: PackageType) -> Self {
+    /// Returns the scheme that a package type uses.
+    pub fn for_package_type(kind: PackageType) -> Self {
         match kind {
             PackageType::Apk => Self::Apk,
             PackageType::Bitnami | PackageType::Cargo | PackageType::Npm => Self::Semver,
@@ -139,39 +138,39 @@ impl Scheme {
         }
     }
 
-    /// Reads a version.
+    /// Parses a version.
     ///
-    /// Fails on what the ecosystem's own tools could not place either, such as
-    /// `(devel)` for a Go module, and on more than a kilobyte.
-    pub fn parse(self, text: &str) -> Result<Version<'_>, Invalid> {
+    /// Fails if the ecosystem's own tools could not order it either, such as `(devel)` for a Go module, or if
+    /// it is longer than 1 KiB.
+    pub fn parse(self, text: &str) -> Result<Version<'_>, ParseError> {
         let text = text.trim();
-        if text.len() > LONGEST {
-            return Err(Invalid::new(text, "it is too long"));
+        if text.len() > MAX_VERSION_BYTES {
+            return Err(ParseError::new(text, "it is too long"));
         }
-        let read = match self {
-            Self::Apk => Read::Apk(text),
-            Self::Composer => Read::Composer(text.strip_prefix(['v', 'V']).unwrap_or(text), 0),
-            Self::Cran | Self::Hackage => Read::Numbers(number::only(text)?),
-            Self::Deb => Read::Deb(deb::parse(text)?),
-            Self::Gem => Read::Gem(gem::parse(text)?),
-            Self::Golang => Read::Semver(Semver::of_go(text)?),
-            Self::Maven => Read::Maven(maven::parse(text)),
-            Self::Nuget | Self::Pub | Self::Semver => Read::Semver(Semver::parse(text)?),
-            Self::Pypi => Read::Pypi(pypi::parse(text)),
-            Self::Rpm => Read::Rpm(rpm::parse(text)),
+        let parsed = match self {
+            Self::Apk => ParsedVersion::Apk(text),
+            Self::Composer => ParsedVersion::Composer(text.strip_prefix(['v', 'V']).unwrap_or(text), 0),
+            Self::Cran | Self::Hackage => ParsedVersion::Numbers(number::validate_numeric(text)?),
+            Self::Deb => ParsedVersion::Deb(deb::parse(text)?),
+            Self::Gem => ParsedVersion::Gem(gem::parse(text)?),
+            Self::Golang => ParsedVersion::Semver(Semver::parse_go(text)?),
+            Self::Maven => ParsedVersion::Maven(maven::parse(text)),
+            Self::Nuget | Self::Pub | Self::Semver => ParsedVersion::Semver(Semver::parse(text)?),
+            Self::Pypi => ParsedVersion::Pypi(pypi::parse(text)),
+            Self::Rpm => ParsedVersion::Rpm(rpm::parse(text)),
         };
-        Ok(Version { scheme: self, read })
+        Ok(Version { scheme: self, parsed })
     }
 
-    /// How the first version stands to the second: `Less` if it is older.
-    pub fn compare(self, first: &str, second: &str) -> Result<Ordering, Invalid> {
+    /// Parses and compares two versions. Returns `Less` if the first is older.
+    pub fn compare(self, first: &str, second: &str) -> Result<Ordering, ParseError> {
         Ok(self.parse(first)?.compare(&self.parse(second)?))
     }
 }
 
 impl Version<'_> {
-    /// The same version of an RPM with an epoch that is not known, as in the name
-    /// of a source package: it is compared by all that follows the epoch.
+    /// Marks the epoch of an RPM version as unknown, so that comparisons ignore it. Source package names, for
+    /// example, omit the epoch.
     ///
     /// ```
     /// # use version::Scheme;
@@ -180,13 +179,13 @@ impl Version<'_> {
     /// ```
     #[must_use]
     pub fn without_epoch(mut self) -> Self {
-        if let Read::Rpm(rpm) = &mut self.read {
+        if let ParsedVersion::Rpm(rpm) = &mut self.parsed {
             rpm.epoch = None;
         }
         self
     }
 
-    /// The same version of a PHP package as Composer compares it, with four numbers.
+    /// Pads a PHP version to four numeric components, as Composer does before comparing.
     ///
     /// ```
     /// # use version::Scheme;
@@ -196,38 +195,40 @@ impl Version<'_> {
     /// ```
     #[must_use]
     pub fn normalized(mut self) -> Self {
-        if let Read::Composer(_, numbers) = &mut self.read {
-            *numbers = composer::NUMBERS;
+        if let ParsedVersion::Composer(_, min_numbers) = &mut self.parsed {
+            *min_numbers = composer::NORMALIZED_NUMBERS;
         }
         self
     }
 
-    /// How this version stands to another of the same scheme: `Less` if it is
-    /// older. Versions of two schemes stand as their schemes do.
+    /// Compares two versions of the same scheme. Returns `Less` if `self` is older. Versions of different
+    /// schemes are ordered by scheme.
     pub fn compare(&self, other: &Version<'_>) -> Ordering {
-        match (&self.read, &other.read) {
+        match (&self.parsed, &other.parsed) {
             _ if self.scheme != other.scheme => self.scheme.cmp(&other.scheme),
-            (Read::Apk(a), Read::Apk(b)) => apk::compare(a, b),
-            (Read::Composer(a, some), Read::Composer(b, others)) => {
-                composer::compare(a, b, *some.max(others))
+            (ParsedVersion::Apk(a), ParsedVersion::Apk(b)) => apk::compare(a, b),
+            (ParsedVersion::Composer(a, min_left), ParsedVersion::Composer(b, min_right)) => {
+                composer::compare(a, b, *min_left.max(min_right))
             }
-            (Read::Numbers(a), Read::Numbers(b)) => number::list(a).cmp(number::list(b)),
-            (Read::Deb(a), Read::Deb(b)) => a.cmp(b),
-            (Read::Gem(a), Read::Gem(b)) => gem::compare(a, b),
-            (Read::Maven(a), Read::Maven(b)) => maven::compare(a, b),
-            (Read::Pypi(a), Read::Pypi(b)) => a.cmp(b),
-            (Read::Rpm(a), Read::Rpm(b)) => a.compare(b),
-            (Read::Semver(a), Read::Semver(b)) => match self.scheme {
-                Scheme::Nuget => a.compare_in_any_case(b),
+            (ParsedVersion::Numbers(a), ParsedVersion::Numbers(b)) => {
+                number::components(a).cmp(number::components(b))
+            }
+            (ParsedVersion::Deb(a), ParsedVersion::Deb(b)) => a.cmp(b),
+            (ParsedVersion::Gem(a), ParsedVersion::Gem(b)) => gem::compare(a, b),
+            (ParsedVersion::Maven(a), ParsedVersion::Maven(b)) => maven::compare(a, b),
+            (ParsedVersion::Pypi(a), ParsedVersion::Pypi(b)) => a.cmp(b),
+            (ParsedVersion::Rpm(a), ParsedVersion::Rpm(b)) => a.compare(b),
+            (ParsedVersion::Semver(a), ParsedVersion::Semver(b)) => match self.scheme {
+                Scheme::Nuget => a.compare_ignoring_case(b),
                 Scheme::Pub => a.compare_with_build(b),
                 _ => a.compare(b),
             },
-            _ => Ordering::Equal, // one scheme has one form
+            _ => Ordering::Equal, // Unreachable: equal schemes have the same variant.
         }
     }
 }
 
-// The tests in `tests/` use the crate by its name.
+// Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]
 extern crate self as version;
 #[cfg(test)]

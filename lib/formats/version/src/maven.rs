@@ -1,12 +1,11 @@
-//! Java: the version order specification of Maven's POM reference.
+//! Maven versions, ordered by the version order specification in the POM reference.
 //!
-//! A version is a list of tokens, each with the mark before it: a dot, or a
-//! hyphen, which also stands between digits and letters. What is missing at the
-//! end of the shorter list counts as nothing at all.
+//! A version is a list of tokens, each preceded by a dot or a hyphen. A transition between digits and letters
+//! counts as a hyphen. The shorter list is padded with null values.
 
 use std::cmp::Ordering;
 
-use crate::number::{Caseless, Number, split_while};
+use crate::number::{CaseInsensitive, Number, split_while};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Token<'a> {
@@ -16,39 +15,40 @@ pub(crate) struct Token<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Value<'a> {
-    /// A known word by its rank.
-    Known(u8),
-    /// Any other word, newer than the known ones.
-    Word(Caseless<'a>),
+    /// A well-known qualifier such as `alpha` or `sp`, by its rank.
+    Qualifier(u8),
+    /// Any other qualifier. Sorts after the well-known ones.
+    Word(CaseInsensitive<'a>),
     Number(Number<'a>),
 }
 
-/// The rank of a release: `final`, `ga`, `release`, or no word at all.
-const RELEASE: u8 = 5;
+/// The rank of a release: `final`, `ga`, `release`, or no qualifier.
+const RELEASE_RANK: u8 = 5;
 
 pub(crate) fn parse(text: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut after_hyphen = false;
-    for (place, dotted) in text.split_inclusive(['.', '-']).enumerate() {
-        let piece = dotted.trim_end_matches(['.', '-']);
-        push_runs(&mut tokens, piece, after_hyphen && place > 0);
-        after_hyphen = dotted.ends_with('-');
+    for (i, with_separator) in text.split_inclusive(['.', '-']).enumerate() {
+        let segment = with_separator.trim_end_matches(['.', '-']);
+        push_runs(&mut tokens, segment, after_hyphen && i > 0);
+        after_hyphen = with_separator.ends_with('-');
     }
     if text.is_empty() || text.ends_with(['.', '-']) {
         push_runs(&mut tokens, "", after_hyphen);
     }
-    drop_nothings(&mut tokens);
+    trim_null_values(&mut tokens);
     tokens
 }
 
-/// Splits what stands between two marks into digits and letters.
-fn push_runs<'a>(tokens: &mut Vec<Token<'a>>, piece: &'a str, mut after_hyphen: bool) {
-    let mut rest = piece;
+/// Splits the text between two separators into runs of digits and of letters.
+fn push_runs<'a>(tokens: &mut Vec<Token<'a>>, segment: &'a str, mut after_hyphen: bool) {
+    let mut rest = segment;
     loop {
         let is_digit = rest.chars().next().is_none_or(|c| c.is_ascii_digit());
         let run;
         (run, rest) = split_while(rest, |c| c.is_ascii_digit() == is_digit);
-        let value = if is_digit { Value::Number(Number::new(run)) } else { word(run, !rest.is_empty()) };
+        let value =
+            if is_digit { Value::Number(Number::new(run)) } else { parse_qualifier(run, !rest.is_empty()) };
         tokens.push(Token { after_hyphen, value });
         after_hyphen = true;
         if rest.is_empty() {
@@ -57,46 +57,46 @@ fn push_runs<'a>(tokens: &mut Vec<Token<'a>>, piece: &'a str, mut after_hyphen: 
     }
 }
 
-fn word(text: &str, before_digit: bool) -> Value<'_> {
-    const KNOWN: [(&str, u8); 10] = [
+fn parse_qualifier(text: &str, before_digit: bool) -> Value<'_> {
+    const QUALIFIERS: [(&str, u8); 10] = [
         ("alpha", 0),
         ("beta", 1),
         ("milestone", 2),
         ("rc", 3),
         ("cr", 3),
         ("snapshot", 4),
-        ("final", RELEASE),
-        ("ga", RELEASE),
-        ("release", RELEASE),
+        ("final", RELEASE_RANK),
+        ("ga", RELEASE_RANK),
+        ("release", RELEASE_RANK),
         ("sp", 6),
     ];
-    const SHORT: [(&str, u8); 3] = [("a", 0), ("b", 1), ("m", 2)];
-    let short = SHORT.iter().filter(|_| before_digit);
-    let known = KNOWN.iter().chain(short).find(|(known, _)| known.eq_ignore_ascii_case(text));
-    known.map_or(Value::Word(Caseless(text)), |(_, rank)| Value::Known(*rank))
+    const ABBREVIATIONS: [(&str, u8); 3] = [("a", 0), ("b", 1), ("m", 2)];
+    let abbreviations = ABBREVIATIONS.iter().filter(|_| before_digit);
+    let entry = QUALIFIERS.iter().chain(abbreviations).find(|(entry, _)| entry.eq_ignore_ascii_case(text));
+    entry.map_or(Value::Word(CaseInsensitive(text)), |(_, rank)| Value::Qualifier(*rank))
 }
 
-/// Drops what means nothing from the end, and from before each hyphen that stays.
-fn drop_nothings(tokens: &mut Vec<Token<'_>>) {
-    let mut place = tokens.len() - 1;
-    while place > 0 {
-        if tokens[place].against_nothing().is_eq() {
-            tokens.remove(place);
+/// Removes null values (zero or a release qualifier) from the end and from before each remaining hyphen.
+fn trim_null_values(tokens: &mut Vec<Token<'_>>) {
+    let mut i = tokens.len() - 1;
+    while i > 0 {
+        if tokens[i].compare_to_null().is_eq() {
+            tokens.remove(i);
         } else {
-            while place > 0 && !tokens[place].after_hyphen {
-                place -= 1;
+            while i > 0 && !tokens[i].after_hyphen {
+                i -= 1;
             }
         }
-        place = place.saturating_sub(1);
+        i = i.saturating_sub(1);
     }
 }
 
 pub(crate) fn compare(a: &[Token<'_>], b: &[Token<'_>]) -> Ordering {
-    for place in 0..a.len().max(b.len()) {
-        let order = match (a.get(place), b.get(place)) {
+    for i in 0..a.len().max(b.len()) {
+        let order = match (a.get(i), b.get(i)) {
             (Some(a), Some(b)) => a.compare(b),
-            (Some(a), None) => a.against_nothing(),
-            (None, Some(b)) => b.against_nothing().reverse(),
+            (Some(a), None) => a.compare_to_null(),
+            (None, Some(b)) => b.compare_to_null().reverse(),
             (None, None) => Ordering::Equal,
         };
         if order.is_ne() {
@@ -107,7 +107,7 @@ pub(crate) fn compare(a: &[Token<'_>], b: &[Token<'_>]) -> Ordering {
 }
 
 impl Token<'_> {
-    /// `.word` < `-word` < `-number` < `.number`, then by value.
+    /// Orders by kind (`.word` < `-word` < `-number` < `.number`), then by value.
     fn compare(&self, other: &Self) -> Ordering {
         let class = |token: &Self| match (token.value, token.after_hyphen) {
             (Value::Number(_), false) => 3,
@@ -118,10 +118,10 @@ impl Token<'_> {
         class(self).cmp(&class(other)).then_with(|| self.value.cmp(&other.value))
     }
 
-    fn against_nothing(&self) -> Ordering {
+    fn compare_to_null(&self) -> Ordering {
         match self.value {
             Value::Number(number) => number.cmp(&Number::ZERO),
-            word => word.cmp(&Value::Known(RELEASE)),
+            word => word.cmp(&Value::Qualifier(RELEASE_RANK)),
         }
     }
 }

@@ -1,23 +1,23 @@
-//! Whole numbers of any length, as versions hold them.
+//! Helpers shared by the version schemes: integers of any length and case-insensitive text.
 
 use std::cmp::Ordering;
 
-use crate::Invalid;
+use crate::ParseError;
 
-/// A number by its digits, without leading zeros: zero has none.
+/// A non-negative integer, stored as its digits without leading zeros. Zero is the empty string.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Number<'a>(&'a str);
 
 impl<'a> Number<'a> {
     pub(crate) const ZERO: Number<'static> = Number("");
 
-    /// Takes digits; whether they are digits is for the caller to know.
+    /// Wraps a string of digits. The caller guarantees that it contains only digits.
     pub(crate) fn new(digits: &'a str) -> Self {
         Self(digits.trim_start_matches('0'))
     }
 
-    /// A number, if the text is one.
-    pub(crate) fn read(text: &'a str) -> Option<Self> {
+    /// Parses a number. Returns `None` unless `text` consists of one or more digits.
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
         is_number(text).then(|| Self::new(text))
     }
 }
@@ -34,57 +34,58 @@ impl PartialOrd for Number<'_> {
     }
 }
 
-/// Text in which upper and lower case are the same (ASCII, as all versions are).
+/// Text that compares without regard to ASCII case.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Caseless<'a>(pub(crate) &'a str);
+pub(crate) struct CaseInsensitive<'a>(pub(crate) &'a str);
 
-impl Ord for Caseless<'_> {
+impl Ord for CaseInsensitive<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         let lower = |byte: u8| byte.to_ascii_lowercase();
         self.0.bytes().map(lower).cmp(other.0.bytes().map(lower))
     }
 }
 
-impl PartialOrd for Caseless<'_> {
+impl PartialOrd for CaseInsensitive<'_> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Caseless<'_> {
+impl PartialEq for CaseInsensitive<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Caseless<'_> {}
+impl Eq for CaseInsensitive<'_> {}
 
 pub(crate) fn is_number(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Splits a text before the first character that does not fit.
-pub(crate) fn split_while(text: &str, fits: impl Fn(char) -> bool) -> (&str, &str) {
-    text.split_at(text.find(|c| !fits(c)).unwrap_or(text.len()))
+/// Splits `text` before the first character that fails `predicate`.
+pub(crate) fn split_while(text: &str, predicate: impl Fn(char) -> bool) -> (&str, &str) {
+    text.split_at(text.find(|c| !predicate(c)).unwrap_or(text.len()))
 }
 
-/// A version that is nothing but numbers between dots and dashes, as CRAN's
-/// `package_version` and Haskell's `Version` are.
-pub(crate) fn only(text: &str) -> Result<&str, Invalid> {
+/// Checks that a version consists only of numbers separated by dots and dashes, like CRAN's `package_version`
+/// and Haskell's `Version`.
+pub(crate) fn validate_numeric(text: &str) -> Result<&str, ParseError> {
     if text.split(['.', '-']).all(is_number) {
         Ok(text)
     } else {
-        Err(Invalid::new(text, "it is not made of numbers"))
+        Err(ParseError::new(text, "it is not made of numbers"))
     }
 }
 
-/// The numbers of such a version: the longer of two that begin alike is newer.
-pub(crate) fn list(text: &str) -> impl Iterator<Item = Number<'_>> {
+/// Returns the components of a numeric version. Compared lexicographically, a version is newer than its
+/// prefixes.
+pub(crate) fn components(text: &str) -> impl Iterator<Item = Number<'_>> {
     text.split(['.', '-']).map(Number::new)
 }
 
-/// Compares two lists in which what is missing counts as `filler`.
-pub(crate) fn compare_filled<T: Ord>(
+/// Compares two sequences after padding the shorter one with `filler`.
+pub(crate) fn compare_padded<T: Ord>(
     mut a: impl Iterator<Item = T>,
     mut b: impl Iterator<Item = T>,
     filler: impl Fn() -> T,

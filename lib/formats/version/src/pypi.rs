@@ -1,33 +1,33 @@
-//! Python: PEP 440, in every spelling it permits, and older versions before it.
+//! Python versions: every spelling that PEP 440 permits, and legacy versions.
 
 use std::cmp::Ordering;
 
-use crate::number::{Caseless, Number, compare_filled, is_number, split_while};
+use crate::number::{CaseInsensitive, Number, compare_padded, is_number, split_while};
 
-/// Everything that PEP 440 does not know is older than what it knows.
+/// A Python version. Legacy versions sort before all PEP 440 versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Pypi<'a> {
+pub(crate) enum PypiVersion<'a> {
     Legacy(Vec<String>),
-    Known(Pep440<'a>),
+    Pep440(Pep440<'a>),
 }
 
-/// A version by its parts, in the order in which they decide.
+/// A PEP 440 version. The field order defines the derived ordering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Pep440<'a> {
     pub(crate) epoch: Number<'a>,
     pub(crate) release: Release<'a>,
-    pub(crate) pre: Pre<'a>,
+    pub(crate) pre: Prerelease<'a>,
     pub(crate) post: Option<Number<'a>>,
-    pub(crate) dev: Dev<'a>,
+    pub(crate) dev: DevRelease<'a>,
     pub(crate) local: Local<'a>,
 }
 
-/// The numbers between dots; zeros at the end mean nothing.
+/// The dot-separated release numbers. Trailing zeros are insignificant.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Release<'a>(pub(crate) &'a str);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Pre<'a> {
+pub(crate) enum Prerelease<'a> {
     /// `1.0.dev1`, which is older than `1.0a1`.
     DevOnly,
     Alpha(Number<'a>),
@@ -37,52 +37,54 @@ pub(crate) enum Pre<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Dev<'a> {
+pub(crate) enum DevRelease<'a> {
     Number(Number<'a>),
     None,
 }
 
-/// What follows a `+`; empty if nothing does.
+/// The local version label after `+`. Empty if there is none.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Local<'a>(pub(crate) &'a str);
 
-pub(crate) fn parse(text: &str) -> Pypi<'_> {
-    pep440(text).map_or_else(|| Pypi::Legacy(legacy(text)), Pypi::Known)
+pub(crate) fn parse(text: &str) -> PypiVersion<'_> {
+    parse_pep440(text).map_or_else(|| PypiVersion::Legacy(legacy_sort_key(text)), PypiVersion::Pep440)
 }
 
-/// Reads what PEP 440's appendix B permits.
-pub(crate) fn pep440(text: &str) -> Option<Pep440<'_>> {
+/// Parses the syntax of PEP 440, appendix B.
+pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
     let bare = text.strip_prefix(['v', 'V']).unwrap_or(text);
     let (epoch, bare) = match bare.split_once('!') {
-        Some((epoch, rest)) => (Number::read(epoch)?, rest),
+        Some((epoch, rest)) => (Number::parse(epoch)?, rest),
         None => (Number::ZERO, bare),
     };
     let (version, local) = bare.split_once('+').map_or((bare, ""), |(version, local)| (version, local));
-    let is_local =
-        local.split(is_mark).all(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric()));
-    if !is_local && bare.contains('+') {
+    let is_valid_local = local
+        .split(is_separator)
+        .all(|part| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric()));
+    if !is_valid_local && bare.contains('+') {
         return None;
     }
     let end = release_length(version)?;
     let mut rest = &version[end..];
-    let pre = word(&mut rest, &["alpha", "a", "beta", "b", "preview", "pre", "rc", "c"]);
-    let post = implicit_post(&mut rest).or_else(|| word(&mut rest, &["post", "rev", "r"]).map(|(_, n)| n));
-    let dev = word(&mut rest, &["dev"]).map(|(_, number)| number);
+    let pre = take_labeled_number(&mut rest, &["alpha", "a", "beta", "b", "preview", "pre", "rc", "c"]);
+    let post = take_implicit_post(&mut rest)
+        .or_else(|| take_labeled_number(&mut rest, &["post", "rev", "r"]).map(|(_, n)| n));
+    let dev = take_labeled_number(&mut rest, &["dev"]).map(|(_, number)| number);
     if !rest.is_empty() {
         return None;
     }
     let pre = match pre {
-        Some((0 | 1, number)) => Pre::Alpha(number),
-        Some((2 | 3, number)) => Pre::Beta(number),
-        Some((_, number)) => Pre::Candidate(number),
-        None if post.is_none() && dev.is_some() => Pre::DevOnly,
-        None => Pre::None,
+        Some((0 | 1, number)) => Prerelease::Alpha(number),
+        Some((2 | 3, number)) => Prerelease::Beta(number),
+        Some((_, number)) => Prerelease::Candidate(number),
+        None if post.is_none() && dev.is_some() => Prerelease::DevOnly,
+        None => Prerelease::None,
     };
-    let dev = dev.map_or(Dev::None, Dev::Number);
+    let dev = dev.map_or(DevRelease::None, DevRelease::Number);
     Some(Pep440 { epoch, release: Release(&version[..end]), pre, post, dev, local: Local(local) })
 }
 
-/// How long the numbers at the beginning are, with the dots between them.
+/// Returns the length in bytes of the leading dot-separated numbers.
 fn release_length(text: &str) -> Option<usize> {
     let digits = |text| split_while(text, |c| c.is_ascii_digit()).0.len();
     let mut end = digits(text);
@@ -94,37 +96,39 @@ fn release_length(text: &str) -> Option<usize> {
     (digits(text) > 0).then_some(end)
 }
 
-fn is_mark(c: char) -> bool {
+fn is_separator(c: char) -> bool {
     matches!(c, '-' | '_' | '.')
 }
 
-/// Takes one of the words, with a mark before it, a mark after it and a number, all of which may be missing.
-fn word<'a>(text: &mut &'a str, words: &[&str]) -> Option<(usize, Number<'a>)> {
-    let bare = text.strip_prefix(is_mark).unwrap_or(text);
-    let begins = |word: &str| bare.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));
-    let which = words.iter().position(|word| begins(word))?;
-    let rest = &bare[words[which].len()..];
-    let (digits, rest) = split_while(rest.strip_prefix(is_mark).unwrap_or(rest), |c| c.is_ascii_digit());
+/// Consumes one of `labels`, with optional separators around it and an optional number after it. Returns the
+/// label's index and the number.
+fn take_labeled_number<'a>(text: &mut &'a str, labels: &[&str]) -> Option<(usize, Number<'a>)> {
+    let bare = text.strip_prefix(is_separator).unwrap_or(text);
+    let has_prefix =
+        |label: &str| bare.get(..label.len()).is_some_and(|start| start.eq_ignore_ascii_case(label));
+    let index = labels.iter().position(|label| has_prefix(label))?;
+    let rest = &bare[labels[index].len()..];
+    let (digits, rest) = split_while(rest.strip_prefix(is_separator).unwrap_or(rest), |c| c.is_ascii_digit());
     *text = rest;
-    Some((which, Number::new(digits)))
+    Some((index, Number::new(digits)))
 }
 
-/// `1.0-1` is `1.0.post1`.
-fn implicit_post<'a>(text: &mut &'a str) -> Option<Number<'a>> {
+/// Consumes an implicit post-release: `1.0-1` means `1.0.post1`.
+fn take_implicit_post<'a>(text: &mut &'a str) -> Option<Number<'a>> {
     let (digits, rest) = split_while(text.strip_prefix('-')?, |c| c.is_ascii_digit());
-    let number = Number::read(digits)?;
+    let number = Number::parse(digits)?;
     *text = rest;
     Some(number)
 }
 
-/// The sort key of `LegacyVersion`, which setuptools had before PEP 440.
-fn legacy(text: &str) -> Vec<String> {
+/// Builds the sort key of `LegacyVersion`, which setuptools used before PEP 440.
+fn legacy_sort_key(text: &str) -> Vec<String> {
     let text = text.to_lowercase();
     let mut parts: Vec<String> = Vec::new();
     let mut rest = text.as_str();
     while let Some(first) = rest.chars().next() {
-        let piece;
-        (piece, rest) = match first {
+        let token;
+        (token, rest) = match first {
             '0'..='9' => split_while(rest, |c| c.is_ascii_digit()),
             'a'..='z' => split_while(rest, |c| c.is_ascii_lowercase()),
             '.' | '-' => rest.split_at(1),
@@ -132,7 +136,7 @@ fn legacy(text: &str) -> Vec<String> {
                 split_while(rest, |c| !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '.' && c != '-')
             }
         };
-        match piece {
+        match token {
             "." => {}
             digits if is_number(digits) => parts.push(format!("{digits:0>8}")),
             "pre" | "preview" | "rc" => push_word(&mut parts, "*c"),
@@ -145,40 +149,40 @@ fn legacy(text: &str) -> Vec<String> {
     parts
 }
 
-/// A word makes the zeros before it meaningless, one of a prerelease also the dashes.
+/// Appends a word to the key after removing trailing zeros. A prerelease word also removes trailing dashes.
 fn push_word(parts: &mut Vec<String>, word: &str) {
-    let drop_last = |parts: &mut Vec<String>, what: &str| {
-        while parts.last().is_some_and(|last| last == what) {
+    let trim_trailing = |parts: &mut Vec<String>, value: &str| {
+        while parts.last().is_some_and(|last| last == value) {
             parts.pop();
         }
     };
     if word < "*final" {
-        drop_last(parts, "*final-");
+        trim_trailing(parts, "*final-");
     }
-    drop_last(parts, "00000000");
+    trim_trailing(parts, "00000000");
     parts.push(word.to_owned());
 }
 
 impl Ord for Release<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         let numbers = |release: &Self| release.0.split('.').map(Number::new);
-        compare_filled(numbers(self), numbers(other), || Number::ZERO)
+        compare_padded(numbers(self), numbers(other), || Number::ZERO)
     }
 }
 
-/// Words are older than numbers; the longer of two that begin alike is newer.
+/// A segment of a local version label. Words sort before numbers, and a label sorts after its prefixes.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum LocalPart<'a> {
-    Word(Caseless<'a>),
+    Word(CaseInsensitive<'a>),
     Number(Number<'a>),
 }
 
 impl Ord for Local<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         fn part(text: &str) -> LocalPart<'_> {
-            Number::read(text).map_or(LocalPart::Word(Caseless(text)), LocalPart::Number)
+            Number::parse(text).map_or(LocalPart::Word(CaseInsensitive(text)), LocalPart::Number)
         }
-        self.0.split(is_mark).map(part).cmp(other.0.split(is_mark).map(part))
+        self.0.split(is_separator).map(part).cmp(other.0.split(is_separator).map(part))
     }
 }
 

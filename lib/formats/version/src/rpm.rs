@@ -1,44 +1,43 @@
-//! RPM: `[epoch:]version[-release]`, each part as `rpmvercmp` orders it.
+//! RPM versions, `[epoch:]version[-release]`, with each part ordered as in `rpmvercmp`.
 //!
-//! A part is read as runs of digits and of letters; everything else only
-//! separates them, except `~` (older than the end) and `^` (newer than the
-//! end, older than anything else). See rpm-version(7).
+//! A part consists of runs of digits and runs of letters. Other characters only separate runs, except `~`
+//! (older than the end) and `^` (newer than the end, older than anything else). See rpm-version(7).
 
 use std::cmp::Ordering;
 
 use crate::number::{Number, split_while};
 
-/// A version by its parts, most important first; no release is older than any.
+/// An RPM version, with its fields in order of significance. A missing release sorts before any release.
 #[derive(Clone, Debug)]
-pub(crate) struct Rpm<'a> {
-    /// None if it is not known; it is then the same as any.
+pub(crate) struct RpmVersion<'a> {
+    /// `None` if the epoch is unknown, in which case it equals any epoch.
     pub(crate) epoch: Option<Number<'a>>,
     version: Part<'a>,
     release: Option<Part<'a>>,
 }
 
-/// An epoch is digits before a colon; a colon after anything else is part of the version.
-pub(crate) fn parse(text: &str) -> Rpm<'_> {
+/// Parses an RPM version. Only digits before a colon are an epoch; any other colon is part of the version.
+pub(crate) fn parse(text: &str) -> RpmVersion<'_> {
     let (digits, after) = split_while(text, |c| c.is_ascii_digit());
     let (epoch, rest) = after.strip_prefix(':').map_or(("", text), |rest| (digits, rest));
     let (version, release) = match rest.rsplit_once('-') {
         Some((version, release)) => (version, Some(Part(release))),
         None => (rest, None),
     };
-    Rpm { epoch: Some(Number::new(epoch)), version: Part(version), release }
+    RpmVersion { epoch: Some(Number::new(epoch)), version: Part(version), release }
 }
 
-impl Rpm<'_> {
+impl RpmVersion<'_> {
     pub(crate) fn compare(&self, other: &Self) -> Ordering {
-        let epochs = self.epoch.zip(other.epoch).map_or(Ordering::Equal, |(a, b)| a.cmp(&b));
-        epochs.then_with(|| (self.version, self.release).cmp(&(other.version, other.release)))
+        let epoch_order = self.epoch.zip(other.epoch).map_or(Ordering::Equal, |(a, b)| a.cmp(&b));
+        epoch_order.then_with(|| (self.version, self.release).cmp(&(other.version, other.release)))
     }
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Part<'a>(&'a str);
 
-/// Runs, the oldest first.
+/// A run of characters in a part. Variants are in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Run<'a> {
     Tilde,

@@ -1,13 +1,13 @@
-//! Versions have one order: of any three, no two comparisons contradict the third.
+//! Tests that each scheme orders versions consistently and agrees with its published examples.
 
 use std::cmp::Ordering;
 
 use proptest::prelude::*;
 use version::Scheme;
 
-/// Versions of a shape, close enough to each other to be equal now and then.
+/// Generates versions of a scheme from a small alphabet, so that some compare equal.
 fn versions(scheme: Scheme) -> impl Strategy<Value = Vec<String>> {
-    let shape = match scheme {
+    let pattern = match scheme {
         Scheme::Apk => {
             r"[0-2](\.0?[0-2]){0,2}([ab][0-2]?)?(_(alpha|rc|p|git|odd)[0-2]?){0,2}(~[0a])?(-r[0-2])?"
         }
@@ -16,7 +16,7 @@ fn versions(scheme: Scheme) -> impl Strategy<Value = Vec<String>> {
         Scheme::Deb => r"([01]:)?[0-2]([.+~a-][0-2~+]){0,3}(-[0-2~a]{1,2})?",
         Scheme::Gem => r"[0-2](\.[0-2]){0,2}([.-]?[ab][0-2]?){0,2}(\.[0-2]){0,2}",
         Scheme::Golang => r"(v|go)?[0-2](\.[0-2]){0,2}((-0|rc|-rc\.)[0-2])?(\+incompatible)?",
-        // A dot before a word is where Maven's own order has circles.
+        // Avoids a dot before a qualifier, where Maven's order has cycles.
         Scheme::Maven => r"[0-2](\.[0-2]){0,2}(-?(alpha|a|rc|cr|SNAPSHOT|final|sp|odd|[0-2])-?[0-2]?)?",
         Scheme::Nuget => r"[0-2](\.[0-2]){0,3}(-[aAbB0-1](\.[aA0-1]){0,2})?(\+x)?",
         Scheme::Pub | Scheme::Semver => r"[0-2](\.[0-2]){2}(-[aA0-1](\.[aA0-1]){0,2})?(\+[0-1a])?",
@@ -25,10 +25,10 @@ fn versions(scheme: Scheme) -> impl Strategy<Value = Vec<String>> {
         }
         Scheme::Rpm => r"([0-1]:)?[0-2a]([.~^_]?[0-2ab]){0,4}(-[0-2a])?",
     };
-    prop::collection::vec(shape, 3..8)
+    prop::collection::vec(pattern, 3..8)
 }
 
-const ALL: [Scheme; 13] = [
+const ALL_SCHEMES: [Scheme; 13] = [
     Scheme::Apk,
     Scheme::Composer,
     Scheme::Cran,
@@ -48,7 +48,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn order_is_total((scheme, versions) in prop::sample::select(&ALL[..]).prop_flat_map(|scheme| (Just(scheme), versions(scheme)))) {
+    fn order_is_total((scheme, versions) in prop::sample::select(&ALL_SCHEMES[..]).prop_flat_map(|scheme| (Just(scheme), versions(scheme)))) {
         let order = |a: &String, b: &String| scheme.compare(a, b).unwrap();
         for a in &versions {
             prop_assert_eq!(order(a, a), Ordering::Equal);
@@ -56,9 +56,9 @@ proptest! {
                 prop_assert_eq!(order(a, b), order(b, a).reverse(), "{:?}: {} {}", scheme, a, b);
                 for c in &versions {
                     if order(a, b).is_le() && order(b, c).is_le() {
-                        let strict = order(a, b).is_lt() || order(b, c).is_lt();
-                        let want = if strict { Ordering::Less } else { Ordering::Equal };
-                        prop_assert_eq!(order(a, c), want, "{:?}: {} {} {}", scheme, a, b, c);
+                        let is_strict = order(a, b).is_lt() || order(b, c).is_lt();
+                        let expected = if is_strict { Ordering::Less } else { Ordering::Equal };
+                        prop_assert_eq!(order(a, c), expected, "{:?}: {} {} {}", scheme, a, b, c);
                     }
                 }
             }
@@ -66,29 +66,29 @@ proptest! {
     }
 
     #[test]
-    fn no_text_upsets_any_scheme(a in ".{0,40}", b in "[0-9a-zA-Z.~^+:_!#-]{0,30}") {
-        for scheme in ALL {
-            let (there, back) = (scheme.compare(&a, &b), scheme.compare(&b, &a));
-            prop_assert_eq!(there.is_ok(), back.is_ok());
-            if let (Ok(there), Ok(back)) = (there, back) {
-                prop_assert_eq!(there, back.reverse(), "{:?}: {:?} {:?}", scheme, a, b);
+    fn comparison_is_antisymmetric_for_arbitrary_text(a in ".{0,40}", b in "[0-9a-zA-Z.~^+:_!#-]{0,30}") {
+        for scheme in ALL_SCHEMES {
+            let (forward, backward) = (scheme.compare(&a, &b), scheme.compare(&b, &a));
+            prop_assert_eq!(forward.is_ok(), backward.is_ok());
+            if let (Ok(forward), Ok(backward)) = (forward, backward) {
+                prop_assert_eq!(forward, backward.reverse(), "{:?}: {:?} {:?}", scheme, a, b);
             }
         }
     }
 }
 
 #[test]
-fn what_is_too_long_is_refused() {
+fn rejects_overlong_versions() {
     let long = "1.".repeat(2000);
-    for scheme in ALL {
+    for scheme in ALL_SCHEMES {
         assert!(scheme.compare(&long, "1").is_err(), "{scheme:?}");
     }
 }
 
-/// Rules the ecosystems state themselves, each in their own words' order.
+/// Examples from each ecosystem's documentation, in ascending order.
 #[test]
-fn published_examples_hold() {
-    let ladders: [(Scheme, &[&str]); 9] = [
+fn matches_the_published_examples() {
+    let examples: [(Scheme, &[&str]); 9] = [
         // semver.org, section 11
         (
             Scheme::Semver,
@@ -168,9 +168,9 @@ fn published_examples_hold() {
         (Scheme::Gem, &["1.0.a.2", "1.0.b1", "1.0", "1.0.1", "1.1.a", "1.1"]),
         (Scheme::Composer, &["dev-main", "1.0-dev", "1.0-alpha3", "1.0-beta2", "1.0-RC5", "1.0", "1.0-pl1"]),
     ];
-    for (scheme, ladder) in ladders {
-        for (place, lower) in ladder.iter().enumerate() {
-            for higher in &ladder[place + 1..] {
+    for (scheme, ascending) in examples {
+        for (i, lower) in ascending.iter().enumerate() {
+            for higher in &ascending[i + 1..] {
                 assert_eq!(scheme.compare(lower, higher), Ok(Ordering::Less), "{scheme:?}: {lower} {higher}");
             }
         }

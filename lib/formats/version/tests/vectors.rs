@@ -1,4 +1,4 @@
-//! Every public vector of the corpus holds (`A < B`, `A = B`, one a line).
+//! Runs the public version test vectors from the corpus (`A < B` or `A = B`, one per line).
 
 use std::cmp::Ordering;
 
@@ -20,39 +20,39 @@ const FILES: [(&str, &[Scheme]); 12] = [
 ];
 
 #[test]
-fn every_public_vector_holds() {
+fn passes_the_public_version_vectors() {
     let Some(corpus) = test_support::corpus() else { return };
-    let folder = corpus.join("versions");
-    let mut wrong = Vec::new();
-    let mut seen = 0;
+    let dir = corpus.join("versions");
+    let mut failures = Vec::new();
+    let mut total = 0;
     for (name, schemes) in FILES {
         for file in [format!("{name}-versions.txt"), format!("{name}-versions-generated.txt")] {
-            let Ok(text) = std::fs::read_to_string(folder.join(&file)) else {
+            let Ok(text) = std::fs::read_to_string(dir.join(&file)) else {
                 assert!(file.contains("generated"), "{file} is missing");
                 continue;
             };
             let lines = text.lines().filter(|line| !line.is_empty());
             for line in lines.filter(|line| !line.starts_with("# ") && !line.starts_with("// ")) {
-                let [first, sign, second] = line.split(' ').collect::<Vec<_>>()[..] else {
+                let [first, operator, second] = line.split(' ').collect::<Vec<_>>()[..] else {
                     panic!("{file}: {line}");
                 };
-                let want = match sign {
+                let expected = match operator {
                     "<" => Ordering::Less,
                     "=" => Ordering::Equal,
                     ">" => Ordering::Greater,
                     other => panic!("{file}: {other}"),
                 };
                 for scheme in schemes {
-                    seen += 1;
-                    if scheme.compare(first, second) != Ok(want)
-                        || scheme.compare(second, first) != Ok(want.reverse())
+                    total += 1;
+                    if scheme.compare(first, second) != Ok(expected)
+                        || scheme.compare(second, first) != Ok(expected.reverse())
                     {
-                        wrong.push(format!("{file}: {line}, not {:?}", scheme.compare(first, second)));
+                        failures.push(format!("{file}: {line}, not {:?}", scheme.compare(first, second)));
                     }
                 }
             }
         }
     }
-    assert!(wrong.is_empty(), "{} of {seen} are wrong:\n{}", wrong.len(), wrong.join("\n"));
-    assert!(seen > 10_000, "only {seen} vectors");
+    assert!(failures.is_empty(), "{} of {total} are wrong:\n{}", failures.len(), failures.join("\n"));
+    assert!(total > 10_000, "only {total} vectors");
 }

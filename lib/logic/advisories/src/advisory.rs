@@ -70,8 +70,8 @@ impl Affected {
     /// Single versions that are in a range need not stand there again.
     fn check(&mut self) -> Result<(), Malformed> {
         let Self { name, ranges, versions, .. } = self;
-        let scheme = Scheme::of(self.kind);
-        let about = |why: version::Invalid| Malformed(format!("{name}: {why}"));
+        let scheme = Scheme::for_package_type(self.kind);
+        let about = |why: version::ParseError| Malformed(format!("{name}: {why}"));
         for range in &*ranges {
             let end = match &range.until {
                 Until::Open => "",

@@ -131,7 +131,7 @@ impl Database {
         }
         hits.extend(self.known(set, name, version, installed.as_ref(), stream)?);
         hits.sort_by(|a, b| a.id.cmp(&b.id));
-        let scheme = Scheme::of(package.kind);
+        let scheme = Scheme::for_package_type(package.kind);
         hits.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
         Ok(hits)
     }
@@ -201,7 +201,7 @@ impl Database {
         for entry in &entries {
             vulnerabilities.entry(entry.vulnerability).or_default().push(entry);
         }
-        let scheme = Scheme::of(set.kind);
+        let scheme = Scheme::for_package_type(set.kind);
         let mut hits = Vec::new();
         for mut entries in vulnerabilities.into_values() {
             if let Some(stream) = stream.filter(|stream| entries.iter().any(|entry| entry.mends(stream))) {
@@ -350,7 +350,7 @@ fn stream(package: &Package) -> Option<String> {
 /// the day it was installed.
 fn comparable(kind: PackageType, version: &str) -> Option<Version<'_>> {
     let is_branch = version.starts_with("dev-") || version.ends_with("-dev");
-    let read = Scheme::of(kind).parse(version).ok().map(Version::normalized);
+    let read = Scheme::for_package_type(kind).parse(version).ok().map(Version::normalized);
     read.filter(|_| kind != PackageType::Composer || !is_branch)
 }
 

@@ -13,7 +13,7 @@ pub(crate) fn updates(image: &[Package], base: &[Package]) -> Vec<PackageUpdate>
     let (there, today) = (by_name(image), by_name(base));
     let newer = |((kind, name), before): (&(PackageType, &str), &&str)| {
         let after = *today.get(&(*kind, *name))?;
-        let is_newer = Scheme::of(*kind).compare(before, after).ok()? == Ordering::Less;
+        let is_newer = Scheme::for_package_type(*kind).compare(before, after).ok()? == Ordering::Less;
         is_newer.then(|| PackageUpdate {
             kind: *kind,
             name: (*name).to_owned(),

@@ -1,7 +1,7 @@
 //! The chart's own versions: `Chart.yaml`.
 
 use cli::Error;
-use version::Triple;
+use version::SemanticVersion;
 use yaml_edit::Node;
 
 use crate::edit::Editor;
@@ -53,8 +53,8 @@ pub(crate) fn edit(
 
 /// The next version; what is behind the numbers goes.
 fn raised(old: &str, bump: Bump) -> Option<String> {
-    let version: Triple = old.parse().ok()?;
-    if version.written < 3 || !old.starts_with(|first: char| first.is_ascii_digit()) {
+    let version: SemanticVersion = old.parse().ok()?;
+    if version.precision < 3 || !old.starts_with(|first: char| first.is_ascii_digit()) {
         return None;
     }
     let [major, minor, patch] = version.numbers;

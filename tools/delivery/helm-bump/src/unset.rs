@@ -15,8 +15,8 @@ pub(crate) fn is_version_key(path: &Path) -> bool {
 pub(crate) fn lacks_part(path: &Path, old: Option<&str>, text: &str) -> bool {
     let replaces_image = old
         .is_some_and(|old| old.contains('/') && old.contains([':', '@']) && old.parse::<Reference>().is_ok());
-    let replaces_version =
-        old.is_some_and(|old| old.matches('.').count() == 2 && old.parse::<version::Triple>().is_ok());
+    let replaces_version = old
+        .is_some_and(|old| old.matches('.').count() == 2 && old.parse::<version::SemanticVersion>().is_ok());
     if is_version_key(path) || replaces_version {
         return is_incomplete(text);
     }

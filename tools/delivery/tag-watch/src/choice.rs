@@ -213,7 +213,7 @@ impl Job<'_> {
         for tag in tags {
             match self.wishes.rules.weigh(&tag) {
                 Ok(weight) => {
-                    let numbers = if let Weight::Version(version) = &weight { version.written } else { 0 };
+                    let numbers = if let Weight::Version(version) = &weight { version.precision } else { 0 };
                     let runs = self.choice.current.as_ref() == Some(&tag);
                     found.push(Candidate { weight, runs, numbers, tag });
                 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::time::SystemTime;
 
 use regex::Regex;
-use version::{Constraint, Triple};
+use version::{Constraint, SemanticVersion};
 
 /// What makes one tag better than another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -35,7 +35,7 @@ pub(crate) struct Rules {
 /// What a tag is compared by.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Weight {
-    Version(Triple),
+    Version(SemanticVersion),
     Numbers(Vec<u64>),
     Text(String),
     Made(SystemTime),
@@ -138,9 +138,9 @@ fn is_attached(tag: &str) -> bool {
 /// A single long number is a date, a build or a commit without letters: 20260131, 1234567.
 const LONG: u64 = 100_000;
 
-fn version(text: &str) -> Option<Triple> {
-    let version: Triple = text.parse().ok()?;
-    (version.written > 1 || version.numbers[0] < LONG).then_some(version)
+fn version(text: &str) -> Option<SemanticVersion> {
+    let version: SemanticVersion = text.parse().ok()?;
+    (version.precision > 1 || version.numbers[0] < LONG).then_some(version)
 }
 
 fn numbers(text: &str) -> Option<Vec<u64>> {

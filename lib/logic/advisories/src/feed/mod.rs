@@ -45,8 +45,8 @@ impl From<serde_json::Error> for Malformed {
     }
 }
 
-impl From<version::Invalid> for Malformed {
-    fn from(why: version::Invalid) -> Self {
+impl From<version::ParseError> for Malformed {
+    fn from(why: version::ParseError) -> Self {
         Self(why.to_string())
     }
 }

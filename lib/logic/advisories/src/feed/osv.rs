@@ -225,7 +225,9 @@ impl Product {
         let last_known = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
         for events in self.ranges.iter().filter(|events| events.kind != "GIT") {
-            ranges.extend(events.read(Scheme::of(kind), last_known.as_str().unwrap_or_default())?);
+            ranges.extend(
+                events.read(Scheme::for_package_type(kind), last_known.as_str().unwrap_or_default())?,
+            );
         }
         if ranges.is_empty() && self.versions.is_empty() {
             return Ok(None);

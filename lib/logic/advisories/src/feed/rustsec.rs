@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use records::{PackageType, Severity};
 use toml_edit::{Document, Item as Toml};
-use version::{Invalid, Scheme};
+use version::{ParseError, Scheme};
 
 use super::{Content, Item, LeftOut, Malformed, one_line};
 use crate::malware::is_malware_label;
@@ -81,7 +81,7 @@ struct Safe {
 }
 
 /// The versions that fit none of the requirements.
-fn between(requirements: &[String]) -> Result<Vec<Range>, Invalid> {
+fn between(requirements: &[String]) -> Result<Vec<Range>, ParseError> {
     let mut safe = requirements.iter().map(|text| one(text)).collect::<Result<Vec<_>, _>>()?;
     let is_after = |a: &str, b: &str| {
         !a.is_empty() && (b.is_empty() || Scheme::Semver.compare(a, b).is_ok_and(Ordering::is_gt))
@@ -108,7 +108,7 @@ fn between(requirements: &[String]) -> Result<Vec<Range>, Invalid> {
 }
 
 /// One requirement: `>= 1.2.3, < 2`, `^1.2`, `1.2`.
-fn one(requirement: &str) -> Result<Safe, Invalid> {
+fn one(requirement: &str) -> Result<Safe, ParseError> {
     let mut safe = Safe { from: String::new(), ends: Until::Open, to: None };
     for part in requirement.split(',').map(str::trim).filter(|part| !matches!(*part, "" | "*")) {
         let bare = part.trim_start_matches(['<', '>', '=', '^', '~']);
