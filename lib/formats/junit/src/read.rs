@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use fault::{Fault, FaultKind};
-use xml::{Node, said};
+use xml::{Node, non_empty_attribute};
 
 use crate::{Case, Cause, Outcome};
 
@@ -59,7 +59,7 @@ const SUITES: [&str; 3] = ["testsuites", "testsuite", "testrun"];
 pub fn read(text: &str) -> Result<Report, Error> {
     let report = of(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(mended) = xml::mended(text)
+        && let Some(mended) = xml::replace_invalid_chars(text)
     {
         return of(&mended);
     }
@@ -67,7 +67,7 @@ pub fn read(text: &str) -> Result<Report, Error> {
 }
 
 fn of(text: &str) -> Result<Report, Error> {
-    let document = xml::parse_deep(text).map_err(|error| match error {
+    let document = xml::parse_any_depth(text).map_err(|error| match error {
         xml::Error::DocumentType(root) if !SUITES.contains(&root.as_str()) => Error::Foreign(root),
         error => error.into(),
     })?;
@@ -117,7 +117,7 @@ fn is_suite(node: Node) -> bool {
 }
 
 fn suite<'a>(node: Node<'a, '_>) -> &'a str {
-    said(node, "name").unwrap_or_default()
+    non_empty_attribute(node, "name").unwrap_or_default()
 }
 
 /// A case, and how often it ran and failed at that beyond what its outcome says.
@@ -125,13 +125,15 @@ fn case(node: Node, suite: &str) -> (Case, [u64; 2]) {
     let flaky = tries(node, &["flakyFailure", "flakyError"]).next().map(cause);
     let reruns = tries(node, &["flakyFailure", "flakyError", "rerunFailure", "rerunError"]).count() as u64;
     let outcome = trouble(node).or_else(|| skipped(node)).or_else(|| flaky.map(Outcome::Flaky));
-    let name = said(node, "name").unwrap_or_default();
+    let name = non_empty_attribute(node, "name").unwrap_or_default();
     // Some write class and name in one.
-    let class = said(node, "classname").or_else(|| said(node, "class")).unwrap_or(suite);
+    let class = non_empty_attribute(node, "classname")
+        .or_else(|| non_empty_attribute(node, "class"))
+        .unwrap_or(suite);
     let case = Case {
         class: class.to_owned(),
         name: name.to_owned(),
-        file: said(node, "file").map(str::to_owned),
+        file: non_empty_attribute(node, "file").map(str::to_owned),
         time_s: node.attribute("time").and_then(seconds),
         outcome: outcome.unwrap_or(Outcome::Passed(String::new())),
     };
@@ -152,7 +154,9 @@ fn trouble(node: Node) -> Option<Outcome> {
         return Some(outcome);
     }
     // Some say it in a word alone.
-    let word = said(node, "result").or_else(|| said(node, "status")).filter(|_| !is_suite(node))?;
+    let word = non_empty_attribute(node, "result")
+        .or_else(|| non_empty_attribute(node, "status"))
+        .filter(|_| !is_suite(node))?;
     match word.to_ascii_lowercase().as_str() {
         "fail" | "failed" | "failure" => Some(Outcome::Failed(Cause::new("", word, ""))),
         "error" => Some(Outcome::Error(Cause::new("", word, ""))),
@@ -163,7 +167,7 @@ fn trouble(node: Node) -> Option<Outcome> {
 /// What a case says of not having run. Google's have a word for it instead of an element.
 fn skipped(node: Node) -> Option<Outcome> {
     let element = xml::children(node, "skipped").chain(xml::children(node, "ignored")).next();
-    let words = ["status", "result"].into_iter().filter_map(|name| said(node, name));
+    let words = ["status", "result"].into_iter().filter_map(|name| non_empty_attribute(node, name));
     let word = words
         .map(str::to_ascii_lowercase)
         .find(|word| ["notrun", "skipped", "suppressed", "disabled", "ignored"].contains(&word.as_str()));
@@ -173,8 +177,13 @@ fn skipped(node: Node) -> Option<Outcome> {
 fn cause(node: Node) -> Cause {
     // What Surefire tried again has its trace in an element.
     let text = xml::children(node, "stackTrace").next().map_or_else(|| xml::text(node), xml::text);
-    let message = said(node, "message").map_or_else(|| text.lines().next().unwrap_or_default(), str::trim);
-    Cause { kind: said(node, "type").unwrap_or_default().to_owned(), message: message.to_owned(), text }
+    let message = non_empty_attribute(node, "message")
+        .map_or_else(|| text.lines().next().unwrap_or_default(), str::trim);
+    Cause {
+        kind: non_empty_attribute(node, "type").unwrap_or_default().to_owned(),
+        message: message.to_owned(),
+        text,
+    }
 }
 
 /// `0.063`, `2,503.1`, or `0,063` where commas stand before decimals. No test ends before it began.

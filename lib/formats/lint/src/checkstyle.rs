@@ -1,13 +1,16 @@
 //! `<checkstyle><file name><error line severity message source/></file></checkstyle>`.
 
-use xml::{Node, children, said};
+use xml::{Node, children, non_empty_attribute};
 
 use crate::{Found, Level, Place, Report, line};
 
 pub(crate) fn read(root: Node) -> Report {
     let mut report = Report::default();
     for file in children(root, "file") {
-        let place = Place { path: said(file, "name").unwrap_or_default().to_owned(), roots: Vec::new() };
+        let place = Place {
+            path: non_empty_attribute(file, "name").unwrap_or_default().to_owned(),
+            roots: Vec::new(),
+        };
         report.findings.extend(children(file, "error").map(|error| found(error, &place)));
         let broken = children(file, "exception").map(|_| format!("{}: Checkstyle stopped there", place.path));
         report.missed.extend(broken);
@@ -18,11 +21,11 @@ pub(crate) fn read(root: Node) -> Report {
 }
 
 fn found(error: Node, place: &Place) -> Found {
-    let source = said(error, "source").unwrap_or("unnamed");
+    let source = non_empty_attribute(error, "source").unwrap_or("unnamed");
     // Checkstyle's own are classes: `…checks.blocks.NeedBracesCheck` is the module `NeedBraces`.
     let class = source.rsplit('.').next().and_then(|class| class.strip_suffix("Check"));
     let rule = class.unwrap_or(source);
-    let severity = said(error, "severity").unwrap_or("error").to_ascii_lowercase();
+    let severity = non_empty_attribute(error, "severity").unwrap_or("error").to_ascii_lowercase();
     Found {
         tool: "checkstyle".to_owned(),
         rule: rule.to_owned(),
@@ -31,9 +34,9 @@ fn found(error: Node, place: &Place) -> Found {
             "warning" => Level::Warning,
             _ => Level::Error,
         },
-        message: said(error, "message").unwrap_or_default().to_owned(),
+        message: non_empty_attribute(error, "message").unwrap_or_default().to_owned(),
         place: place.clone(),
-        line: line(said(error, "line")),
+        line: line(non_empty_attribute(error, "line")),
         help: None,
         suppressed: (severity == "ignore").then(|| "its severity is `ignore`".to_owned()),
         known: None,

@@ -88,7 +88,7 @@ const ROOTS: [&str; 3] = ["checkstyle", "BugCollection", "pmd"];
 pub fn read(text: &str) -> Result<Report, Error> {
     let report = of(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(mended) = xml::mended(text)
+        && let Some(mended) = xml::replace_invalid_chars(text)
     {
         return of(&mended);
     }

@@ -1,6 +1,6 @@
 //! `<pmd><file name><violation beginline rule priority>text</violation></file></pmd>`.
 
-use xml::{Node, children, said};
+use xml::{Node, children, non_empty_attribute};
 
 use crate::{Found, Level, Place, Report, line};
 
@@ -9,28 +9,34 @@ pub(crate) fn read(root: Node) -> Report {
     for file in children(root, "file") {
         let place = place(file, "name");
         report.findings.extend(children(file, "violation").map(|violation| Found {
-            rule: said(violation, "rule").unwrap_or("unnamed").to_owned(),
+            rule: non_empty_attribute(violation, "rule").unwrap_or("unnamed").to_owned(),
             // As PMD itself does when it writes SARIF.
-            level: match said(violation, "priority").unwrap_or_default() {
+            level: match non_empty_attribute(violation, "priority").unwrap_or_default() {
                 "4" | "5" => Level::Note,
                 "3" => Level::Warning,
                 _ => Level::Error,
             },
-            line: line(said(violation, "beginline")),
-            help: said(violation, "externalInfoUrl").map(str::to_owned),
+            line: line(non_empty_attribute(violation, "beginline")),
+            help: non_empty_attribute(violation, "externalInfoUrl").map(str::to_owned),
             ..found(xml::text(violation), place.clone())
         }));
     }
     report.findings.extend(children(root, "suppressedviolation").map(|suppressed| {
-        let why = said(suppressed, "usermsg").or_else(|| said(suppressed, "suppressiontype"));
+        let why = non_empty_attribute(suppressed, "usermsg")
+            .or_else(|| non_empty_attribute(suppressed, "suppressiontype"));
         Found {
             level: Level::Note,
             suppressed: Some(why.unwrap_or("suppressed").to_owned()),
-            ..found(said(suppressed, "msg").unwrap_or_default().to_owned(), place(suppressed, "filename"))
+            ..found(
+                non_empty_attribute(suppressed, "msg").unwrap_or_default().to_owned(),
+                place(suppressed, "filename"),
+            )
         }
     }));
-    let broken = children(root, "error").map(|error| (said(error, "filename"), said(error, "msg")));
-    let wrong = children(root, "configerror").map(|error| (said(error, "rule"), said(error, "msg")));
+    let broken = children(root, "error")
+        .map(|error| (non_empty_attribute(error, "filename"), non_empty_attribute(error, "msg")));
+    let wrong = children(root, "configerror")
+        .map(|error| (non_empty_attribute(error, "rule"), non_empty_attribute(error, "msg")));
     let missed = broken
         .chain(wrong)
         .map(|(at, why)| format!("{}: {}", at.unwrap_or("PMD"), why.unwrap_or("an error")));
@@ -39,7 +45,7 @@ pub(crate) fn read(root: Node) -> Report {
 }
 
 fn place(node: Node, name: &str) -> Place {
-    Place { path: said(node, name).unwrap_or_default().to_owned(), roots: Vec::new() }
+    Place { path: non_empty_attribute(node, name).unwrap_or_default().to_owned(), roots: Vec::new() }
 }
 
 fn found(message: String, place: Place) -> Found {

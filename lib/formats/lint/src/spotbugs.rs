@@ -1,6 +1,6 @@
 //! `<BugCollection><Project><SrcDir/></Project><BugInstance type priority>…</BugInstance></BugCollection>`.
 
-use xml::{Node, children, said};
+use xml::{Node, children, non_empty_attribute};
 
 use crate::{Found, Level, Place, Report, line};
 
@@ -13,7 +13,8 @@ pub(crate) fn read(root: Node) -> Report {
         let told = children(errors, "Error").filter_map(|error| children(error, "ErrorMessage").next());
         missed.extend(told.map(|message| format!("SpotBugs: {}", xml::text(message))));
         // Classes that were missing hide little; classes it could not read hide all that is in them.
-        if missed.is_empty() && said(errors, "errors").is_some_and(|count| count.trim() != "0") {
+        if missed.is_empty() && non_empty_attribute(errors, "errors").is_some_and(|count| count.trim() != "0")
+        {
             missed.push("SpotBugs could not analyse all classes".to_owned());
         }
     }
@@ -21,21 +22,23 @@ pub(crate) fn read(root: Node) -> Report {
 }
 
 fn found(bug: Node, roots: &[String]) -> Found {
-    let rule = said(bug, "type").unwrap_or("unnamed");
+    let rule = non_empty_attribute(bug, "type").unwrap_or("unnamed");
     let message = ["LongMessage", "ShortMessage"].into_iter().find_map(|name| children(bug, name).next());
     let source = source(bug);
-    let path = source.and_then(|line| said(line, "relSourcepath").or_else(|| said(line, "sourcepath")));
+    let path = source.and_then(|line| {
+        non_empty_attribute(line, "relSourcepath").or_else(|| non_empty_attribute(line, "sourcepath"))
+    });
     Found {
         tool: "spotbugs".to_owned(),
         rule: rule.to_owned(),
-        level: match said(bug, "priority").unwrap_or_default() {
+        level: match non_empty_attribute(bug, "priority").unwrap_or_default() {
             "1" => Level::Error,
             "3" | "4" | "5" => Level::Note,
             _ => Level::Warning,
         },
         message: message.map_or_else(|| rule.to_owned(), xml::text),
         place: Place { path: path.unwrap_or_default().to_owned(), roots: roots.to_vec() },
-        line: source.and_then(|source| line(said(source, "start"))),
+        line: source.and_then(|source| line(non_empty_attribute(source, "start"))),
         help: None,
         suppressed: None,
         known: None,
@@ -45,7 +48,7 @@ fn found(bug: Node, roots: &[String]) -> Found {
 /// The line that matters: the bug's own, else that of the method, else that of the class.
 fn source<'a, 'b>(bug: Node<'a, 'b>) -> Option<Node<'a, 'b>> {
     let own = || children(bug, "SourceLine");
-    let primary = own().find(|line| said(*line, "primary").is_some()).or_else(|| own().next());
+    let primary = own().find(|line| non_empty_attribute(*line, "primary").is_some()).or_else(|| own().next());
     let of = |name| children(bug, name).find_map(|part| children(part, "SourceLine").next());
     primary.or_else(|| of("Method")).or_else(|| of("Field")).or_else(|| of("Class"))
 }

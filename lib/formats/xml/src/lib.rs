@@ -1,7 +1,7 @@
-//! XML that others wrote: reports of tests and linters.
+//! Parses untrusted XML, such as test and linter reports, into a `roxmltree` [`Document`].
 //!
-//! A document type is refused before anything in it is looked at: no report needs one, and
-//! entities make small texts endless or read files of whoever parses them.
+//! The node count and nesting depth are bounded. A document type declaration (DTD) is rejected before it is
+//! processed: reports do not need one, and entities allow expansion attacks and reading local files.
 //!
 //! ```
 //! let report = xml::parse("<pmd xmlns='http://pmd'><file name='A.java'/></pmd>")?;
@@ -15,19 +15,19 @@ use fault::{Fault, FaultKind};
 use roxmltree::ParsingOptions;
 pub use roxmltree::{Document, Node};
 
-/// A document has no more parts: that many take a gigabyte.
-const NODES: u32 = 8_000_000;
+/// The maximum number of nodes in a document. This many take about a gigabyte of memory.
+const MAX_NODES: u32 = 8_000_000;
 
-/// Nor is any deeper where who reads elements in elements calls himself for each.
-const DEPTH: usize = 256;
+/// The maximum nesting depth, which protects recursive callers from stack overflow.
+const MAX_DEPTH: usize = 256;
 
-/// Why a text is no XML for us.
+/// An error from parsing XML.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It has a document type, which names its outermost element.
+    /// The document has a DTD. Holds the name of the root element that it declares.
     #[error("it has a document type (DTD), which is refused for safety")]
     DocumentType(String),
-    /// It is cut off, or no XML at all.
+    /// The document is malformed, truncated, or exceeds a limit.
     #[error("invalid XML: {0}")]
     Invalid(String),
 }
@@ -38,99 +38,102 @@ impl Fault for Error {
     }
 }
 
-/// Reads a document.
+/// Parses a document.
 ///
 /// # Errors
-/// Fails if it is no XML, has a document type, or is deeper than anybody writes.
+/// Fails if it is malformed, has a DTD, or is nested more than 256 levels deep.
 pub fn parse(text: &str) -> Result<Document<'_>, Error> {
-    let document = parse_deep(text)?;
-    if is_deep(&document) {
-        return Err(Error::Invalid(format!("its elements are nested more than {DEPTH} levels deep")));
+    let document = parse_any_depth(text)?;
+    if exceeds_max_depth(&document) {
+        return Err(Error::Invalid(format!("its elements are nested more than {MAX_DEPTH} levels deep")));
     }
     Ok(document)
 }
 
-/// The same of any depth, for who does not call himself for each element.
+/// Parses a document without a depth limit, for callers that do not recurse into elements.
 ///
 /// # Errors
-/// Fails if it is no XML, or has a document type.
-pub fn parse_deep(text: &str) -> Result<Document<'_>, Error> {
-    let options = ParsingOptions { allow_dtd: false, nodes_limit: NODES, ..ParsingOptions::default() };
+/// Fails if it is malformed or has a DTD.
+pub fn parse_any_depth(text: &str) -> Result<Document<'_>, Error> {
+    let options = ParsingOptions { allow_dtd: false, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
     Document::parse_with_options(text, options).map_err(|error| match error {
-        roxmltree::Error::DtdDetected => Error::DocumentType(outermost(text)),
+        roxmltree::Error::DtdDetected => Error::DocumentType(doctype_name(text)),
         error => Error::Invalid(error.to_string()),
     })
 }
 
-fn is_deep(document: &Document) -> bool {
+fn exceeds_max_depth(document: &Document) -> bool {
     let (mut node, mut depth) = (document.root(), 0);
     loop {
-        if let Some(inner) = node.first_child() {
-            (node, depth) = (inner, depth + 1);
-            if depth > DEPTH {
+        if let Some(child) = node.first_child() {
+            (node, depth) = (child, depth + 1);
+            if depth > MAX_DEPTH {
                 return true;
             }
             continue;
         }
         while node.next_sibling().is_none() {
-            let Some(outer) = node.parent() else { return false };
-            (node, depth) = (outer, depth - 1);
+            let Some(parent) = node.parent() else { return false };
+            (node, depth) = (parent, depth - 1);
         }
         node = node.next_sibling().unwrap_or(node);
     }
 }
 
-/// The text with U+FFFD in the place of every character that XML has no form for, if there is any:
-/// testers and linters write down what programs print, and not all of them look at it first.
-pub fn mended(text: &str) -> Option<String> {
-    const MARK: &str = "\u{fffd}";
+/// Replaces every character and character reference that XML forbids with U+FFFD. Returns `None` if there is
+/// none.
+///
+/// Test runners and linters copy program output into their reports, and not all of them sanitize it.
+pub fn replace_invalid_chars(text: &str) -> Option<String> {
+    const REPLACEMENT: &str = "\u{fffd}";
     // https://www.w3.org/TR/xml/#charsets
-    let is_foreign =
+    let is_forbidden =
         |c: char| !matches!(c, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..='\u{10ffff}');
     let mut parts = text.split("&#");
-    let mut mended = parts.next()?.replace(is_foreign, MARK);
+    let mut sanitized = parts.next()?.replace(is_forbidden, REPLACEMENT);
     for part in parts {
-        let reference = part.split_once(';').and_then(|(number, rest)| Some((code(number)?, rest)));
+        let reference =
+            part.split_once(';').and_then(|(number, rest)| Some((parse_code_point(number)?, rest)));
         let rest = match reference {
-            Some((code, rest)) if char::from_u32(code).is_none_or(is_foreign) => {
-                mended.push_str(MARK);
+            Some((code, rest)) if char::from_u32(code).is_none_or(is_forbidden) => {
+                sanitized.push_str(REPLACEMENT);
                 rest
             }
             _ => {
-                mended.push_str("&#");
+                sanitized.push_str("&#");
                 part
             }
         };
-        mended.push_str(&rest.replace(is_foreign, MARK));
+        sanitized.push_str(&rest.replace(is_forbidden, REPLACEMENT));
     }
-    (mended != text).then_some(mended)
+    (sanitized != text).then_some(sanitized)
 }
 
-/// `65`, or `x41`.
-fn code(number: &str) -> Option<u32> {
+/// Parses the number of a character reference: decimal (`65`) or hexadecimal (`x41`).
+fn parse_code_point(number: &str) -> Option<u32> {
     match number.strip_prefix('x') {
         Some(number) => u32::from_str_radix(number, 16).ok(),
         None => number.parse().ok(),
     }
 }
 
-/// What the document type says the outermost element is.
-fn outermost(text: &str) -> String {
-    let named = text.split_once("<!DOCTYPE").map_or("", |(_, rest)| rest.trim_start());
-    named.split(|c: char| c.is_whitespace() || "[>".contains(c)).next().unwrap_or_default().to_owned()
+/// Returns the name of the root element that the DTD declares.
+fn doctype_name(text: &str) -> String {
+    let declaration = text.split_once("<!DOCTYPE").map_or("", |(_, rest)| rest.trim_start());
+    declaration.split(|c: char| c.is_whitespace() || "[>".contains(c)).next().unwrap_or_default().to_owned()
 }
 
-/// The children with this name, whatever their namespace.
+/// Returns the child elements with this local name, in any namespace.
 pub fn children<'a, 'b>(node: Node<'a, 'b>, name: &'static str) -> impl Iterator<Item = Node<'a, 'b>> {
     node.children().filter(move |child| child.tag_name().name() == name)
 }
 
-/// An attribute's text; none if there is none in it.
-pub fn said<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
+/// Returns the value of an attribute, or `None` if it is missing or only whitespace.
+pub fn non_empty_attribute<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
     node.attribute(name).filter(|text| !text.trim().is_empty())
 }
 
-/// The text that stands in an element itself, without that of other elements in it.
+/// Returns the trimmed text directly inside an element, excluding that of its child elements.
 pub fn text(node: Node) -> String {
     let texts: String = node.children().filter(Node::is_text).filter_map(|part| part.text()).collect();
     texts.trim().to_owned()
@@ -141,19 +144,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_may_be_deep_but_not_without_end() {
+    fn limits_the_nesting_depth() {
         let nested = |depth: usize| format!("{}<b/>text{}", "<a>".repeat(depth), "</a>".repeat(depth));
         assert!(parse(&nested(200)).is_ok());
         assert!(parse(&nested(300)).is_err());
         assert!(parse(&nested(100_000)).is_err());
     }
 
-    /// maven-surefire#1113, maven-surefire#2961, action-junit-report#943
+    /// Cases from maven-surefire#1113, maven-surefire#2961 and action-junit-report#943.
     #[test]
-    fn what_xml_has_no_form_for_becomes_a_mark_and_the_rest_stays() {
+    fn replaces_only_forbidden_characters() {
         let text = "<a b='&#x0;&#55357;&#65;&amp;&#;'><![CDATA[x\0y\u{fffe}\u{1b}[0m é\t]]></a>";
-        let want = "<a b='\u{fffd}\u{fffd}&#65;&amp;&#;'><![CDATA[x\u{fffd}y\u{fffd}\u{fffd}[0m é\t]]></a>";
-        assert_eq!(mended(text).as_deref(), Some(want));
-        assert_eq!(mended("<a>&#x41; 😀</a>"), None);
+        let expected =
+            "<a b='\u{fffd}\u{fffd}&#65;&amp;&#;'><![CDATA[x\u{fffd}y\u{fffd}\u{fffd}[0m é\t]]></a>";
+        assert_eq!(replace_invalid_chars(text).as_deref(), Some(expected));
+        assert_eq!(replace_invalid_chars("<a>&#x41; 😀</a>"), None);
     }
 }
