@@ -2,7 +2,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    match yaml::documents(text) {
+    match yaml::parse_all(text) {
         Ok(documents) => {
             if let Ok(only) = yaml::parse(text) {
                 assert!(documents.first().is_none_or(|first| *first == only));

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use data_encoding::BASE64;
 use http_client::{Identity, Options, Token, Trust};
-use yaml::{Field, Keys, Problems, Value};
+use yaml::{Field, MappingReader, Problems, Value};
 
 use crate::{Error, Result};
 
@@ -36,7 +36,7 @@ impl Config {
     /// # Errors
     /// Fails if it cannot be read, and with all that is wrong with it.
     pub fn load(path: &Path) -> Result<Self> {
-        let text = files::read(path, yaml::LIMIT_BYTES)?;
+        let text = files::read(path, yaml::MAX_BYTES)?;
         let folder = path.parent().unwrap_or(Path::new(""));
         Self::parse(&String::from_utf8_lossy(&text), folder)
     }
@@ -78,12 +78,12 @@ impl Config {
 }
 
 fn read(root: &Field, folder: &Path) -> Option<Config> {
-    let mut keys = root.keys()?;
+    let mut keys = root.mapping()?;
     let current = keys.required("current-context", Field::text)?;
-    let mut context = named(root, &mut keys, ("contexts", "context"), &current)?.keys()?;
+    let mut context = named(root, &mut keys, ("contexts", "context"), &current)?.mapping()?;
     let cluster = context.required("cluster", Field::text);
     let user = context.optional("user", Field::text);
-    let mut cluster = named(root, &mut keys, ("clusters", "cluster"), &cluster?)?.keys()?;
+    let mut cluster = named(root, &mut keys, ("clusters", "cluster"), &cluster?)?.mapping()?;
     let user = match user.filter(|user| !user.is_empty()) {
         Some(user) => Some(named(root, &mut keys, ("users", "user"), &user)?),
         None => None,
@@ -100,10 +100,10 @@ fn read(root: &Field, folder: &Path) -> Option<Config> {
     if let Some(insecure) = cluster.get("insecure-skip-tls-verify")
         && insecure.value() == &Value::Boolean(true)
     {
-        insecure.wrong_hint("the server cannot be verified", "add its CA: certificate-authority-data");
+        insecure.report_with_hint("the server cannot be verified", "add its CA: certificate-authority-data");
     }
     if let Some(proxy) = cluster.get("proxy-url") {
-        proxy.wrong("proxies are not used");
+        proxy.report("proxies are not used");
     }
     let name = cluster.optional("tls-server-name", Field::text);
     let server = cluster.required("server", |field| server(field, who.as_ref()))?;
@@ -113,7 +113,7 @@ fn read(root: &Field, folder: &Path) -> Option<Config> {
         Some(name) => {
             let (host, port) = host_and_port(&server)?;
             let Ok(address) = host.parse::<IpAddr>() else {
-                root.wrong("tls-server-name is only supported for a server given by address");
+                root.report("tls-server-name is only supported for a server given by address");
                 return None;
             };
             (format!("https://{name}:{port}"), vec![(name, SocketAddr::new(address, port))])
@@ -127,13 +127,13 @@ fn read(root: &Field, folder: &Path) -> Option<Config> {
 /// The value of the entry of a list that has this name.
 fn named<'a>(
     root: &Field<'a>,
-    keys: &mut Keys<'a>,
+    keys: &mut MappingReader<'a>,
     (list, inside): (&'static str, &'static str),
     name: &str,
 ) -> Option<Field<'a>> {
     let entries = keys.required(list, |field| {
         field.list(|entry| {
-            let mut keys = entry.keys()?;
+            let mut keys = entry.mapping()?;
             let own = keys.required("name", Field::text)?;
             Some((own, keys.get(inside)))
         })
@@ -141,11 +141,11 @@ fn named<'a>(
     match entries.into_iter().find(|(own, _)| own == name) {
         Some((_, Some(value))) => Some(value),
         Some((_, None)) => {
-            root.wrong(format!("the {inside} `{name}` is empty"));
+            root.report(format!("the {inside} `{name}` is empty"));
             None
         }
         None => {
-            root.wrong(format!("no {inside} `{name}`"));
+            root.report(format!("no {inside} `{name}`"));
             None
         }
     }
@@ -157,11 +157,11 @@ fn server(field: &Field, who: Option<&Credentials>) -> Option<String> {
     let text = text.trim_end_matches('/');
     let (scheme, _) = text.split_once("://").unwrap_or_default();
     let Some((_, _)) = host_and_port(text).filter(|_| ["https", "http"].contains(&scheme)) else {
-        field.wrong_hint("is not the URL of a server", "such as https://10.0.0.10:6443");
+        field.report_with_hint("is not the URL of a server", "such as https://10.0.0.10:6443");
         return None;
     };
     if scheme == "http" && who.is_some_and(|who| who.token.is_some()) {
-        field.wrong_hint("the token would be sent unencrypted", "https");
+        field.report_with_hint("the token would be sent unencrypted", "https");
         return None;
     }
     Some(text.to_owned())
@@ -193,10 +193,10 @@ struct Credentials {
 }
 
 fn credentials(user: &Field, folder: &Path) -> Option<Credentials> {
-    let mut keys = user.keys()?;
+    let mut keys = user.mapping()?;
     for other in ["exec", "auth-provider", "username", "password", "as"] {
         if let Some(field) = keys.get(other) {
-            field.wrong_hint(
+            field.report_with_hint(
                 "is not supported: only client certificates and tokens are",
                 "kubeadm's admin.conf has a client certificate",
             );
@@ -209,13 +209,13 @@ fn credentials(user: &Field, folder: &Path) -> Option<Credentials> {
         (Found::Pem(certificate), Found::Pem(key)) => {
             match x509::certificates(&certificate) {
                 Ok(found) => who.expires = found.first().map(|first| first.not_after),
-                Err(error) => user.wrong(format!("the client certificate: {error}")),
+                Err(error) => user.report(format!("the client certificate: {error}")),
             }
             who.identity = Some(Identity::pem(&certificate, &key));
         }
         (Found::Nothing, Found::Nothing) => {}
-        (Found::Pem(_), Found::Nothing) => user.wrong("a client certificate without its key"),
-        (Found::Nothing, Found::Pem(_)) => user.wrong("a key without its client certificate"),
+        (Found::Pem(_), Found::Nothing) => user.report("a client certificate without its key"),
+        (Found::Nothing, Found::Pem(_)) => user.report("a key without its client certificate"),
         _ => return None,
     }
     // The file is what client-go takes, if there are both.
@@ -230,7 +230,7 @@ fn secret(field: &Field) -> Option<String> {
     match field.value() {
         Value::Text(text) | Value::Number(text) => Some(text.clone()),
         _ => {
-            field.wrong("expected text");
+            field.report("expected text");
             None
         }
     }
@@ -245,7 +245,7 @@ enum Found {
 }
 
 /// What stands under `NAME-data`, else what is in the file under `NAME`.
-fn material(keys: &mut Keys, name: &'static str, folder: &Path) -> Found {
+fn material(keys: &mut MappingReader, name: &'static str, folder: &Path) -> Found {
     let data = match name {
         "certificate-authority" => "certificate-authority-data",
         "client-certificate" => "client-certificate-data",
@@ -258,7 +258,7 @@ fn material(keys: &mut Keys, name: &'static str, folder: &Path) -> Found {
             Ok(pem) if !pem.is_empty() => return Found::Pem(pem),
             Ok(_) => {}
             Err(_) => {
-                field.wrong("is not base64");
+                field.report("is not base64");
                 return Found::Wrong;
             }
         }
@@ -272,7 +272,7 @@ fn material(keys: &mut Keys, name: &'static str, folder: &Path) -> Found {
         Ok(pem) => Found::Pem(pem),
         Err(error) => {
             let text = error.to_string();
-            field.wrong(text.split(" (os error").next().unwrap_or_default());
+            field.report(text.split(" (os error").next().unwrap_or_default());
             Found::Wrong
         }
     }

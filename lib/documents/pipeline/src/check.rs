@@ -34,7 +34,7 @@ impl Checks<'_> {
     fn wrong(&self, path: impl Into<String>, message: impl Display) {
         let path = path.into();
         let (line, column) = self.tree.locate(&path);
-        self.problems.note(Problem { line, column, path, message: message.to_string(), hint: None });
+        self.problems.push(Problem { line, column, path, message: message.to_string(), hint: None });
     }
 
     /// Every step with its path.

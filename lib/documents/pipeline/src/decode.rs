@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use units::Span;
-use yaml::{Field, Keys};
+use yaml::{Field, MappingReader};
 
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
@@ -37,24 +37,25 @@ pub(crate) fn pipeline(root: &Field) -> Option<Pipeline> {
         ("a platform document, not a pipeline document", &["cluster", "hosts"]),
         ("a Kubernetes manifest, not a pipeline document", &["apiVersion", "kind"]),
     ];
-    if root.is_other(&others) {
+    if root.reject_other_document(&others) {
         return None;
     }
-    let mut keys = root.keys()?;
+    let mut keys = root.mapping()?;
     let pipeline = Pipeline {
-        version: keys.required("version", |f| f.number(1..=1)).unwrap_or_default(),
+        version: keys.required("version", |f| f.integer(1..=1)).unwrap_or_default(),
         name: keys.required("name", rules::label).unwrap_or_default(),
-        databases: keys
-            .or("databases", BTreeMap::new(), |f| mapping(f, |name, f| Some((word(name, f)?, database(f)?)))),
+        databases: keys.optional_or("databases", BTreeMap::new(), |f| {
+            mapping(f, |name, f| Some((word(name, f)?, database(f)?)))
+        }),
         kafka: keys.optional("kafka", kafka),
         topics: keys
             .required("topics", |f| mapping(f, |name, f| Some((topic_name(name, f)?, topic(f)?))))
             .unwrap_or_default(),
-        sources: keys.or("sources", Vec::new(), |f| f.list(|f| Some(source(f)))),
-        windows: keys.or("windows", Vec::new(), |f| f.list(|f| Some(windows(f)))),
-        sinks: keys.or("sinks", Vec::new(), |f| f.list(|f| Some(sink(f)))),
+        sources: keys.optional_or("sources", Vec::new(), |f| f.list(|f| Some(source(f)))),
+        windows: keys.optional_or("windows", Vec::new(), |f| f.list(|f| Some(windows(f)))),
+        sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(sink(f)))),
         schedule: keys.optional("schedule", schedule),
-        watch: keys.or("watch", Watch::default(), watch),
+        watch: keys.optional_or("watch", Watch::default(), watch),
     };
     keys.finish();
     Some(pipeline)
@@ -73,7 +74,7 @@ fn word(name: &str, field: &Field) -> Option<String> {
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let ok = (1..=63).contains(&name.len()) && name.chars().all(fine);
     if !ok {
-        field.wrong("a name is 1 to 63 letters, digits, `-` and `_`");
+        field.report("a name is 1 to 63 letters, digits, `-` and `_`");
     }
     ok.then(|| name.to_owned())
 }
@@ -81,7 +82,7 @@ fn word(name: &str, field: &Field) -> Option<String> {
 fn topic_name(name: &str, field: &Field) -> Option<String> {
     let ok = rules::is_topic(name);
     if !ok {
-        field.wrong("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
+        field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
     ok.then(|| name.to_owned())
 }
@@ -89,13 +90,13 @@ fn topic_name(name: &str, field: &Field) -> Option<String> {
 fn field_name(name: &str, field: &Field) -> Option<String> {
     let ok = rules::is_field(name);
     if !ok {
-        field.wrong("a field's name is 1 to 256 bytes without control characters");
+        field.report("a field's name is 1 to 256 bytes without control characters");
     }
     ok.then(|| name.to_owned())
 }
 
 fn database(field: &Field) -> Option<Database> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let database = Database {
         url: keys.required("url", |f| rules::url(f, &DATABASES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
@@ -105,11 +106,11 @@ fn database(field: &Field) -> Option<Database> {
 }
 
 fn kafka(field: &Field) -> Option<Kafka> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let kafka = Kafka {
         brokers: keys.required("brokers", |f| rules::some(f, rules::authority)).unwrap_or_default(),
         security: keys.optional("security", Field::parse),
-        config: keys.or("config", BTreeMap::new(), settings),
+        config: keys.optional_or("config", BTreeMap::new(), settings),
     };
     keys.finish();
     Some(kafka)
@@ -120,12 +121,12 @@ fn settings(field: &Field) -> Option<BTreeMap<String, String>> {
     mapping(field, |name, f| {
         let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
         if name.is_empty() || !name.chars().all(fine) {
-            f.wrong("a setting's name is made of a-z, 0-9 and dots");
+            f.report("a setting's name is made of a-z, 0-9 and dots");
             return None;
         }
         // Who reads the file should not read this.
         if ["password", "secret", "sasl.username", "private"].iter().any(|word| name.contains(word)) {
-            f.wrong_hint(
+            f.report_with_hint(
                 "secrets do not belong in this file",
                 "use kafka.security with env:NAME or file:PATH",
             );
@@ -136,13 +137,13 @@ fn settings(field: &Field) -> Option<BTreeMap<String, String>> {
 }
 
 fn topic(field: &Field) -> Option<Topic> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let topic = Topic {
-        partitions: keys.or("partitions", defaults::partitions(), |f| f.number(1..=10_000)),
-        replicas: keys.or("replicas", defaults::replicas(), |f| f.number(1..=100)),
-        key: keys.or("key", Vec::new(), names_or_none),
+        partitions: keys.optional_or("partitions", defaults::partitions(), |f| f.integer(1..=10_000)),
+        replicas: keys.optional_or("replicas", defaults::replicas(), |f| f.integer(1..=100)),
+        key: keys.optional_or("key", Vec::new(), names_or_none),
         schema: keys.optional("schema", rules::file),
-        config: keys.or("config", BTreeMap::new(), settings),
+        config: keys.optional_or("config", BTreeMap::new(), settings),
     };
     keys.finish();
     Some(topic)
@@ -167,23 +168,23 @@ fn source(field: &Field) -> Source {
         clean: Vec::new(),
         to: String::new(),
     };
-    let Some(mut keys) = field.keys() else { return source };
+    let Some(mut keys) = field.mapping() else { return source };
     let mode = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
     let role = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
     source.name = keys.required("name", rules::label).unwrap_or_default();
     source.from = keys.required("from", rules::name).unwrap_or_default();
-    source.role = keys.or("role", Role::default(), |f| f.word(&role));
+    source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role));
     source.table = keys.required("table", rules::name).unwrap_or_default();
-    source.columns = keys.or("columns", Vec::new(), names_or_none);
-    source.mode = keys.or("mode", Mode::default(), |f| f.word(&mode));
-    source.cursor = keys.or("cursor", Vec::new(), names_or_none);
-    source.overlap = keys.or("overlap", Span::default(), Field::parse);
+    source.columns = keys.optional_or("columns", Vec::new(), names_or_none);
+    source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode));
+    source.cursor = keys.optional_or("cursor", Vec::new(), names_or_none);
+    source.overlap = keys.optional_or("overlap", Span::default(), Field::parse);
     source.slot = keys.optional("slot", slot);
     source.publication = keys.optional("publication", rules::name);
-    source.server_id = keys.optional("server_id", |f| f.number(1..=u32::MAX));
-    source.accept_gaps = keys.or("accept_gaps", false, Field::boolean);
+    source.server_id = keys.optional("server_id", |f| f.integer(1..=u32::MAX));
+    source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
     source.every = keys.optional("every", rules::span);
-    source.clean = keys.or("clean", Vec::new(), |f| f.list(clean::decode::rule));
+    source.clean = keys.optional_or("clean", Vec::new(), |f| f.list(clean::decode::rule));
     source.to = keys.required("to", rules::topic).unwrap_or_default();
     keys.finish();
     source
@@ -203,7 +204,7 @@ fn slot(field: &Field) -> Option<String> {
     let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     let ok = (1..=63).contains(&text.len()) && text.chars().all(fine);
     if !ok {
-        field.wrong("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
+        field.report("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
     }
     ok.then_some(text)
 }
@@ -228,11 +229,11 @@ fn windows(field: &Field) -> Windows {
         dedupe: None,
         join: None,
     };
-    let Some(mut keys) = field.keys() else { return windows };
+    let Some(mut keys) = field.mapping() else { return windows };
     let engine = [("native", Engine::Native), ("spark", Engine::Spark)];
     let emit = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
     windows.name = keys.required("name", rules::label).unwrap_or_default();
-    windows.engine = keys.or("engine", Engine::default(), |f| f.word(&engine));
+    windows.engine = keys.optional_or("engine", Engine::default(), |f| f.one_of(&engine));
     windows.from = keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default();
     windows.to = keys.required("to", rules::topic).unwrap_or_default();
     if let Some(time) = keys.required("time", event_time) {
@@ -241,9 +242,9 @@ fn windows(field: &Field) -> Windows {
     if let Some(window) = keys.required("window", shape) {
         windows.window = window;
     }
-    windows.by = keys.or("by", Vec::new(), names_or_none);
+    windows.by = keys.optional_or("by", Vec::new(), names_or_none);
     windows.aggregates = keys.required("aggregates", aggregates).unwrap_or_default();
-    windows.emit = keys.or("emit", Emit::default(), |f| f.word(&emit));
+    windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit));
     windows.dedupe = keys.optional("dedupe", dedupe);
     windows.join = keys.optional("join", join);
     keys.finish();
@@ -253,18 +254,18 @@ fn windows(field: &Field) -> Windows {
 fn aggregates(field: &Field) -> Option<BTreeMap<String, Aggregate>> {
     let aggregates = mapping(field, |name, f| Some((field_name(name, f)?, f.parse()?)))?;
     if matches!(field.value(), yaml::Value::Map(entries) if entries.is_empty()) {
-        field.wrong_hint("at least one aggregate is required", "{n: count}");
+        field.report_with_hint("at least one aggregate is required", "{n: count}");
     }
     Some(aggregates)
 }
 
 fn event_time(field: &Field) -> Option<EventTime> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let time = EventTime {
         field: keys.required("field", rules::name).unwrap_or_default(),
         watermark: keys.required("watermark", Field::parse).unwrap_or_default(),
         idle: keys.optional("idle", rules::span),
-        lateness: keys.or("lateness", Span::default(), Field::parse),
+        lateness: keys.optional_or("lateness", Span::default(), Field::parse),
         late: keys.optional("late", rules::topic),
     };
     keys.finish();
@@ -272,7 +273,7 @@ fn event_time(field: &Field) -> Option<EventTime> {
 }
 
 fn shape(field: &Field) -> Option<Shape> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let tumbling = keys.optional("tumbling", rules::span).map(Shape::Tumbling);
     let session = keys.optional("session", rules::span).map(Shape::Session);
     let hop = keys.optional("hop", hop);
@@ -284,7 +285,7 @@ fn shape(field: &Field) -> Option<Shape> {
         _ => 0,
     };
     if given != 1 {
-        field.wrong_hint(
+        field.report_with_hint(
             "exactly one kind of window is required",
             "{tumbling: 1m}, {hop: {size: 10m, every: 1m}}, {session: 15m}, {day: {timezone: Europe/Berlin}} or {week: {}}",
         );
@@ -293,28 +294,28 @@ fn shape(field: &Field) -> Option<Shape> {
 }
 
 fn day(field: &Field) -> Option<Shape> {
-    let mut keys = field.keys()?;
-    let timezone = keys.or("timezone", Zone::UTC, rules::timezone);
+    let mut keys = field.mapping()?;
+    let timezone = keys.optional_or("timezone", Zone::UTC, rules::timezone);
     keys.finish();
     Some(Shape::Day { timezone })
 }
 
 fn week(field: &Field) -> Option<Shape> {
-    let mut keys = field.keys()?;
-    let timezone = keys.or("timezone", Zone::UTC, rules::timezone);
-    let begins = keys.or("begins", Weekday::default(), |f| f.word(&WEEKDAYS));
+    let mut keys = field.mapping()?;
+    let timezone = keys.optional_or("timezone", Zone::UTC, rules::timezone);
+    let begins = keys.optional_or("begins", Weekday::default(), |f| f.one_of(&WEEKDAYS));
     keys.finish();
     Some(Shape::Week { timezone, begins })
 }
 
 fn hop(field: &Field) -> Option<Shape> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let size = keys.required("size", rules::span);
     let every = keys.required("every", rules::span);
     keys.finish();
     let (size, every) = (size?, every?);
     if every > size || size.ms / every.ms > 1000 {
-        field.wrong(format!(
+        field.report(format!(
             "a window of {size} every {every}: rows would be in no window, or in more than a thousand"
         ));
         return None;
@@ -323,7 +324,7 @@ fn hop(field: &Field) -> Option<Shape> {
 }
 
 fn dedupe(field: &Field) -> Option<Dedupe> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let dedupe = Dedupe {
         key: keys.required("key", rules::names).unwrap_or_default(),
         within: keys.required("within", rules::span).unwrap_or_default(),
@@ -333,7 +334,7 @@ fn dedupe(field: &Field) -> Option<Dedupe> {
 }
 
 fn join(field: &Field) -> Option<Join> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let join = Join {
         topic: keys.required("topic", rules::topic).unwrap_or_default(),
         on: keys.required("on", rules::names).unwrap_or_default(),
@@ -353,8 +354,8 @@ fn sink(field: &Field) -> Sink {
             roll: Roll::default(),
         })
     };
-    let Some(mut keys) = field.keys() else { return none() };
-    let kind = keys.required("kind", |f| f.word(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
+    let Some(mut keys) = field.mapping() else { return none() };
+    let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
     match kind {
         Some('l') => Sink::Lake(lake(keys)),
         Some('w') => Sink::Warehouse(warehouse(keys)),
@@ -364,13 +365,13 @@ fn sink(field: &Field) -> Sink {
     }
 }
 
-fn lake(mut keys: Keys) -> Lake {
+fn lake(mut keys: MappingReader) -> Lake {
     let lake = Lake {
         name: keys.required("name", rules::label).unwrap_or_default(),
         from: keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default(),
         url: keys.required("url", |f| rules::url(f, &["s3", "file"])).unwrap_or_default(),
-        partition: keys.or("partition", Vec::new(), partition),
-        roll: keys.or("roll", Roll::default(), roll),
+        partition: keys.optional_or("partition", Vec::new(), partition),
+        roll: keys.optional_or("roll", Roll::default(), roll),
     };
     keys.finish();
     lake
@@ -380,23 +381,23 @@ fn partition(field: &Field) -> Option<Vec<Partition>> {
     let folders: Vec<Partition> = field.list(Field::parse)?;
     for (n, folder) in folders.iter().enumerate() {
         if folders[..n].iter().any(|other| other.name == folder.name) {
-            field.wrong(format!("`{}` occurs twice", folder.name));
+            field.report(format!("`{}` occurs twice", folder.name));
         }
     }
     Some(folders)
 }
 
 fn roll(field: &Field) -> Option<Roll> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let roll = Roll {
-        size: keys.or("size", defaults::roll_size(), Field::parse),
-        age: keys.or("age", defaults::roll_age(), rules::span),
+        size: keys.optional_or("size", defaults::roll_size(), Field::parse),
+        age: keys.optional_or("age", defaults::roll_age(), rules::span),
     };
     keys.finish();
     Some(roll)
 }
 
-fn warehouse(mut keys: Keys) -> Warehouse {
+fn warehouse(mut keys: MappingReader) -> Warehouse {
     let mode = [("append", LoadMode::Append), ("merge", LoadMode::Merge)];
     let warehouse = Warehouse {
         name: keys.required("name", rules::label).unwrap_or_default(),
@@ -406,20 +407,20 @@ fn warehouse(mut keys: Keys) -> Warehouse {
         password: keys.optional("password", Field::parse),
         role: keys.optional("role", rules::name),
         table: keys.required("table", rules::name).unwrap_or_default(),
-        key: keys.or("key", Vec::new(), names_or_none),
+        key: keys.optional_or("key", Vec::new(), names_or_none),
         version_field: keys.optional_with_alias("version_field", "newer_by", rules::name),
-        mode: keys.or("mode", LoadMode::default(), |f| f.word(&mode)),
+        mode: keys.optional_or("mode", LoadMode::default(), |f| f.one_of(&mode)),
     };
     keys.finish();
     warehouse
 }
 
-fn nosql(mut keys: Keys) -> Nosql {
+fn nosql(mut keys: MappingReader) -> Nosql {
     let store = [("dynamodb", NosqlKind::Dynamodb), ("mongo", NosqlKind::Mongo), ("redis", NosqlKind::Redis)];
     let nosql = Nosql {
         name: keys.required("name", rules::label).unwrap_or_default(),
         from: keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default(),
-        store: keys.required("store", |f| f.word(&store)).unwrap_or_default(),
+        store: keys.required("store", |f| f.one_of(&store)).unwrap_or_default(),
         url: keys.optional("url", |f| rules::url(f, &["http", "https", "mongodb", "redis"])),
         table: keys.required("table", rules::name).unwrap_or_default(),
         pk: keys.required("pk", rules::name).unwrap_or_default(),
@@ -432,27 +433,28 @@ fn nosql(mut keys: Keys) -> Nosql {
 }
 
 fn schedule(field: &Field) -> Option<Schedule> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let schedule = Schedule {
         cron: keys.required("cron", rules::cron).unwrap_or_default(),
-        timezone: keys
-            .or("timezone", defaults::timezone(), |f| rules::timezone(f).map(|zone| zone.to_string())),
-        catchup: keys.or("catchup", false, Field::boolean),
-        max_active: keys.or("max_active", defaults::max_active(), |f| f.number(1..=100)),
-        retries: keys.or("retries", defaults::retries(), |f| f.number(0..=100)),
-        delay: keys.or("delay", defaults::delay(), rules::span),
-        backoff: keys.or("backoff", defaults::backoff(), |f| f.number(1..=10)),
-        timeout: keys.or("timeout", defaults::timeout(), rules::span),
+        timezone: keys.optional_or("timezone", defaults::timezone(), |f| {
+            rules::timezone(f).map(|zone| zone.to_string())
+        }),
+        catchup: keys.optional_or("catchup", false, Field::boolean),
+        max_active: keys.optional_or("max_active", defaults::max_active(), |f| f.integer(1..=100)),
+        retries: keys.optional_or("retries", defaults::retries(), |f| f.integer(0..=100)),
+        delay: keys.optional_or("delay", defaults::delay(), rules::span),
+        backoff: keys.optional_or("backoff", defaults::backoff(), |f| f.integer(1..=10)),
+        timeout: keys.optional_or("timeout", defaults::timeout(), rules::span),
     };
     keys.finish();
     Some(schedule)
 }
 
 fn watch(field: &Field) -> Option<Watch> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let watch = Watch {
-        lag_max: keys.optional("lag_max", |f| f.number(0..=u64::from(u32::MAX))),
-        lag_for: keys.or("lag_for", defaults::lag_for(), Field::parse),
+        lag_max: keys.optional("lag_max", |f| f.integer(0..=u64::from(u32::MAX))),
+        lag_for: keys.optional_or("lag_for", defaults::lag_for(), Field::parse),
         freshness: keys.optional("freshness", rules::span),
     };
     keys.finish();

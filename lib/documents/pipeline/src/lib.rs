@@ -31,7 +31,7 @@ pub use model::{
 pub use schema::schema;
 pub use units::{Size, Span};
 pub use words::{Aggregate, Function, Partition, PartitionOf, SecretRef};
-pub use yaml::{LIMIT_BYTES, Problem};
+pub use yaml::{MAX_BYTES, Problem};
 pub use zone::{NoZone, Weekday, Zone};
 
 /// Reads a pipeline document.

@@ -15,7 +15,7 @@ pub(crate) fn label(field: &Field) -> Option<String> {
         && !text.starts_with('-')
         && !text.ends_with('-');
     if !ok {
-        field.wrong("a name is 1 to 63 of a-z, 0-9 and inner hyphens (RFC 1123)");
+        field.report("a name is 1 to 63 of a-z, 0-9 and inner hyphens (RFC 1123)");
     }
     ok.then_some(text)
 }
@@ -31,7 +31,7 @@ pub(crate) fn topic(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = is_topic(&text);
     if !ok {
-        field.wrong("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
+        field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
     ok.then_some(text)
 }
@@ -46,7 +46,7 @@ pub(crate) fn name(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = is_field(&text);
     if !ok {
-        field.wrong("expected a name of 1 to 256 bytes without control characters");
+        field.report("expected a name of 1 to 256 bytes without control characters");
     }
     ok.then_some(text)
 }
@@ -56,7 +56,7 @@ pub(crate) fn names(field: &Field) -> Option<Vec<String>> {
     let names = some(field, name)?;
     for (n, one) in names.iter().enumerate() {
         if names[..n].contains(one) {
-            field.wrong(format!("`{one}` occurs twice"));
+            field.report(format!("`{one}` occurs twice"));
         }
     }
     Some(names)
@@ -66,7 +66,7 @@ pub(crate) fn names(field: &Field) -> Option<Vec<String>> {
 pub(crate) fn some<'a, T>(field: &Field<'a>, read: impl Fn(&Field<'a>) -> Option<T>) -> Option<Vec<T>> {
     let items = field.list(read)?;
     if matches!(field.value(), yaml::Value::List(items) if items.is_empty()) {
-        field.wrong("at least one is required");
+        field.report("at least one is required");
     }
     Some(items)
 }
@@ -76,7 +76,7 @@ pub(crate) fn file(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = (1..=4096).contains(&text.len()) && !text.chars().any(char::is_control);
     if !ok {
-        field.wrong("expected the path of a file");
+        field.report("expected the path of a file");
     }
     ok.then_some(text)
 }
@@ -85,7 +85,7 @@ pub(crate) fn file(field: &Field) -> Option<String> {
 pub(crate) fn span(field: &Field) -> Option<Span> {
     let span: Span = field.parse()?;
     if span.ms == 0 {
-        field.wrong("must be greater than 0");
+        field.report("must be greater than 0");
         return None;
     }
     Some(span)
@@ -98,14 +98,14 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     if matches!(scheme, "env" | "file") && !(scheme == "file" && schemes.contains(&"file")) {
         let ok = text.parse::<SecretRef>().is_ok();
         if !ok {
-            field.wrong("use env:NAME or file:PATH");
+            field.report("use env:NAME or file:PATH");
         }
         return ok.then_some(text);
     }
     let authority = text.split_once("://").map_or("", |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next().unwrap_or_default();
     if authority.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
-        field.wrong_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
+        field.report_with_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
         return None;
     }
     let rest = text.get(scheme.len() + 1..).unwrap_or_default();
@@ -113,7 +113,7 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
         && !rest.trim_matches('/').is_empty()
         && !text.chars().any(|c| c.is_control() || c.is_whitespace());
     if !ok {
-        field.wrong(format!("{} is wanted, or env:NAME, file:PATH", forms(schemes)));
+        field.report(format!("{} is wanted, or env:NAME, file:PATH", forms(schemes)));
     }
     ok.then_some(text)
 }
@@ -139,7 +139,7 @@ pub(crate) fn authority(field: &Field) -> Option<String> {
         host_ok && port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+')
     });
     if !ok {
-        field.wrong("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
+        field.report("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
     }
     ok.then_some(text)
 }
@@ -158,13 +158,13 @@ pub(crate) fn cron(field: &Field) -> Option<String> {
     let text = field.text()?;
     let words: Vec<_> = text.split_whitespace().collect();
     if words.len() != FIELDS.len() {
-        field.wrong("expected five fields: minute, hour, day of the month, month, day of the week");
+        field.report("expected five fields: minute, hour, day of the month, month, day of the week");
         return None;
     }
     for (word, (what, least, most)) in words.iter().zip(FIELDS) {
         if !word.split(',').all(|item| is_cron_item(item, least, most)) {
             let shown = units::excerpt(word);
-            field.wrong(format!(
+            field.report(format!(
                 "`{shown}` is not a valid {what}: use *, {least}-{most}, steps such as */5, lists with commas"
             ));
             return None;
@@ -193,7 +193,7 @@ pub(crate) fn timezone(field: &Field) -> Option<Zone> {
     match field.text()?.parse::<Zone>() {
         Ok(zone) => Some(zone),
         Err(wrong) => {
-            field.wrong_hint(wrong.to_string(), wrong.hint);
+            field.report_with_hint(wrong.to_string(), wrong.hint);
             None
         }
     }

@@ -29,7 +29,7 @@ impl Checks<'_> {
 
     fn note(&self, path: String, message: String, hint: Option<String>) {
         let (line, column) = self.tree.locate(&path);
-        self.problems.note(Problem { line, column, path, message, hint });
+        self.problems.push(Problem { line, column, path, message, hint });
     }
 }
 

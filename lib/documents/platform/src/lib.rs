@@ -24,7 +24,7 @@ pub use model::{
 pub use schema::schema;
 pub use select::Selector;
 pub use view::Named;
-pub use yaml::{LIMIT_BYTES, Problem};
+pub use yaml::{MAX_BYTES, Problem};
 
 /// Reads a platform document.
 ///

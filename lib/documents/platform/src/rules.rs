@@ -9,16 +9,16 @@ pub(crate) fn label(field: &Field) -> Option<String> {
     let text = field.text()?;
     let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if text.is_empty() || text.chars().count() > 63 {
-        field.wrong("a name must have 1 to 63 characters (RFC 1123)");
+        field.report("a name must have 1 to 63 characters (RFC 1123)");
     } else if !text.chars().all(fine) || text.starts_with('-') || text.ends_with('-') {
         let meant: String =
             text.to_lowercase().chars().map(|c| if fine(c) { c } else { '-' }).collect::<String>();
         let meant = meant.trim_matches('-');
         let message = "a name must consist of a-z, 0-9 and inner hyphens (RFC 1123)";
         if meant.is_empty() {
-            field.wrong(message);
+            field.report(message);
         } else {
-            field.wrong_hint(message, format!("write {meant}"));
+            field.report_with_hint(message, format!("write {meant}"));
         }
     } else {
         return Some(text);
@@ -31,7 +31,7 @@ pub(crate) fn domain(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = is_domain(&text);
     if !ok {
-        field.wrong("a domain is labels of a-z, 0-9 and inner hyphens, joined by dots (RFC 1123)");
+        field.report("a domain is labels of a-z, 0-9 and inner hyphens, joined by dots (RFC 1123)");
     }
     ok.then_some(text)
 }
@@ -49,7 +49,7 @@ fn is_domain(text: &str) -> bool {
 /// A Kubernetes version down to the patch: with less kubeadm asks the internet.
 pub(crate) fn kubernetes(field: &Field) -> Option<String> {
     if let Value::Number(number) = field.value() {
-        field.wrong(format!("expected a version in quotes, with its patch number, such as \"{number}.3\""));
+        field.report(format!("expected a version in quotes, with its patch number, such as \"{number}.3\""));
         return None;
     }
     let text = field.text()?;
@@ -58,9 +58,9 @@ pub(crate) fn kubernetes(field: &Field) -> Option<String> {
     match (known, text.strip_prefix('v')) {
         (true, None) => return Some(text),
         (true, Some(bare)) => {
-            field.wrong_hint("expected a version without `v`", format!("write \"{bare}\""));
+            field.report_with_hint("expected a version without `v`", format!("write \"{bare}\""));
         }
-        (false, _) => field.wrong("expected a Kubernetes version such as \"1.36.3\""),
+        (false, _) => field.report("expected a Kubernetes version such as \"1.36.3\""),
     }
     None
 }
@@ -71,7 +71,7 @@ pub(crate) fn version(field: &Field) -> Option<String> {
     let (numbers, suffix) = split(text.strip_prefix('v').unwrap_or(&text));
     let ok = (2..=3).contains(&numbers.len()) && suffix;
     if !ok {
-        field.wrong("expected a version such as \"2.3\" or \"v3.31.7\"");
+        field.report("expected a version such as \"2.3\" or \"v3.31.7\"");
     }
     ok.then_some(text)
 }
@@ -107,7 +107,7 @@ pub(crate) fn interface(field: &Field) -> Option<String> {
         && is_plain(&text)
         && !matches!(text.as_str(), "." | "..");
     if !ok {
-        field.wrong("an interface's name is 1 to 15 letters, digits, `.`, `-`, `_` and the like");
+        field.report("an interface's name is 1 to 15 letters, digits, `.`, `-`, `_` and the like");
     }
     ok.then_some(text)
 }
@@ -117,7 +117,7 @@ pub(crate) fn path(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = text.starts_with('/') && is_plain(&text);
     if !ok {
-        field.wrong("expected an absolute path without blanks and quotes");
+        field.report("expected an absolute path without blanks and quotes");
     }
     ok.then_some(text)
 }
@@ -127,7 +127,7 @@ pub(crate) fn key_file(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = (text.starts_with('/') || text.starts_with("~/")) && is_plain(&text);
     if !ok {
-        field.wrong("expected a path that begins with / or ~/, without blanks and quotes");
+        field.report("expected a path that begins with / or ~/, without blanks and quotes");
     }
     ok.then_some(text)
 }
@@ -137,7 +137,7 @@ pub(crate) fn key_file(field: &Field) -> Option<String> {
 pub(crate) fn socket(field: &Field) -> Option<String> {
     let text = path(field)?;
     if text.len() > 91 {
-        field.wrong("a socket's path is at most 91 bytes long");
+        field.report("a socket's path is at most 91 bytes long");
         return None;
     }
     Some(text)
@@ -148,7 +148,7 @@ pub(crate) fn plain(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = is_plain(&text);
     if !ok {
-        field.wrong("expected one word without blanks, quotes and control characters");
+        field.report("expected one word without blanks, quotes and control characters");
     }
     ok.then_some(text)
 }
@@ -166,7 +166,7 @@ pub(crate) fn line(field: &Field) -> Option<String> {
     let text = field.text()?;
     let ok = text.chars().count() <= 63 && !text.chars().any(char::is_control);
     if !ok {
-        field.wrong("expected one line of at most 63 characters");
+        field.report("expected one line of at most 63 characters");
     }
     ok.then_some(text)
 }
@@ -184,7 +184,7 @@ pub(crate) fn user(field: &Field) -> Option<String> {
         && !text.starts_with('-')
         && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
     if !ok {
-        field.wrong("a login name is 1 to 32 letters, digits, `-`, `_` and `.`");
+        field.report("a login name is 1 to 32 letters, digits, `-`, `_` and `.`");
     }
     ok.then_some(text)
 }
@@ -194,7 +194,7 @@ pub(crate) fn ipv4(field: &Field) -> Option<Ipv4Addr> {
     match address(field)? {
         IpAddr::V4(address) => Some(address),
         IpAddr::V6(address) => {
-            field.wrong_hint(format!("{address} is an IPv6 address"), "write it under `ip6`");
+            field.report_with_hint(format!("{address} is an IPv6 address"), "write it under `ip6`");
             None
         }
     }
@@ -205,7 +205,7 @@ pub(crate) fn ipv6(field: &Field) -> Option<Ipv6Addr> {
     match address(field)? {
         IpAddr::V6(address) => Some(address),
         IpAddr::V4(address) => {
-            field.wrong_hint(format!("{address} is an IPv4 address"), "write it under `ip`");
+            field.report_with_hint(format!("{address} is an IPv4 address"), "write it under `ip`");
             None
         }
     }
@@ -218,9 +218,12 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
         let shown: String = text.chars().take(64).collect();
         match text.split_once('/') {
             Some((bare, _)) if bare.parse::<IpAddr>().is_ok() => {
-                field.wrong_hint(format!("{shown} is a network, not an address"), format!("write {bare}"));
+                field.report_with_hint(
+                    format!("{shown} is a network, not an address"),
+                    format!("write {bare}"),
+                );
             }
-            _ => field.wrong(format!("`{shown}` is not an IP address")),
+            _ => field.report(format!("`{shown}` is not an IP address")),
         }
         return None;
     };
@@ -229,7 +232,7 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
         IpAddr::V6(v6) => v6.is_loopback() || v6.is_unspecified() || v6.is_multicast(),
     };
     if nobody {
-        field.wrong(format!(
+        field.report(format!(
             "{address} is loopback, multicast or unspecified: other machines cannot reach it"
         ));
     }
@@ -255,7 +258,7 @@ pub(crate) fn authority(field: &Field, bare: bool) -> Option<String> {
     let ok = host_ok && port_ok;
     if !ok {
         let form = if bare { "HOST or HOST:PORT" } else { "HOST:PORT" };
-        field.wrong(format!("expected {form}, such as zabbix.lan:10051 or [fd00::1]:10051"));
+        field.report(format!("expected {form}, such as zabbix.lan:10051 or [fd00::1]:10051"));
     }
     ok.then_some(text)
 }
@@ -267,12 +270,12 @@ pub(crate) fn url(field: &Field) -> Option<String> {
     let host = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
     if host.contains('@') {
         // The document is read by many: secrets come from files.
-        field.wrong("no user or password in a URL here");
+        field.report("no user or password in a URL here");
         return None;
     }
     let ok = !host.is_empty() && is_plain(&text);
     if !ok {
-        field.wrong("expected a URL that begins with https:// or http://");
+        field.report("expected a URL that begins with https:// or http://");
     }
     ok.then_some(text)
 }
@@ -287,7 +290,7 @@ pub(crate) fn autodetect(field: &Field) -> Option<String> {
         }
     };
     if !ok {
-        field.wrong(
+        field.report(
             "expected first-found, kubernetes-internal-ip, can-reach=…, interface=…, skip-interface=… or cidr=…",
         );
     }

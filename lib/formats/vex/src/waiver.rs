@@ -28,13 +28,13 @@ pub struct Waiver {
 impl Waiver {
     /// Reads `{id, package, reason, expires}`; `expires` is a day, and holds to its end.
     pub fn read(field: &Field) -> Option<Self> {
-        let mut keys = field.keys()?;
+        let mut keys = field.mapping()?;
         let id = keys.required("id", Field::text);
         let package = keys.optional("package", Field::text);
         let reason = keys.required("reason", |field| {
             let text = field.text()?;
             if text.trim().is_empty() {
-                field.wrong("a reason is required");
+                field.report("a reason is required");
             }
             Some(text)
         });
@@ -42,7 +42,7 @@ impl Waiver {
             let text = field.text()?;
             let day = format!("{text}T00:00:00Z").parse::<Timestamp>().ok();
             if day.is_none() {
-                field.wrong_hint(format!("`{text}` is not a date"), "use YEAR-MONTH-DAY");
+                field.report_with_hint(format!("`{text}` is not a date"), "use YEAR-MONTH-DAY");
             }
             let end = SystemTime::from(day?) + DAY;
             Some(Timestamp::from(end.min(SystemTime::UNIX_EPOCH + LAST)))

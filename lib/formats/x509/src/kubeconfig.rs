@@ -34,7 +34,7 @@ pub fn kubeconfig(text: &str) -> Result<Vec<Held>, Vec<Problem>> {
     let problems = Problems::default();
     let root = Field::root(&tree, &problems);
     let mut found = Vec::new();
-    if let Some(mut keys) = root.keys() {
+    if let Some(mut keys) = root.mapping() {
         let lists = [
             ("clusters", "cluster", "certificate-authority", "certificate-authority-data"),
             ("users", "user", "client-certificate", "client-certificate-data"),
@@ -43,7 +43,7 @@ pub fn kubeconfig(text: &str) -> Result<Vec<Held>, Vec<Problem>> {
         for (list, inside, file, data) in lists {
             let Some(entries) = keys.get(list) else { continue };
             any = true;
-            let entries = entries.list(|entry| entry.keys()?.get(inside)?.keys());
+            let entries = entries.list(|entry| entry.mapping()?.get(inside)?.mapping());
             for mut entry in entries.unwrap_or_default() {
                 // As kubectl does: data comes before the file.
                 let held = match entry.get(data) {
@@ -60,7 +60,7 @@ pub fn kubeconfig(text: &str) -> Result<Vec<Held>, Vec<Problem>> {
             }
         }
         if !any {
-            root.wrong("not a kubeconfig: it has neither clusters nor users");
+            root.report("not a kubeconfig: it has neither clusters nor users");
         }
     }
     if problems.is_empty() { Ok(found) } else { Err(problems.into_sorted()) }
@@ -68,8 +68,8 @@ pub fn kubeconfig(text: &str) -> Result<Vec<Held>, Vec<Problem>> {
 
 fn inside_of(data: &Field) -> Option<Material> {
     let text: String = data.text()?.split_whitespace().collect();
-    let pem = BASE64.decode(text.as_bytes()).map_err(|_| data.wrong("not base64")).ok()?;
-    certificates(&pem).map_err(|error| data.wrong(error)).ok().map(Material::Inside)
+    let pem = BASE64.decode(text.as_bytes()).map_err(|_| data.report("not base64")).ok()?;
+    certificates(&pem).map_err(|error| data.report(error)).ok().map(Material::Inside)
 }
 
 #[cfg(test)]

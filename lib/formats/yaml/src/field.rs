@@ -1,17 +1,17 @@
-//! A place in a document while a model is made from it.
+//! Typed access to the values of a document, with error collection.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use crate::parse::join;
+use crate::parse::join_path;
 use crate::problem::{Problem, Problems};
+use crate::suggest;
 use crate::tree::{Entry, Node, Value};
-use crate::words;
 
-/// A value, its path, and where its problems are noted.
+/// A value of a document, with its path and the collector for its problems.
 ///
-/// Each way to read it gives `None` after noting why it could not.
+/// Each typed accessor reports a problem and returns `None` if the value is invalid.
 #[derive(Clone, Debug)]
 pub struct Field<'a> {
     node: &'a Node,
@@ -20,209 +20,219 @@ pub struct Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    /// The document as a whole.
+    /// Creates the field for the root of a document.
     pub fn root(node: &'a Node, problems: &'a Problems) -> Self {
         Self { node, path: String::new(), problems }
     }
 
-    /// Its path, such as `hosts[2].bmc.address`.
+    /// Returns the path of the field, such as `hosts[2].bmc.address`.
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// The line it begins on, from 1.
+    /// Returns the 1-based line on which the value starts.
     pub fn line(&self) -> u32 {
         self.node.line
     }
 
-    /// The value itself.
+    /// Returns the untyped value.
     pub fn value(&self) -> &'a Value {
         &self.node.value
     }
 
-    /// Notes that something is wrong with it.
-    pub fn wrong(&self, message: impl Display) {
-        self.note(message.to_string(), None);
+    /// Reports a problem at this field.
+    pub fn report(&self, message: impl Display) {
+        self.add_problem(message.to_string(), None);
     }
 
-    /// The same, with the way out.
-    pub fn wrong_hint(&self, message: impl Display, hint: impl Display) {
-        self.note(message.to_string(), Some(hint.to_string()));
+    /// Reports a problem at this field, with a hint on how to fix it.
+    pub fn report_with_hint(&self, message: impl Display, hint: impl Display) {
+        self.add_problem(message.to_string(), Some(hint.to_string()));
     }
 
-    /// Whether this is another kind of document, known by all keys named with it; that is then noted.
-    pub fn is_other(&self, kinds: &[(&str, &[&str])]) -> bool {
+    /// Detects that the user passed another kind of document. Each of `kinds` is a description and the keys
+    /// that identify it. Reports a problem and returns `true` if all keys of one kind are present.
+    pub fn reject_other_document(&self, kinds: &[(&str, &[&str])]) -> bool {
         let Value::Map(entries) = &self.node.value else { return false };
-        let has = |key: &&str| entries.iter().any(|entry| entry.key == *key);
-        let other = kinds.iter().find(|(_, keys)| keys.iter().all(has));
-        if let Some((what, _)) = other {
-            self.wrong(format!("this is {what}"));
+        let has_key = |key: &&str| entries.iter().any(|entry| entry.key == *key);
+        let matched = kinds.iter().find(|(_, keys)| keys.iter().all(has_key));
+        if let Some((description, _)) = matched {
+            self.report(format!("this is {description}"));
         }
-        other.is_some()
+        matched.is_some()
     }
 
-    /// A mapping, to be read key by key.
-    pub fn keys(&self) -> Option<Keys<'a>> {
+    /// Returns a reader for a mapping with a fixed set of keys.
+    pub fn mapping(&self) -> Option<MappingReader<'a>> {
         match &self.node.value {
-            Value::Map(entries) => Some(Keys { of: self.clone(), entries, asked: Vec::new() }),
-            other => self.unwanted("a mapping", other),
+            Value::Map(entries) => {
+                Some(MappingReader { field: self.clone(), entries, known_keys: Vec::new() })
+            }
+            other => self.type_mismatch("a mapping", other),
         }
     }
 
-    /// A mapping whose keys are free: each key with its value.
+    /// Returns the keys and values of a mapping with arbitrary keys.
     pub fn entries(&self) -> Option<Vec<(&'a str, Field<'a>)>> {
         match &self.node.value {
             Value::Map(entries) => {
-                Some(entries.iter().map(|e| (e.key.as_str(), self.below(&e.node, &e.key))).collect())
+                Some(entries.iter().map(|e| (e.key.as_str(), self.child(&e.node, &e.key))).collect())
             }
-            other => self.unwanted("a mapping", other),
+            other => self.type_mismatch("a mapping", other),
         }
     }
 
-    /// A list, each item read by `read`; those that are wrong are left out.
+    /// Reads a list by applying `read` to each item. Invalid items are omitted from the result.
     pub fn list<T>(&self, read: impl Fn(&Field<'a>) -> Option<T>) -> Option<Vec<T>> {
         match &self.node.value {
             Value::List(items) => {
-                let places = items.iter().enumerate().map(|(n, node)| Self {
+                let fields = items.iter().enumerate().map(|(n, node)| Self {
                     node,
                     path: format!("{}[{n}]", self.path),
                     problems: self.problems,
                 });
-                Some(places.filter_map(|item| read(&item)).collect())
+                Some(fields.filter_map(|item| read(&item)).collect())
             }
-            Value::Text(one) | Value::Number(one)
-                if one.len() <= 40 && !one.contains(['\n', ',', '[', ']']) =>
+            Value::Text(scalar) | Value::Number(scalar)
+                if scalar.len() <= 40 && !scalar.contains(['\n', ',', '[', ']']) =>
             {
-                let kind = self.node.value.kind();
-                self.wrong_hint(format!("expected a list, not {kind}"), format!("write [{one}]"));
+                let kind = self.node.value.type_name();
+                self.report_with_hint(format!("expected a list, not {kind}"), format!("write [{scalar}]"));
                 None
             }
-            other => self.unwanted("a list", other),
+            other => self.type_mismatch("a list", other),
         }
     }
 
-    /// Text.
+    /// Reads a string. Unquoted numbers and booleans are rejected.
     pub fn text(&self) -> Option<String> {
         match &self.node.value {
             Value::Text(text) => Some(text.clone()),
             Value::Number(number) => {
-                // `1.30` would be 1.3 for every other reader.
-                self.wrong_hint(format!("{number} is a number, not text"), format!("write \"{number}\""));
+                // Other YAML parsers would read `1.30` as 1.3.
+                self.report_with_hint(
+                    format!("{number} is a number, not text"),
+                    format!("write \"{number}\""),
+                );
                 None
             }
-            Value::Boolean(word) => {
-                self.wrong_hint(format!("{word} is a boolean, not text"), format!("write \"{word}\""));
+            Value::Boolean(boolean) => {
+                self.report_with_hint(
+                    format!("{boolean} is a boolean, not text"),
+                    format!("write \"{boolean}\""),
+                );
                 None
             }
-            other => self.unwanted("text", other),
+            other => self.type_mismatch("text", other),
         }
     }
 
-    /// Text that stands for a value of some type.
+    /// Reads a string and parses it with [`FromStr`].
     pub fn parse<T: FromStr<Err: Display>>(&self) -> Option<T> {
         let text = self.text()?;
-        text.parse().map_err(|error| self.wrong(error)).ok()
+        text.parse().map_err(|error| self.report(error)).ok()
     }
 
-    /// A whole number within bounds.
-    pub fn number<T>(&self, range: RangeInclusive<T>) -> Option<T>
+    /// Reads an integer within `range`.
+    pub fn integer<T>(&self, range: RangeInclusive<T>) -> Option<T>
     where
         T: TryFrom<i64> + PartialOrd + Display,
     {
-        let Value::Number(written) = &self.node.value else {
-            return self.unwanted("a whole number", &self.node.value);
+        let Value::Number(literal) = &self.node.value else {
+            return self.type_mismatch("a whole number", &self.node.value);
         };
-        let number = written.parse::<i64>().ok().and_then(|n| T::try_from(n).ok());
+        let number = literal.parse::<i64>().ok().and_then(|n| T::try_from(n).ok());
         match number.filter(|n| range.contains(n)) {
             None => {
-                let shown: String = written.chars().take(40).collect();
-                let (from, to) = range.into_inner();
-                self.wrong(format!("{shown} is not a whole number from {from} to {to}"));
+                let excerpt: String = literal.chars().take(40).collect();
+                let (min, max) = range.into_inner();
+                self.report(format!("{excerpt} is not a whole number from {min} to {max}"));
                 None
             }
             number => number,
         }
     }
 
-    /// Any number.
-    pub fn decimal(&self) -> Option<f64> {
-        let Value::Number(written) = &self.node.value else {
-            return self.unwanted("a number", &self.node.value);
+    /// Reads a finite number.
+    pub fn float(&self) -> Option<f64> {
+        let Value::Number(literal) = &self.node.value else {
+            return self.type_mismatch("a number", &self.node.value);
         };
-        let number = written.parse::<f64>().ok().filter(|number| number.is_finite());
+        let number = literal.parse::<f64>().ok().filter(|number| number.is_finite());
         if number.is_none() {
-            self.wrong(format!("{written} is not a number to compare with"));
+            self.report(format!("{literal} is not a number to compare with"));
         }
         number
     }
 
-    /// `true` or `false`.
+    /// Reads `true` or `false`. Rejects YAML 1.1 spellings such as `yes` with a hint.
     pub fn boolean(&self) -> Option<bool> {
         match &self.node.value {
             Value::Boolean(value) => Some(*value),
             Value::Text(text) if matches!(text.to_ascii_lowercase().as_str(), "yes" | "on" | "y") => {
-                self.wrong_hint(format!("`{text}` is text, not a boolean"), "write true");
+                self.report_with_hint(format!("`{text}` is text, not a boolean"), "write true");
                 None
             }
             Value::Text(text) if matches!(text.to_ascii_lowercase().as_str(), "no" | "off" | "n") => {
-                self.wrong_hint(format!("`{text}` is text, not a boolean"), "write false");
+                self.report_with_hint(format!("`{text}` is text, not a boolean"), "write false");
                 None
             }
-            other => self.unwanted("true or false", other),
+            other => self.type_mismatch("true or false", other),
         }
     }
 
-    /// One of some words, each with what it stands for.
-    pub fn word<T: Clone>(&self, words: &[(&str, T)]) -> Option<T> {
+    /// Reads a string that must be one of `choices`, and returns the associated value. Suggests the closest
+    /// choice on a mismatch.
+    pub fn one_of<T: Clone>(&self, choices: &[(&str, T)]) -> Option<T> {
         let text = self.text()?;
-        let found = words.iter().find(|(word, _)| *word == text).map(|(_, value)| value.clone());
-        if found.is_none() {
-            let known = words.iter().map(|(word, _)| *word);
-            let all = known.clone().collect::<Vec<_>>().join(", ");
-            let shown: String = text.chars().take(64).collect();
-            let meant = words::nearest(&text, known).map(|word| format!("did you mean `{word}`?"));
-            self.note(format!("`{shown}` is not one of: {all}"), meant);
+        let chosen = choices.iter().find(|(name, _)| *name == text).map(|(_, value)| value.clone());
+        if chosen.is_none() {
+            let names = choices.iter().map(|(name, _)| *name);
+            let listed = names.clone().collect::<Vec<_>>().join(", ");
+            let excerpt: String = text.chars().take(64).collect();
+            let suggestion = suggest::closest(&text, names).map(|name| format!("did you mean `{name}`?"));
+            self.add_problem(format!("`{excerpt}` is not one of: {listed}"), suggestion);
         }
-        found
+        chosen
     }
 
-    fn below(&self, node: &'a Node, key: &str) -> Self {
-        Self { node, path: join(&self.path, key), problems: self.problems }
+    fn child(&self, node: &'a Node, key: &str) -> Self {
+        Self { node, path: join_path(&self.path, key), problems: self.problems }
     }
 
-    fn unwanted<T>(&self, want: &str, value: &Value) -> Option<T> {
-        self.wrong(format!("expected {want}, not {}", value.kind()));
+    fn type_mismatch<T>(&self, expected: &str, value: &Value) -> Option<T> {
+        self.report(format!("expected {expected}, not {}", value.type_name()));
         None
     }
 
-    fn note(&self, message: String, hint: Option<String>) {
+    fn add_problem(&self, message: String, hint: Option<String>) {
         let (line, column) = (self.node.line, self.node.column);
-        let odd = || match &self.node.value {
+        let typography_hint = || match &self.node.value {
             Value::Text(text) => typography::hint(text).map(str::to_owned),
             _ => None,
         };
-        let hint = hint.or_else(odd);
-        self.problems.note(Problem { line, column, path: self.path.clone(), message, hint });
+        let hint = hint.or_else(typography_hint);
+        self.problems.push(Problem { line, column, path: self.path.clone(), message, hint });
     }
 }
 
-/// A mapping read key by key; [`finish`](Self::finish) notes what nobody asked for.
+/// Reads a mapping key by key. [`finish`](Self::finish) reports the keys that were never requested.
 #[derive(Debug)]
-pub struct Keys<'a> {
-    of: Field<'a>,
+pub struct MappingReader<'a> {
+    field: Field<'a>,
     entries: &'a [Entry],
-    asked: Vec<&'static str>,
+    known_keys: Vec<&'static str>,
 }
 
-impl<'a> Keys<'a> {
-    /// The value of a key; `None` if it is absent or null.
+impl<'a> MappingReader<'a> {
+    /// Returns the field for a key, or `None` if it is absent or null.
     pub fn get(&mut self, key: &'static str) -> Option<Field<'a>> {
-        self.asked.push(key);
+        self.known_keys.push(key);
         let entry = self.entries.iter().find(|entry| entry.key == key)?;
-        (entry.node.value != Value::Null).then(|| self.of.below(&entry.node, key))
+        (entry.node.value != Value::Null).then(|| self.field.child(&entry.node, key))
     }
 
-    /// A key that may be left out.
+    /// Reads an optional key with `read`.
     pub fn optional<T>(
         &mut self,
         key: &'static str,
@@ -240,14 +250,14 @@ impl<'a> Keys<'a> {
     ) -> Option<T> {
         match (self.get(key), self.get(alias)) {
             (Some(field), Some(duplicate)) => {
-                duplicate.wrong(format!("is an alias of `{key}`: give only one of them"));
+                duplicate.report(format!("is an alias of `{key}`: give only one of them"));
                 read(&field)
             }
             (field, aliased) => read(&field.or(aliased)?),
         }
     }
 
-    /// A key that must be there.
+    /// Reads a required key with `read`. Reports a problem if it is absent or null.
     pub fn required<T>(
         &mut self,
         key: &'static str,
@@ -257,33 +267,38 @@ impl<'a> Keys<'a> {
         if field.is_none() {
             let (line, column) = match self.entries.iter().find(|entry| entry.key == key) {
                 Some(entry) => (entry.line, entry.column),
-                None => (self.of.node.line, self.of.node.column),
+                None => (self.field.node.line, self.field.node.column),
             };
-            self.note(line, column, key, "missing", None);
+            self.add_problem(line, column, key, "missing", None);
         }
         read(&field?)
     }
 
-    /// A key that has a default.
-    pub fn or<T>(&mut self, key: &'static str, default: T, read: impl FnOnce(&Field<'a>) -> Option<T>) -> T {
+    /// Reads an optional key with `read`. Returns `default` if it is absent or invalid.
+    pub fn optional_or<T>(
+        &mut self,
+        key: &'static str,
+        default: T,
+        read: impl FnOnce(&Field<'a>) -> Option<T>,
+    ) -> T {
         self.optional(key, read).unwrap_or(default)
     }
 
-    /// Notes every key nobody asked for, with the one that was perhaps meant.
+    /// Reports every key that was never requested as unknown, and suggests the closest known key.
     pub fn finish(self) {
-        for entry in self.entries.iter().filter(|entry| !self.asked.contains(&entry.key.as_str())) {
-            let meant = words::nearest(&entry.key, self.asked.iter().copied());
-            let hint = match meant {
-                Some(word) => format!("did you mean `{word}`?"),
-                None => format!("known here: {}", self.asked.join(", ")),
+        for entry in self.entries.iter().filter(|entry| !self.known_keys.contains(&entry.key.as_str())) {
+            let suggestion = suggest::closest(&entry.key, self.known_keys.iter().copied());
+            let hint = match suggestion {
+                Some(key) => format!("did you mean `{key}`?"),
+                None => format!("known here: {}", self.known_keys.join(", ")),
             };
-            self.note(entry.line, entry.column, &entry.key, "unknown key", Some(hint));
+            self.add_problem(entry.line, entry.column, &entry.key, "unknown key", Some(hint));
         }
     }
 
-    fn note(&self, line: u32, column: u32, key: &str, message: &str, hint: Option<String>) {
-        let path = join(&self.of.path, key);
-        self.of.problems.note(Problem { line, column, path, message: message.to_owned(), hint });
+    fn add_problem(&self, line: u32, column: u32, key: &str, message: &str, hint: Option<String>) {
+        let path = join_path(&self.field.path, key);
+        self.field.problems.push(Problem { line, column, path, message: message.to_owned(), hint });
     }
 }
 
@@ -291,8 +306,8 @@ impl<'a> Keys<'a> {
 mod tests {
     use super::*;
 
-    /// The problems one reading of a document notes, as they are printed.
-    fn noted(text: &str, read: impl FnOnce(&Field)) -> Vec<String> {
+    /// Runs `read` on a document and returns the formatted problems.
+    fn problem_messages(text: &str, read: impl FnOnce(&Field)) -> Vec<String> {
         let tree = crate::parse(text).unwrap();
         let problems = Problems::default();
         read(&Field::root(&tree, &problems));
@@ -300,16 +315,16 @@ mod tests {
     }
 
     #[test]
-    fn everything_that_is_wrong_is_noted_in_one_reading() {
-        let found = noted("port: 0\nnmae: x\nlist: [1, a]\n", |root| {
-            let mut keys = root.keys().unwrap();
+    fn reports_all_problems_in_one_pass() {
+        let messages = problem_messages("port: 0\nnmae: x\nlist: [1, a]\n", |root| {
+            let mut keys = root.mapping().unwrap();
             keys.required("name", Field::text);
-            keys.required::<u16>("port", |f| f.number(1..=65535));
-            keys.required("list", |f| f.list(|item| item.number(0..=9_u8)));
+            keys.required::<u16>("port", |f| f.integer(1..=65535));
+            keys.required("list", |f| f.list(|item| item.integer(0..=9_u8)));
             keys.finish();
         });
         assert_eq!(
-            found,
+            messages,
             [
                 "line 1 column 1: name: missing",
                 "line 1 column 7: port: 0 is not a whole number from 1 to 65535",
@@ -320,39 +335,39 @@ mod tests {
     }
 
     #[test]
-    fn a_number_where_text_is_wanted_is_refused_so_that_no_digit_is_lost() {
+    fn rejects_a_number_where_text_is_expected() {
         let tree = crate::parse("version: 1.30\n").unwrap();
         let problems = Problems::default();
-        Field::root(&tree, &problems).keys().unwrap().required("version", Field::text);
+        Field::root(&tree, &problems).mapping().unwrap().required("version", Field::text);
         assert_eq!(problems.into_sorted()[0].hint.as_deref(), Some("write \"1.30\""));
     }
 
     #[test]
-    fn an_optional_key_may_be_null_and_a_required_one_may_not() {
-        let found = noted("a:\nb: ~\n", |root| {
-            let mut keys = root.keys().unwrap();
+    fn null_is_allowed_only_for_optional_keys() {
+        let messages = problem_messages("a:\nb: ~\n", |root| {
+            let mut keys = root.mapping().unwrap();
             assert_eq!(keys.optional("a", Field::text), None);
             assert_eq!(keys.required("b", Field::text), None);
             keys.finish();
         });
-        assert_eq!(found, ["line 2 column 1: b: missing"]);
+        assert_eq!(messages, ["line 2 column 1: b: missing"]);
     }
 
     #[test]
-    fn numbers_beyond_every_type_are_out_of_range_and_not_a_panic() {
+    fn reports_unrepresentable_numbers_without_panicking() {
         for number in ["99999999999999999999", "-1", "1.5", "0x10", ".inf", "1e400"] {
-            let found = noted(&format!("n: {number}"), |root| {
-                root.keys().unwrap().required::<u8>("n", |f| f.number(0..=255));
+            let messages = problem_messages(&format!("n: {number}"), |root| {
+                root.mapping().unwrap().required::<u8>("n", |f| f.integer(0..=255));
             });
-            assert_eq!(found.len(), 1, "{number}");
+            assert_eq!(messages.len(), 1, "{number}");
         }
     }
 
     #[test]
     fn accepts_a_key_or_its_alias_but_not_both() {
         let read = |text| {
-            noted(text, |root| {
-                let mut keys = root.keys().unwrap();
+            problem_messages(text, |root| {
+                let mut keys = root.mapping().unwrap();
                 assert_eq!(keys.optional_with_alias("new", "old", Field::boolean), Some(true));
                 keys.finish();
             })
@@ -367,10 +382,10 @@ mod tests {
     }
 
     #[test]
-    fn a_yes_is_no_boolean_and_the_hint_says_what_is() {
-        let found = noted("b: yes", |root| {
-            root.keys().unwrap().required("b", Field::boolean);
+    fn rejects_yes_as_a_boolean_with_a_hint() {
+        let messages = problem_messages("b: yes", |root| {
+            root.mapping().unwrap().required("b", Field::boolean);
         });
-        assert_eq!(found, ["line 1 column 4: b: `yes` is text, not a boolean; write true"]);
+        assert_eq!(messages, ["line 1 column 4: b: `yes` is text, not a boolean; write true"]);
     }
 }

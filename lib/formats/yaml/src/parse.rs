@@ -1,4 +1,4 @@
-//! From YAML text to a tree of values, within bounds.
+//! Parses YAML text into a tree of values, with limits on size and depth.
 
 use std::collections::HashSet;
 
@@ -6,41 +6,41 @@ use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInpu
 
 use crate::problem::{Problem, Problems};
 use crate::tree::{Entry, Node, Value};
-use crate::{pairs, scalar};
+use crate::{scalar, surrogates};
 
-/// The longest document: 1 MiB. What a person writes is far below.
-pub const LIMIT_BYTES: u64 = 1 << 20;
+/// The maximum size of a document: 1 MiB, far above that of handwritten ones.
+pub const MAX_BYTES: u64 = 1 << 20;
 
-/// How deep lists and mappings may nest.
-pub const LIMIT_DEPTH: usize = 64;
+/// The maximum nesting depth of lists and mappings.
+pub const MAX_DEPTH: usize = 64;
 
-/// Makes a tree of a YAML document.
+/// Parses a single YAML document.
 ///
 /// # Errors
-/// All that is wrong with the text as such. After a break of the syntax
-/// itself the rest cannot be judged, so that one is the last.
+/// Returns all problems found. A syntax error stops parsing, so it is the last one.
 pub fn parse(text: &str) -> Result<Node, Vec<Problem>> {
-    parse_within(text, LIMIT_BYTES)
+    parse_with_limit(text, MAX_BYTES)
 }
 
-/// Makes a tree of a YAML document that a machine wrote, which may be longer.
+/// Parses a single YAML document with a custom size limit, for generated documents.
 ///
 /// # Errors
-/// As [`parse`].
-pub fn parse_within(text: &str, limit_bytes: u64) -> Result<Node, Vec<Problem>> {
-    if text.len() as u64 > limit_bytes {
-        let message = format!("the document is longer than {limit_bytes} bytes");
+/// See [`parse`].
+pub fn parse_with_limit(text: &str, max_bytes: u64) -> Result<Node, Vec<Problem>> {
+    if text.len() as u64 > max_bytes {
+        let message = format!("the document is longer than {max_bytes} bytes");
         return Err(vec![problem((1, 1), "", message, None)]);
     }
-    one(text).or_else(|problems| pairs::joined(text).map_or(Err(problems), |text| one(&text)))
+    build_single(text)
+        .or_else(|problems| surrogates::join_pairs(text).map_or(Err(problems), |text| build_single(&text)))
 }
 
-fn one(text: &str) -> Result<Node, Vec<Problem>> {
-    let mut builder = Builder { events: Parser::new_from_str(text), problems: Problems::default() };
-    match builder.document() {
+fn build_single(text: &str) -> Result<Node, Vec<Problem>> {
+    let mut builder = TreeBuilder { events: Parser::new_from_str(text), problems: Problems::default() };
+    match builder.single_document() {
         Ok(root) if builder.problems.is_empty() => Ok(root),
         Ok(_) => Err(builder.problems.into_sorted()),
-        Err(Stop(last)) => {
+        Err(Fatal(last)) => {
             let mut problems = builder.problems.into_sorted();
             problems.push(last);
             Err(problems)
@@ -48,70 +48,71 @@ fn one(text: &str) -> Result<Node, Vec<Problem>> {
     }
 }
 
-/// Makes trees of all documents of a file, which `---` parts; empty ones are none.
+/// Parses all `---`-separated documents of a file. Skips empty ones.
 ///
 /// # Errors
-/// As [`parse`].
-pub fn documents(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
-    if text.len() as u64 > LIMIT_BYTES {
-        return parse(text).map(|one| vec![one]);
+/// See [`parse`].
+pub fn parse_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
+    if text.len() as u64 > MAX_BYTES {
+        return parse(text).map(|root| vec![root]);
     }
-    all(text).or_else(|problems| pairs::joined(text).map_or(Err(problems), |text| all(&text)))
+    build_all(text)
+        .or_else(|problems| surrogates::join_pairs(text).map_or(Err(problems), |text| build_all(&text)))
 }
 
-fn all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
-    let mut builder = Builder { events: Parser::new_from_str(text), problems: Problems::default() };
-    let mut found = Vec::new();
-    let read = loop {
-        match builder.another() {
+fn build_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
+    let mut builder = TreeBuilder { events: Parser::new_from_str(text), problems: Problems::default() };
+    let mut roots = Vec::new();
+    let result = loop {
+        match builder.next_document() {
             Ok(Some(node)) if node.value == Value::Null => {}
-            Ok(Some(node)) => found.push(node),
+            Ok(Some(node)) => roots.push(node),
             Ok(None) => break Ok(()),
-            Err(Stop(last)) => break Err(last),
+            Err(Fatal(last)) => break Err(last),
         }
     };
     let mut problems = builder.problems.into_sorted();
-    problems.extend(read.err());
-    if problems.is_empty() { Ok(found) } else { Err(problems) }
+    problems.extend(result.err());
+    if problems.is_empty() { Ok(roots) } else { Err(problems) }
 }
 
-/// What ends the reading: nothing behind it can be trusted.
-struct Stop(Problem);
+/// A problem that stops parsing, because the text after it cannot be interpreted reliably.
+struct Fatal(Problem);
 
-struct Builder<'a> {
+struct TreeBuilder<'a> {
     events: Parser<'a, StrInput<'a>>,
     problems: Problems,
 }
 
-impl<'a> Builder<'a> {
-    fn document(&mut self) -> Result<Node, Stop> {
+impl<'a> TreeBuilder<'a> {
+    fn single_document(&mut self) -> Result<Node, Fatal> {
         let mut root = None;
         loop {
-            match self.next("")? {
+            match self.next_event("")? {
                 (Event::StreamStart | Event::DocumentEnd | Event::Nothing, _) => {}
                 (Event::DocumentStart(_), span) if root.is_some() => {
                     let message = "a second document begins here".to_owned();
                     let hint = "use one document for each file; remove what follows `---`";
-                    return Err(Stop(problem(at(span.start), "", message, Some(hint))));
+                    return Err(Fatal(problem(line_and_column(span.start), "", message, Some(hint))));
                 }
                 (Event::DocumentStart(_), _) => {
-                    let event = self.next("")?;
-                    root = Some(self.node(event, "", 0)?);
+                    let event = self.next_event("")?;
+                    root = Some(self.parse_node(event, "", 0)?);
                 }
                 (Event::StreamEnd, _) => break,
-                (_, span) => return Err(broken(at(span.start), "", "unexpected value")),
+                (_, span) => return Err(syntax_error(line_and_column(span.start), "", "unexpected value")),
             }
         }
-        root.ok_or_else(|| Stop(problem((1, 1), "", "the document is empty".to_owned(), None)))
+        root.ok_or_else(|| Fatal(problem((1, 1), "", "the document is empty".to_owned(), None)))
     }
 
-    /// The next document; none at the end.
-    fn another(&mut self) -> Result<Option<Node>, Stop> {
+    /// Parses the next document. Returns `None` at the end of the stream.
+    fn next_document(&mut self) -> Result<Option<Node>, Fatal> {
         loop {
-            match self.next("")? {
+            match self.next_event("")? {
                 (Event::DocumentStart(_), _) => {
-                    let event = self.next("")?;
-                    return self.node(event, "", 0).map(Some);
+                    let event = self.next_event("")?;
+                    return self.parse_node(event, "", 0).map(Some);
                 }
                 (Event::StreamEnd, _) => return Ok(None),
                 _ => {}
@@ -119,26 +120,31 @@ impl<'a> Builder<'a> {
         }
     }
 
-    /// The value that begins with `event`.
-    fn node(&mut self, (event, span): (Event<'a>, Span), path: &str, depth: usize) -> Result<Node, Stop> {
-        let start = at(span.start);
-        let (anchor, tagged) = match &event {
+    /// Parses the value that starts with `event`.
+    fn parse_node(
+        &mut self,
+        (event, span): (Event<'a>, Span),
+        path: &str,
+        depth: usize,
+    ) -> Result<Node, Fatal> {
+        let start = line_and_column(span.start);
+        let (anchor, has_tag) = match &event {
             Event::Scalar(_, _, anchor, tag)
             | Event::SequenceStart(anchor, tag)
             | Event::MappingStart(anchor, tag) => (*anchor, tag.is_some()),
             _ => (0, false),
         };
         if anchor > 0 || matches!(event, Event::Alias(_)) {
-            // Aliases make small documents huge, and places ambiguous.
-            self.note(
+            // Aliases can expand a small document enormously, and make error positions ambiguous.
+            self.report(
                 start,
                 path,
                 "anchors (&) and aliases (*) are not supported",
                 Some("write the value out"),
             );
         }
-        if tagged {
-            self.note(
+        if has_tag {
+            self.report(
                 start,
                 path,
                 "tags (!) are not supported",
@@ -146,77 +152,83 @@ impl<'a> Builder<'a> {
             );
         }
         let value = match event {
-            Event::Scalar(text, ScalarStyle::Plain, _, _) => scalar::plain(&text),
+            Event::Scalar(text, ScalarStyle::Plain, _, _) => scalar::resolve_plain(&text),
             Event::Scalar(text, style, _, _) => {
-                Value::Text(pairs::meant(&text, style == ScalarStyle::DoubleQuoted))
+                Value::Text(surrogates::restore_scalar(&text, style == ScalarStyle::DoubleQuoted))
             }
             Event::Alias(_) => Value::Null,
-            Event::SequenceStart(..) | Event::MappingStart(..) if depth >= LIMIT_DEPTH => {
-                let message = format!("nested deeper than {LIMIT_DEPTH} levels");
-                return Err(Stop(problem(start, path, message, None)));
+            Event::SequenceStart(..) | Event::MappingStart(..) if depth >= MAX_DEPTH => {
+                let message = format!("nested deeper than {MAX_DEPTH} levels");
+                return Err(Fatal(problem(start, path, message, None)));
             }
-            Event::SequenceStart(..) => self.list(path, depth)?,
-            Event::MappingStart(..) => self.map(path, depth)?,
-            _ => return Err(broken(start, path, "a value is missing")),
+            Event::SequenceStart(..) => self.parse_list(path, depth)?,
+            Event::MappingStart(..) => self.parse_mapping(path, depth)?,
+            _ => return Err(syntax_error(start, path, "a value is missing")),
         };
         Ok(Node { line: start.0, column: start.1, value })
     }
 
-    fn list(&mut self, path: &str, depth: usize) -> Result<Value, Stop> {
+    fn parse_list(&mut self, path: &str, depth: usize) -> Result<Value, Fatal> {
         let mut items = Vec::new();
         loop {
-            match self.next(path)? {
+            match self.next_event(path)? {
                 (Event::SequenceEnd, _) => return Ok(Value::List(items)),
-                event => items.push(self.node(event, &format!("{path}[{}]", items.len()), depth + 1)?),
+                event => {
+                    items.push(self.parse_node(event, &format!("{path}[{}]", items.len()), depth + 1)?);
+                }
             }
         }
     }
 
-    fn map(&mut self, path: &str, depth: usize) -> Result<Value, Stop> {
+    fn parse_mapping(&mut self, path: &str, depth: usize) -> Result<Value, Fatal> {
         let mut entries: Vec<Entry> = Vec::new();
-        let mut seen = HashSet::new();
+        let mut seen_keys = HashSet::new();
         loop {
-            let (event, span) = self.next(path)?;
-            let (line, column) = at(span.start);
+            let (event, span) = self.next_event(path)?;
+            let (line, column) = line_and_column(span.start);
             let key = match event {
                 Event::MappingEnd => return Ok(Value::Map(entries)),
-                Event::Scalar(key, style, 0, None) => pairs::meant(&key, style == ScalarStyle::DoubleQuoted),
+                Event::Scalar(key, style, 0, None) => {
+                    surrogates::restore_scalar(&key, style == ScalarStyle::DoubleQuoted)
+                }
                 _ => {
                     let message = "a key must be text without anchor or tag".to_owned();
-                    return Err(Stop(problem((line, column), path, message, None)));
+                    return Err(Fatal(problem((line, column), path, message, None)));
                 }
             };
-            let below = join(path, &key);
-            let event = self.next(&below)?;
-            let node = self.node(event, &below, depth + 1)?;
-            if seen.insert(key.clone()) {
+            let child_path = join_path(path, &key);
+            let event = self.next_event(&child_path)?;
+            let node = self.parse_node(event, &child_path, depth + 1)?;
+            if seen_keys.insert(key.clone()) {
                 entries.push(Entry { key, line, column, node });
             } else {
-                self.note((line, column), &below, "the key occurs twice", Some("keep one of the two"));
+                self.report((line, column), &child_path, "the key occurs twice", Some("keep one of the two"));
             }
         }
     }
 
-    fn next(&mut self, path: &str) -> Result<(Event<'a>, Span), Stop> {
+    fn next_event(&mut self, path: &str) -> Result<(Event<'a>, Span), Fatal> {
         match self.events.next_event() {
             Some(Ok(event)) => Ok(event),
-            Some(Err(error)) => Err(broken(at(*error.marker()), path, &said(&error))),
-            None => Err(broken((1, 1), path, "the document ends too early")),
+            Some(Err(error)) => {
+                Err(syntax_error(line_and_column(*error.marker()), path, &scan_error_message(&error)))
+            }
+            None => Err(syntax_error((1, 1), path, "the document ends too early")),
         }
     }
 
-    fn note(&self, at: (u32, u32), path: &str, message: &str, hint: Option<&str>) {
-        self.problems.note(problem(at, path, message.to_owned(), hint));
+    fn report(&self, position: (u32, u32), path: &str, message: &str, hint: Option<&str>) {
+        self.problems.push(problem(position, path, message.to_owned(), hint));
     }
 }
 
-/// The path of a key below another; what is overlong is cut.
-pub(crate) fn join(path: &str, key: &str) -> String {
-    let shown: String = key.chars().take(64).map(|c| if c.is_control() { '?' } else { c }).collect();
-    let cut = if key.chars().nth(64).is_some() { "…" } else { "" };
+/// Appends a key to a field path. Truncates the key to 64 characters and masks control characters.
+pub(crate) fn join_path(path: &str, key: &str) -> String {
+    let excerpt: String = key.chars().take(64).map(|c| if c.is_control() { '?' } else { c }).collect();
+    let ellipsis = if key.chars().nth(64).is_some() { "…" } else { "" };
     match path {
-        "" => format!("{shown}{cut}"),
-        _ => format!("{path}.{shown}{cut}"),
+        "" => format!("{excerpt}{ellipsis}"),
+        _ => format!("{path}.{excerpt}{ellipsis}"),
     }
 }
 
@@ -224,18 +236,18 @@ fn problem((line, column): (u32, u32), path: &str, message: String, hint: Option
     Problem { line, column, path: path.to_owned(), message, hint: hint.map(str::to_owned) }
 }
 
-fn broken(at: (u32, u32), path: &str, why: &str) -> Stop {
-    let hint = why.contains("tab").then_some("indent with spaces");
-    Stop(problem(at, path, format!("invalid YAML: {why}"), hint))
+fn syntax_error(position: (u32, u32), path: &str, reason: &str) -> Fatal {
+    let hint = reason.contains("tab").then_some("indent with spaces");
+    Fatal(problem(position, path, format!("invalid YAML: {reason}"), hint))
 }
 
-/// The scanner's own words, on one line.
-fn said(error: &ScanError) -> String {
+/// Returns the scanner's error message on one line.
+fn scan_error_message(error: &ScanError) -> String {
     error.info().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Line and column, both from 1; the scanner counts columns from 0.
-fn at(marker: Marker) -> (u32, u32) {
+/// Returns the 1-based line and column of a marker. The scanner counts columns from 0.
+fn line_and_column(marker: Marker) -> (u32, u32) {
     let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     (number(marker.line()).max(1), number(marker.col() + 1))
 }
@@ -244,26 +256,26 @@ fn at(marker: Marker) -> (u32, u32) {
 mod tests {
     use super::*;
 
-    fn only(text: &str) -> Problem {
+    fn single_problem(text: &str) -> Problem {
         let mut problems = parse(text).unwrap_err();
         assert_eq!(problems.len(), 1, "{problems:?}");
         problems.remove(0)
     }
 
     #[test]
-    fn a_file_may_hold_several_documents() {
-        let all = documents("---\na: 1\n---\n# nothing\n---\nb: 2\n").unwrap();
+    fn parses_multiple_documents() {
+        let roots = parse_all("---\na: 1\n---\n# nothing\n---\nb: 2\n").unwrap();
         assert_eq!(
-            all.iter().map(|it| it.value.json().to_string()).collect::<Vec<_>>(),
+            roots.iter().map(|root| root.value.to_json().to_string()).collect::<Vec<_>>(),
             [r#"{"a":1}"#, r#"{"b":2}"#]
         );
-        assert_eq!(all[1].line, 6);
-        assert!(documents("").unwrap().is_empty());
-        assert_eq!(documents("a: 1\n---\na: [1\n").unwrap_err().len(), 1);
+        assert_eq!(roots[1].line, 6);
+        assert!(parse_all("").unwrap().is_empty());
+        assert_eq!(parse_all("a: 1\n---\na: [1\n").unwrap_err().len(), 1);
     }
 
     #[test]
-    fn values_know_where_they_stand() {
+    fn locates_values_by_path() {
         let root = parse("a: 1\nlist:\n  - x\n  - {k: [v, w]}\n").unwrap();
         assert_eq!(root.locate("list[1].k[1]"), (4, 13));
         assert_eq!(root.locate("list"), (2, 1));
@@ -271,45 +283,45 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_there_twice_is_found_where_it_is_the_second_time() {
-        let found = only("a: 1\nb: {c: 1, c: 2}\n");
-        assert_eq!((found.line, found.column, found.path.as_str()), (2, 11, "b.c"));
+    fn reports_a_duplicate_key_at_its_second_occurrence() {
+        let problem = single_problem("a: 1\nb: {c: 1, c: 2}\n");
+        assert_eq!((problem.line, problem.column, problem.path.as_str()), (2, 11, "b.c"));
     }
 
     #[test]
-    fn a_second_document_is_refused() {
-        assert_eq!(only("a: 1\n---\nb: 2\n").line, 2);
+    fn rejects_a_second_document() {
+        assert_eq!(single_problem("a: 1\n---\nb: 2\n").line, 2);
         assert!(parse("---\na: 1\n...\n").is_ok());
     }
 
     #[test]
-    fn anchors_aliases_and_tags_are_refused() {
-        let found = parse("a: &x 1\nb: *x\nc: !!str 1\n").unwrap_err();
-        assert_eq!(found.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), ["a", "b", "c"]);
+    fn rejects_anchors_aliases_and_tags() {
+        let problems = parse("a: &x 1\nb: *x\nc: !!str 1\n").unwrap_err();
+        assert_eq!(problems.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), ["a", "b", "c"]);
     }
 
     #[test]
     fn depth_and_length_are_bounded() {
         let nested = |n: usize| format!("{}{}", "[".repeat(n), "]".repeat(n));
-        assert!(parse(&nested(LIMIT_DEPTH)).is_ok());
-        assert!(only(&nested(LIMIT_DEPTH + 1)).message.contains("64 levels"));
-        // The scanner itself gives up on this one before the first event.
-        only(&nested(100_000));
-        assert!(only(&"#".repeat((1 << 20) + 1)).message.contains("1048576"));
+        assert!(parse(&nested(MAX_DEPTH)).is_ok());
+        assert!(single_problem(&nested(MAX_DEPTH + 1)).message.contains("64 levels"));
+        // The scanner itself rejects this depth before the first event.
+        single_problem(&nested(100_000));
+        assert!(single_problem(&"#".repeat((1 << 20) + 1)).message.contains("1048576"));
     }
 
     #[test]
-    fn an_empty_document_is_no_document() {
+    fn rejects_an_empty_document() {
         for text in ["", "\n\n", "# nothing\n"] {
-            assert_eq!(only(text).message, "the document is empty", "{text:?}");
+            assert_eq!(single_problem(text).message, "the document is empty", "{text:?}");
         }
     }
 
     #[test]
-    fn broken_syntax_tells_its_place_and_what_was_wrong_before_it() {
-        let found = parse("a: 1\na: 2\nb: [1, 2\nc: 3\n").unwrap_err();
-        assert_eq!(found.len(), 2);
-        assert_eq!(found[0].path, "a");
-        assert!(found[1].message.starts_with("invalid YAML"), "{}", found[1]);
+    fn reports_a_syntax_error_after_earlier_problems() {
+        let problems = parse("a: 1\na: 2\nb: [1, 2\nc: 3\n").unwrap_err();
+        assert_eq!(problems.len(), 2);
+        assert_eq!(problems[0].path, "a");
+        assert!(problems[1].message.starts_with("invalid YAML"), "{}", problems[1]);
     }
 }

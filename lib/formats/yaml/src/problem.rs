@@ -1,22 +1,22 @@
-//! What is wrong in a document.
+//! Validation errors with their positions, and their collector.
 
 use std::cell::RefCell;
 use std::fmt;
 
 use fault::{Fault, FaultKind};
 
-/// One thing that is wrong in a document.
+/// A syntax or validation error in a document.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
-    /// The line, from 1.
+    /// The 1-based line.
     pub line: u32,
-    /// The column, in characters, from 1.
+    /// The 1-based column, in characters.
     pub column: u32,
-    /// The field, such as `hosts[2].bmc.address`; empty for the document as a whole.
+    /// The path of the field, such as `hosts[2].bmc.address`. Empty for the root.
     pub path: String,
-    /// What is wrong.
+    /// The error message.
     pub message: String,
-    /// The way out, where it is known.
+    /// A suggested fix, if there is one.
     pub hint: Option<String>,
 }
 
@@ -39,34 +39,34 @@ impl Fault for Problem {
     }
 }
 
-/// How many problems are kept; nobody reads more.
-const LIMIT: usize = 1000;
+/// The maximum number of problems kept; more would not help the user.
+const MAX_PROBLEMS: usize = 1000;
 
-/// Where problems are noted while a model is made.
+/// Collects the problems found while a document is read.
 #[derive(Debug, Default)]
 pub struct Problems(RefCell<Vec<Problem>>);
 
 impl Problems {
-    /// Notes one; beyond a thousand they are dropped.
-    pub fn note(&self, problem: Problem) {
-        let mut noted = self.0.borrow_mut();
-        if noted.len() < LIMIT {
-            noted.push(problem);
+    /// Adds a problem. Problems beyond the first 1,000 are dropped.
+    pub fn push(&self, problem: Problem) {
+        let mut problems = self.0.borrow_mut();
+        if problems.len() < MAX_PROBLEMS {
+            problems.push(problem);
         }
     }
 
-    /// Whether nothing is wrong so far.
+    /// Returns whether no problem has been reported.
     pub fn is_empty(&self) -> bool {
         self.0.borrow().is_empty()
     }
 
-    /// Whether something is wrong at a path or below it.
-    pub fn touch(&self, path: &str) -> bool {
-        let below = |rest: &str| rest.is_empty() || rest.starts_with(['.', '[']);
-        self.0.borrow().iter().any(|problem| problem.path.strip_prefix(path).is_some_and(below))
+    /// Returns whether a problem was reported at `path` or in a field below it.
+    pub fn any_under(&self, path: &str) -> bool {
+        let is_within = |rest: &str| rest.is_empty() || rest.starts_with(['.', '[']);
+        self.0.borrow().iter().any(|problem| problem.path.strip_prefix(path).is_some_and(is_within))
     }
 
-    /// All of them in the order of the document.
+    /// Returns the problems sorted by position.
     pub fn into_sorted(self) -> Vec<Problem> {
         let mut problems = self.0.into_inner();
         problems.sort();

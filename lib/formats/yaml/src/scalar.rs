@@ -1,9 +1,9 @@
-//! Plain scalars by the core schema of YAML 1.2 (section 10.3.2).
+//! Resolves plain scalars by the YAML 1.2 core schema (section 10.3.2).
 
 use crate::Value;
 
-/// The value of a scalar written without quotes.
-pub(crate) fn plain(text: &str) -> Value {
+/// Resolves an unquoted scalar to null, a boolean, a number or a string.
+pub(crate) fn resolve_plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "true" | "True" | "TRUE" => Value::Boolean(true),
@@ -14,12 +14,12 @@ pub(crate) fn plain(text: &str) -> Value {
 }
 
 fn is_number(text: &str) -> bool {
-    let all = |digits: &str, radix| !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
+    let is_digits_in = |digits: &str, radix| !digits.is_empty() && digits.chars().all(|c| c.is_digit(radix));
     if let Some(digits) = text.strip_prefix("0x") {
-        return all(digits, 16);
+        return is_digits_in(digits, 16);
     }
     if let Some(digits) = text.strip_prefix("0o") {
-        return all(digits, 8);
+        return is_digits_in(digits, 8);
     }
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     if matches!(unsigned, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") {
@@ -29,12 +29,12 @@ fn is_number(text: &str) -> bool {
         Some((mantissa, exponent)) => (mantissa, Some(exponent.strip_prefix(['-', '+']).unwrap_or(exponent))),
         None => (unsigned, None),
     };
-    let (whole, part) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = |text: &str| text.chars().all(|c| c.is_ascii_digit());
-    !(whole.is_empty() && part.is_empty())
-        && digits(whole)
-        && digits(part)
-        && exponent.is_none_or(|exponent| all(exponent, 10))
+    let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let is_digits = |text: &str| text.chars().all(|c| c.is_ascii_digit());
+    !(integer.is_empty() && fraction.is_empty())
+        && is_digits(integer)
+        && is_digits(fraction)
+        && exponent.is_none_or(|exponent| is_digits_in(exponent, 10))
 }
 
 #[cfg(test)]
@@ -42,27 +42,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_that_were_booleans_in_yaml_1_1_are_text() {
+    fn yaml_1_1_booleans_are_strings() {
         for word in ["off", "on", "no", "yes", "y", "n", "Off", "NO"] {
-            assert_eq!(plain(word), Value::Text(word.into()));
+            assert_eq!(resolve_plain(word), Value::Text(word.into()));
         }
     }
 
     #[test]
-    fn numbers_are_what_the_core_schema_calls_so() {
+    fn resolves_numbers_by_the_core_schema() {
         for number in ["0", "-1", "+1", "007", "0x1F", "0o17", "1.5", ".5", "1.", "1e3", "-1.5E-3", ".inf"] {
-            assert_eq!(plain(number), Value::Number(number.into()), "{number}");
+            assert_eq!(resolve_plain(number), Value::Number(number.into()), "{number}");
         }
         for text in ["1.36.3", "v1", "1_000", "0x", "0o9", ".", "-", "e3", "1e", "12:30", "10.0.0.0/8"] {
-            assert_eq!(plain(text), Value::Text(text.into()), "{text}");
+            assert_eq!(resolve_plain(text), Value::Text(text.into()), "{text}");
         }
     }
 
     #[test]
-    fn nothing_has_five_spellings() {
+    fn resolves_the_five_spellings_of_null() {
         for text in ["", "~", "null", "Null", "NULL"] {
-            assert_eq!(plain(text), Value::Null);
+            assert_eq!(resolve_plain(text), Value::Null);
         }
-        assert_eq!(plain("none"), Value::Text("none".into()));
+        assert_eq!(resolve_plain("none"), Value::Text("none".into()));
     }
 }

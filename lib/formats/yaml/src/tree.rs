@@ -1,51 +1,51 @@
-//! The tree of values a document is.
+//! The tree of values that represents a parsed document.
 
 use serde_json::{Map, Number, Value as Json};
 
-/// A value and where it stands.
+/// A value and its position in the document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// Its line, from 1.
+    /// The 1-based line.
     pub line: u32,
-    /// Its column, in characters, from 1.
+    /// The 1-based column, in characters.
     pub column: u32,
-    /// The value.
+    /// The parsed value.
     pub value: Value,
 }
 
-/// A value.
+/// A YAML value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// `null`, `~` or nothing at all.
+    /// `null`, `~` or an empty value.
     Null,
     /// `true` or `false`.
     Boolean(bool),
-    /// A number as it was written.
+    /// A number, kept as its source text.
     Number(String),
-    /// Text.
+    /// A string.
     Text(String),
-    /// A list.
+    /// A sequence.
     List(Vec<Node>),
-    /// A mapping, in the writer's order; no key is there twice.
+    /// A mapping in document order, with unique keys.
     Map(Vec<Entry>),
 }
 
-/// A key and its value.
+/// An entry of a mapping.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
     pub key: String,
-    /// The key's line, from 1.
+    /// The 1-based line of the key.
     pub line: u32,
-    /// The key's column, in characters, from 1.
+    /// The 1-based column of the key, in characters.
     pub column: u32,
-    /// What it stands for.
+    /// The value of the key.
     pub node: Node,
 }
 
 impl Value {
-    /// What kind of value it is, with its article.
-    pub fn kind(&self) -> &'static str {
+    /// Describes the type for an error message, such as `a list`.
+    pub fn type_name(&self) -> &'static str {
         match self {
             Self::Null => "nothing",
             Self::Boolean(_) => "a boolean",
@@ -56,18 +56,18 @@ impl Value {
         }
     }
 
-    /// The same as JSON has it.
-    pub fn json(&self) -> Json {
+    /// Converts the value to JSON. Numbers that JSON cannot express, such as `0x1F`, become strings.
+    pub fn to_json(&self) -> Json {
         match self {
             Self::Null => Json::Null,
-            Self::Boolean(yes) => Json::Bool(*yes),
+            Self::Boolean(boolean) => Json::Bool(*boolean),
             Self::Number(text) => {
                 text.parse::<Number>().map_or_else(|_| Json::from(text.as_str()), Json::Number)
             }
             Self::Text(text) => Json::from(text.as_str()),
-            Self::List(items) => items.iter().map(|item| item.value.json()).collect(),
+            Self::List(items) => items.iter().map(|item| item.value.to_json()).collect(),
             Self::Map(entries) => {
-                let fields = entries.iter().map(|entry| (entry.key.clone(), entry.node.value.json()));
+                let fields = entries.iter().map(|entry| (entry.key.clone(), entry.node.value.to_json()));
                 fields.collect::<Map<_, _>>().into()
             }
         }
@@ -75,32 +75,33 @@ impl Value {
 }
 
 impl Node {
-    /// Line and column of the value at a path such as `hosts[2].bmc.address`;
-    /// of the nearest value above it where the document has none.
+    /// Returns the line and column of the value at a path such as `hosts[2].bmc.address`. If the path does
+    /// not exist, returns those of its nearest existing ancestor.
     pub fn locate(&self, path: &str) -> (u32, u32) {
         let mut node = self;
-        let mut at = (self.line, self.column);
-        for step in path.split(['.', '[']).filter(|step| !step.is_empty()) {
-            let below = match &node.value {
-                Value::Map(entries) => entries.iter().find(|entry| entry.key == step).map(|entry| {
-                    // A mapping or list below a key is found by its key.
-                    let nested = matches!(entry.node.value, Value::List(_) | Value::Map(_) | Value::Null);
-                    let at = if nested {
+        let mut position = (self.line, self.column);
+        for segment in path.split(['.', '[']).filter(|segment| !segment.is_empty()) {
+            let child = match &node.value {
+                Value::Map(entries) => entries.iter().find(|entry| entry.key == segment).map(|entry| {
+                    // A mapping, list or null value is located at its key.
+                    let use_key_position =
+                        matches!(entry.node.value, Value::List(_) | Value::Map(_) | Value::Null);
+                    let position = if use_key_position {
                         (entry.line, entry.column)
                     } else {
                         (entry.node.line, entry.node.column)
                     };
-                    (&entry.node, at)
+                    (&entry.node, position)
                 }),
                 Value::List(items) => {
-                    let number = step.trim_end_matches(']').parse::<usize>().ok();
-                    number.and_then(|n| items.get(n)).map(|item| (item, (item.line, item.column)))
+                    let index = segment.trim_end_matches(']').parse::<usize>().ok();
+                    index.and_then(|n| items.get(n)).map(|item| (item, (item.line, item.column)))
                 }
                 _ => None,
             };
-            let Some((next, next_at)) = below else { break };
-            (node, at) = (next, next_at);
+            let Some((next, next_position)) = child else { break };
+            (node, position) = (next, next_position);
         }
-        at
+        position
     }
 }

@@ -1,7 +1,7 @@
 //! What a team adds to the documents that are made from the platform's.
 
 use serde_json::Value;
-use yaml::{LIMIT_BYTES, Problem, parse};
+use yaml::{MAX_BYTES, Problem, parse};
 
 use crate::Result;
 use crate::error::value;
@@ -12,7 +12,7 @@ pub struct Extra(Value);
 
 impl Extra {
     /// At most so long.
-    pub const LIMIT_BYTES: u64 = LIMIT_BYTES;
+    pub const LIMIT_BYTES: u64 = MAX_BYTES;
 
     /// Reads one document of YAML, or JSON.
     ///
@@ -20,7 +20,7 @@ impl Extra {
     /// Tells everything that keeps it from being one.
     pub fn parse(text: &str) -> Result<Self, Vec<Problem>> {
         let tree = parse(text)?;
-        let read = tree.value.json();
+        let read = tree.value.to_json();
         let named = |field: &str| read[field].is_string();
         if named("apiVersion") && named("kind") {
             return Ok(Self(read));

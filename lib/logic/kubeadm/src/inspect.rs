@@ -86,8 +86,8 @@ impl Site {
     /// A YAML file of the machine; `None` if it is missing or empty.
     pub(crate) fn document(&self, path: &str) -> Result<Option<Value>> {
         let Some(text) = self.read(path)? else { return Ok(None) };
-        match yaml::documents(&text) {
-            Ok(documents) => Ok(documents.first().map(|document| document.value.json())),
+        match yaml::parse_all(&text) {
+            Ok(documents) => Ok(documents.first().map(|document| document.value.to_json())),
             // The message could quote a key.
             Err(problems) => {
                 let line = problems.first().map_or(1, |problem| problem.line);

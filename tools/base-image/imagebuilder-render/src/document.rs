@@ -80,8 +80,8 @@ pub(crate) fn parse(text: &str) -> Result<Image, Vec<Problem>> {
 }
 
 fn decode(root: &Field) -> Option<Image> {
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
     let name = keys.required("name", name);
     let account = keys.required("account", account);
     let region = keys.required("region", region);
@@ -89,7 +89,7 @@ fn decode(root: &Field) -> Option<Image> {
         let text = field.text()?;
         let is_known = ["ami-", "ssm:", "arn:aws"].iter().any(|start| text.starts_with(start));
         if !is_known {
-            field.wrong("the base image must be ami-…, ssm:PARAMETER, or the ARN of an image");
+            field.report("the base image must be ami-…, ssm:PARAMETER, or the ARN of an image");
         }
         Some(text)
     });
@@ -97,26 +97,26 @@ fn decode(root: &Field) -> Option<Image> {
     let disk = keys.optional("disk", disk);
     let build = keys.required("build", build);
     let regions = region.iter().cloned().collect();
-    let distribute = keys.or("distribute", Distribute { regions, accounts: Vec::new() }, |field| {
-        let mut keys = field.keys()?;
+    let distribute = keys.optional_or("distribute", Distribute { regions, accounts: Vec::new() }, |field| {
+        let mut keys = field.mapping()?;
         let regions = keys.required("regions", |field| field.list(self::region));
-        let accounts = keys.or("accounts", Vec::new(), |field| field.list(self::account));
+        let accounts = keys.optional_or("accounts", Vec::new(), |field| field.list(self::account));
         keys.finish();
         Some(Distribute { regions: regions?, accounts })
     });
     let schedule = keys.optional("schedule", |field| {
         let text = field.text()?;
         if !["cron(", "rate("].iter().any(|start| text.starts_with(start)) || !text.ends_with(')') {
-            field.wrong("a schedule must be cron(…) or rate(…)");
+            field.report("a schedule must be cron(…) or rate(…)");
         } else if text.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
-            field.wrong_hint(
+            field.report_with_hint(
                 "cron(…) needs six fields, with `?` for the day of the month or of the week",
                 "for example cron(0 4 ? * mon *)",
             );
         }
         Some(text)
     });
-    let tags = keys.or("tags", Vec::new(), |field| {
+    let tags = keys.optional_or("tags", Vec::new(), |field| {
         let all = field.entries()?.into_iter();
         Some(all.filter_map(|(name, field)| Some((name.to_owned(), field.text()?))).collect())
     });
@@ -128,10 +128,10 @@ fn decode(root: &Field) -> Option<Image> {
     let mut names: Vec<_> = own.collect();
     names.sort();
     if names.windows(2).any(|two| two[0] == two[1]) {
-        root.wrong("two components have the same name");
+        root.report("two components have the same name");
     }
     if !(1..=20).contains(&components.len()) {
-        root.wrong("an image has 1 to 20 components");
+        root.report("an image has 1 to 20 components");
     }
     Some(Image {
         name: name?,
@@ -158,7 +158,7 @@ fn name(field: &Field) -> Option<String> {
     let text = field.text()?;
     let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !(3..=128).contains(&text.len()) || !text.chars().all(is_good) {
-        field.wrong("a name must have 3 to 128 lower-case letters, digits and dashes");
+        field.report("a name must have 3 to 128 lower-case letters, digits and dashes");
     }
     Some(text)
 }
@@ -166,7 +166,7 @@ fn name(field: &Field) -> Option<String> {
 fn account(field: &Field) -> Option<String> {
     let text = field.text()?;
     if text.len() != 12 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        field.wrong_hint("an account has 12 digits", "in quotes, or YAML drops a 0 at the beginning");
+        field.report_with_hint("an account has 12 digits", "in quotes, or YAML drops a 0 at the beginning");
     }
     Some(text)
 }
@@ -175,7 +175,7 @@ fn region(field: &Field) -> Option<String> {
     let text = field.text()?;
     let is_good = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if text.is_empty() || !text.chars().all(is_good) {
-        field.wrong("a region must look like eu-west-1");
+        field.report("a region must look like eu-west-1");
     }
     Some(text)
 }
@@ -186,11 +186,11 @@ fn component(field: &Field) -> Option<Component> {
         if !text.starts_with("arn:aws")
             || !text.split(':').nth(5).is_some_and(|it| it.starts_with("component/"))
         {
-            field.wrong("a component is an ARN, or has a name and a script");
+            field.report("a component is an ARN, or has a name and a script");
         }
         return Some(Component::Arn(text));
     }
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let name = keys.required("name", self::name);
     let script = keys.optional("script", Field::text);
     let test = keys.optional("test", Field::text);
@@ -198,7 +198,7 @@ fn component(field: &Field) -> Option<Component> {
     let uri = keys.optional("uri", |field| {
         let uri = field.text()?;
         if !uri.starts_with("s3://") {
-            field.wrong("a document elsewhere is at s3://BUCKET/KEY");
+            field.report("a document elsewhere is at s3://BUCKET/KEY");
         }
         Some(uri)
     });
@@ -208,7 +208,7 @@ fn component(field: &Field) -> Option<Component> {
         (None, None, None, Some(uri)) => Source::Uri(uri),
         (script, test, None, None) if script.is_some() || test.is_some() => Source::Scripts { script, test },
         _ => {
-            field.wrong("a component has script and test, or document, or uri");
+            field.report("a component has script and test, or document, or uri");
             return None;
         }
     };
@@ -216,39 +216,39 @@ fn component(field: &Field) -> Option<Component> {
 }
 
 fn disk(field: &Field) -> Option<Disk> {
-    let mut keys = field.keys()?;
-    let device = keys.or("device", "/dev/xvda".to_owned(), Field::text);
+    let mut keys = field.mapping()?;
+    let device = keys.optional_or("device", "/dev/xvda".to_owned(), Field::text);
     let size = keys.required("size", |field| {
         let size = field.parse::<Size>()?;
         if !(1..=16000).contains(&(size.bytes >> 30)) || size.bytes % (1 << 30) != 0 {
-            field.wrong("a disk must have 1GiB to 16000GiB, in whole GiB");
+            field.report("a disk must have 1GiB to 16000GiB, in whole GiB");
         }
         Some(size)
     });
     let kinds = ["gp3", "gp2", "io1", "io2", "st1", "sc1", "standard"].map(|word| (word, word.to_owned()));
-    let kind = keys.or("type", "gp3".to_owned(), |field| field.word(&kinds));
-    let encrypted = keys.or("encrypted", true, Field::boolean);
+    let kind = keys.optional_or("type", "gp3".to_owned(), |field| field.one_of(&kinds));
+    let encrypted = keys.optional_or("encrypted", true, Field::boolean);
     keys.finish();
     Some(Disk { device, gib: size?.bytes >> 30, kind, encrypted })
 }
 
 fn build(field: &Field) -> Option<Build> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let profile = keys.required("profile", |field| {
         let text = field.text()?;
         let is_good = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
         if text.is_empty() || text.len() > 256 || !text.chars().all(is_good) {
-            field.wrong("not the name of an instance profile (its ARN is not accepted)");
+            field.report("not the name of an instance profile (its ARN is not accepted)");
         }
         Some(text)
     });
-    let types = keys.or("types", Vec::new(), |field| field.list(Field::text));
+    let types = keys.optional_or("types", Vec::new(), |field| field.list(Field::text));
     let subnet = keys.optional("subnet", Field::text);
-    let security_groups = keys.or("security_groups", Vec::new(), |field| field.list(Field::text));
+    let security_groups = keys.optional_or("security_groups", Vec::new(), |field| field.list(Field::text));
     let logs = keys.optional("logs", Field::text);
     keys.finish();
     if subnet.is_some() == security_groups.is_empty() {
-        field.wrong("subnet and security_groups must be used together");
+        field.report("subnet and security_groups must be used together");
     }
     Some(Build { profile: profile?, types, subnet, security_groups, logs })
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use base_image_records::{Accepted, SettingForm};
 use hardening::Scale;
 use records::Severity;
-use yaml::{Field, Keys, Problem, Problems};
+use yaml::{Field, MappingReader, Problem, Problems};
 
 /// Ours.
 pub(crate) const OWN: &str = include_str!("rules.yaml");
@@ -269,32 +269,32 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Rule>, Vec<Problem>> {
 }
 
 fn document(root: &Field) -> Option<Vec<Rule>> {
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
-    let cis = keys.or("cis", "CIS".to_owned(), Field::text);
-    let stig = keys.or("stig", "STIG".to_owned(), Field::text);
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
+    let cis = keys.optional_or("cis", "CIS".to_owned(), Field::text);
+    let stig = keys.optional_or("stig", "STIG".to_owned(), Field::text);
     let rules = keys.required("rules", |field| field.list(|rule| read(rule, &cis, &stig)));
     keys.finish();
     let rules = rules?;
     let mut seen = BTreeSet::new();
     for rule in &rules {
         if !seen.insert(&rule.id) {
-            root.wrong(format!("two rules are named {}", rule.id));
+            root.report(format!("two rules are named {}", rule.id));
         }
     }
     Some(rules)
 }
 
 fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let id: Option<String> = keys.required("id", Field::text);
     let all = PROFILES.map(|(_, profile)| profile).to_vec();
-    let profiles = keys.or("for", all, |field| match field.value() {
-        yaml::Value::List(_) => field.list(|word| word.word(&PROFILES)),
-        _ => field.word(&[("machines", vec![Profile::Minimal, Profile::KubernetesNode])]),
+    let profiles = keys.optional_or("for", all, |field| match field.value() {
+        yaml::Value::List(_) => field.list(|word| word.one_of(&PROFILES)),
+        _ => field.one_of(&[("machines", vec![Profile::Minimal, Profile::KubernetesNode])]),
     });
-    let severity = keys.or("severity", Severity::Medium, |field| {
-        field.word(&[
+    let severity = keys.optional_or("severity", Severity::Medium, |field| {
+        field.one_of(&[
             ("info", Severity::Info),
             ("low", Severity::Low),
             ("medium", Severity::Medium),
@@ -319,8 +319,8 @@ fn read(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
         remediate_unless: keys
             .optional_with_alias("remediate_unless", "mend_unless", texts)
             .unwrap_or_default(),
-        images: keys.or("images", false, Field::boolean),
-        needs: keys.or("needs", Vec::new(), texts),
+        images: keys.optional_or("images", false, Field::boolean),
+        needs: keys.optional_or("needs", Vec::new(), texts),
         test: test(&mut keys, field)?,
     };
     keys.finish();
@@ -337,7 +337,7 @@ fn texts(field: &Field) -> Option<Vec<String>> {
 }
 
 /// What a rule looks at: exactly one of these keys.
-fn test(keys: &mut Keys, rule: &Field) -> Option<Test> {
+fn test(keys: &mut MappingReader, rule: &Field) -> Option<Test> {
     type Reader = fn(&Field) -> Option<Test>;
     const TESTS: [(&str, Reader); 15] = [
         ("file", access),
@@ -346,10 +346,10 @@ fn test(keys: &mut Keys, rule: &Field) -> Option<Test> {
             Some(Test::Search(Search::Setuid(field.list(Field::text)?.into_iter().collect())))
         }),
         ("search", |field| {
-            let search = field.word(&[("world-writable", 0), ("unsticky", 1), ("unowned", 2)])?;
+            let search = field.one_of(&[("world-writable", 0), ("unsticky", 1), ("unowned", 2)])?;
             Some(Test::Search([Search::WorldWritable, Search::Unsticky, Search::Unowned][search].clone()))
         }),
-        ("accounts", |field| field.word(&ACCOUNTS).map(Test::Accounts)),
+        ("accounts", |field| field.one_of(&ACCOUNTS).map(Test::Accounts)),
         ("sshd", |field| {
             let (keyword, value) = named(field, "keyword")?;
             Some(Test::Sshd { keyword, value })
@@ -370,27 +370,27 @@ fn test(keys: &mut Keys, rule: &Field) -> Option<Test> {
         }),
         ("setting", setting),
         ("words", words),
-        ("sources", |field| field.word(&SOURCES).map(Test::Sources)),
+        ("sources", |field| field.one_of(&SOURCES).map(Test::Sources)),
         ("release", |field| field.boolean().map(|_| Test::Release)),
     ];
     let mut found = TESTS.iter().filter_map(|(key, read)| keys.get(key).map(|field| (field, read)));
     let Some((field, read)) = found.next() else {
         let names = TESTS.map(|(name, _)| name).join(", ");
-        rule.wrong(format!("checks nothing; there are: {names}"));
+        rule.report(format!("checks nothing; there are: {names}"));
         return None;
     };
     if let Some((second, _)) = found.next() {
-        second.wrong("a rule can only check one thing: split it");
+        second.report("a rule can only check one thing: split it");
     }
     read(&field)
 }
 
 fn access(field: &Field) -> Option<Test> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let paths = keys.required("path", texts);
     let mode = keys.required("mode", octal);
     let owner = keys.optional("owner", Field::text);
-    let groups = keys.or("group", Vec::new(), texts);
+    let groups = keys.optional_or("group", Vec::new(), texts);
     let shared_with = keys.optional("shared_with", Field::text);
     keys.finish();
     Some(Test::File(Access { paths: paths?, mode: mode?, owner, groups, shared_with }))
@@ -400,16 +400,16 @@ fn octal(field: &Field) -> Option<u32> {
     let text = field.text()?;
     let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o7777);
     if mode.is_none() {
-        field.wrong("not permission bits such as \"0640\"");
+        field.report("not permission bits such as \"0640\"");
     }
     mode
 }
 
 fn content(field: &Field) -> Option<Test> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let path = keys.required("path", Field::text);
     let state = keys.required("is", |field| {
-        field.word(&[("absent", State::Absent), ("empty", State::Empty), ("present", State::Present)])
+        field.one_of(&[("absent", State::Absent), ("empty", State::Empty), ("present", State::Present)])
     });
     keys.finish();
     Some(Test::Content(Content { path: path?, state: state? }))
@@ -417,20 +417,20 @@ fn content(field: &Field) -> Option<Test> {
 
 /// A name, and what its value has to be.
 fn named(field: &Field, name: &'static str) -> Option<(String, Expected)> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let name = keys.required(name, Field::text);
     let value = expected(&mut keys, name.as_deref());
     keys.finish();
     Some((name?, value))
 }
 
-fn expected(keys: &mut Keys, name: Option<&str>) -> Expected {
-    let number = |field: &Field| field.number(i64::MIN..=i64::MAX);
+fn expected(keys: &mut MappingReader, name: Option<&str>) -> Expected {
+    let number = |field: &Field| field.integer(i64::MIN..=i64::MAX);
     Expected {
-        any: keys.or("is", Vec::new(), texts),
+        any: keys.optional_or("is", Vec::new(), texts),
         min: keys.optional("min", number),
         max: keys.optional("max", number),
-        without: keys.or("without", Vec::new(), texts),
+        without: keys.optional_or("without", Vec::new(), texts),
         set: keys.optional("set", Field::text),
         default: keys.optional("default", Field::text),
         scale: name.map(Scale::for_key).unwrap_or_default(),
@@ -438,27 +438,27 @@ fn expected(keys: &mut Keys, name: Option<&str>) -> Expected {
 }
 
 fn mount(field: &Field) -> Option<Test> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let path = keys.required("path", Field::text);
-    let options = keys.or("options", Vec::new(), texts);
+    let options = keys.optional_or("options", Vec::new(), texts);
     keys.finish();
     Some(Test::Mount { path: path?, options })
 }
 
 /// Names, and what they should be.
 fn switched<T: Clone>(field: &Field, words: &[(&str, T)]) -> Option<(Vec<String>, T)> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let names = keys.required("names", texts);
-    let is = keys.required("is", |field| field.word(words));
+    let is = keys.required("is", |field| field.one_of(words));
     keys.finish();
     Some((names?, is?))
 }
 
 fn setting(field: &Field) -> Option<Test> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let file = keys.required("file", Field::text);
-    let form = keys.or("form", SettingForm::Equals, |field| {
-        field.word(&[
+    let form = keys.optional_or("form", SettingForm::Equals, |field| {
+        field.one_of(&[
             ("words", SettingForm::Words),
             ("equals", SettingForm::Equals),
             ("apt", SettingForm::Apt),
@@ -472,7 +472,7 @@ fn setting(field: &Field) -> Option<Test> {
 }
 
 fn words(field: &Field) -> Option<Test> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let paths = keys.required("path", texts);
     let lacks = keys.required("lacks", texts);
     let with = keys.optional("with", Field::text);

@@ -2,7 +2,7 @@
 
 use cli::{Error, Result};
 use serde_json::{Value, json};
-use yaml::{Field, Keys, Problem, Problems};
+use yaml::{Field, MappingReader, Problem, Problems};
 
 use crate::script;
 
@@ -32,7 +32,7 @@ const SEVERITIES: [(&str, &str); 4] =
 pub(crate) fn parse(text: &str) -> std::result::Result<Spec, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let spec = Field::root(&tree, &problems).keys().and_then(|mut keys| {
+    let spec = Field::root(&tree, &problems).mapping().and_then(|mut keys| {
         let spec = read(&mut keys);
         keys.finish();
         spec
@@ -42,23 +42,23 @@ pub(crate) fn parse(text: &str) -> std::result::Result<Spec, Vec<Problem>> {
     spec.filter(|_| wrong.is_empty()).ok_or(wrong)
 }
 
-fn read(keys: &mut Keys) -> Option<Spec> {
-    keys.required("version", |field| field.number(1..=1));
+fn read(keys: &mut MappingReader) -> Option<Spec> {
+    keys.required("version", |field| field.integer(1..=1));
     let name = keys.required("name", name);
     let targets = keys.required("targets", targets);
     let schedule = keys.optional("schedule", schedule);
     let now = keys.get("now");
     let at_once = keys.optional_with_alias("max_concurrency", "at_once", |field| amount(field, 1));
     let errors = keys.optional_with_alias("max_errors", "errors", |field| amount(field, 0));
-    let severity = keys.optional("severity", |field| field.word(&SEVERITIES));
+    let severity = keys.optional("severity", |field| field.one_of(&SEVERITIES));
     let output = keys.optional("output", bucket);
-    let timeout = keys.or("timeout", 3600, seconds);
+    let timeout = keys.optional_or("timeout", 3600, seconds);
     let script = keys.optional("script", Field::text);
     let is_now = now.as_ref().and_then(Field::boolean);
     if let Some(field) = now.filter(|_| is_now == Some(false))
         && !schedule.as_ref().is_some_and(|schedule| schedule.starts_with("cron("))
     {
-        field.wrong("only a `cron(…)` schedule can wait; others start at once");
+        field.report("only a `cron(…)` schedule can wait; others start at once");
     }
     Some(Spec {
         name: name?,
@@ -78,9 +78,9 @@ fn name(field: &Field) -> Option<String> {
     let name = field.text()?;
     let fits = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
     if !(3..=128).contains(&name.len()) || !name.chars().all(fits) {
-        field.wrong("a name must have 3 to 128 letters, digits, `_`, `-` and `.`");
+        field.report("a name must have 3 to 128 letters, digits, `_`, `-` and `.`");
     } else if THEIRS.iter().any(|begins| name.to_ascii_lowercase().starts_with(begins)) {
-        field.wrong("names that begin with aws, amazon or amzn are reserved");
+        field.report("names that begin with aws, amazon or amzn are reserved");
     }
     Some(name)
 }
@@ -88,13 +88,13 @@ fn name(field: &Field) -> Option<String> {
 fn targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
     if let yaml::Value::Text(word) = field.value() {
         if word != "all" {
-            field.wrong("targets must be `all`, or `tag:KEY` or `instances` with values");
+            field.report("targets must be `all`, or `tag:KEY` or `instances` with values");
         }
         return Some(vec![("InstanceIds".to_owned(), vec!["*".to_owned()])]);
     }
     let (mut found, entries) = (Vec::new(), field.entries()?);
     if entries.is_empty() || entries.len() > 5 {
-        field.wrong("use 1 to 5 targets");
+        field.report("use 1 to 5 targets");
     }
     for (key, field) in entries {
         let values = match field.value() {
@@ -105,12 +105,12 @@ fn targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
             "instances" => "InstanceIds",
             _ if key.strip_prefix("tag:").is_some_and(|tag| !tag.is_empty()) => key,
             _ => {
-                field.wrong("a target must be `tag:KEY` or `instances`");
+                field.report("a target must be `tag:KEY` or `instances`");
                 continue;
             }
         };
         if values.is_empty() || values.len() > 50 {
-            field.wrong("a target needs 1 to 50 values");
+            field.report("a target needs 1 to 50 values");
         }
         found.push((key.to_owned(), values));
     }
@@ -131,7 +131,7 @@ fn schedule(field: &Field) -> Option<String> {
     let inner =
         ["cron(", "rate(", "at("].iter().find_map(|begin| text.strip_prefix(begin)?.strip_suffix(')'));
     if inner.is_none_or(|inner| inner.trim().is_empty()) || text.len() > 256 {
-        field.wrong("a schedule must be `cron(…)`, `rate(…)` or `at(…)`, such as cron(0 2 ? * SUN *)");
+        field.report("a schedule must be `cron(…)`, `rate(…)` or `at(…)`, such as cron(0 2 ? * SUN *)");
     }
     Some(text)
 }
@@ -142,7 +142,7 @@ fn amount(field: &Field, least: u32) -> Option<String> {
     let (number, most) = text.strip_suffix('%').map_or((&*text, 999_999), |number| (number, 100));
     let is_plain = number == "0" || !number.starts_with('0');
     if !number.parse().is_ok_and(|count: u32| is_plain && (least..=most).contains(&count)) {
-        field.wrong(format!("use a number of machines, at least {least}, or a percentage such as 10%"));
+        field.report(format!("use a number of machines, at least {least}, or a percentage such as 10%"));
     }
     Some(text)
 }
@@ -152,7 +152,7 @@ fn bucket(field: &Field) -> Option<(String, String)> {
     let place = text.strip_prefix("s3://").unwrap_or_default();
     let (bucket, folder) = place.split_once('/').unwrap_or((place, ""));
     if !(3..=63).contains(&bucket.len()) {
-        field.wrong("expected a place such as s3://BUCKET/FOLDER");
+        field.report("expected a place such as s3://BUCKET/FOLDER");
     }
     Some((bucket.to_owned(), folder.trim_end_matches('/').to_owned()))
 }
@@ -161,7 +161,7 @@ fn seconds(field: &Field) -> Option<u64> {
     let span: cli::Duration = field.parse()?;
     let seconds = span.as_secs();
     if !(5..=172_800).contains(&seconds) {
-        field.wrong("Systems Manager allows 5s to 48h for a script");
+        field.report("Systems Manager allows 5s to 48h for a script");
     }
     Some(seconds)
 }

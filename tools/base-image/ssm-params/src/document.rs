@@ -12,15 +12,15 @@ use crate::parameter::{ADVANCED, Content, Parameter, STANDARD_BYTES, fault};
 
 /// Reads a document, or says all that is wrong with it.
 pub(crate) fn parse(text: &str, prefix: &Prefix) -> std::result::Result<Vec<Parameter>, Vec<Problem>> {
-    let tree = yaml::parse_within(text, DOCUMENT_BYTES)?;
+    let tree = yaml::parse_with_limit(text, DOCUMENT_BYTES)?;
     let problems = Problems::default();
     let mut found = Vec::new();
-    if let Some(mut keys) = Field::root(&tree, &problems).keys() {
-        keys.required("version", |field| field.number(1..=1));
+    if let Some(mut keys) = Field::root(&tree, &problems).mapping() {
+        keys.required("version", |field| field.integer(1..=1));
         let all = keys.required("parameters", Field::entries).unwrap_or_default();
         found.extend(all.iter().filter_map(|(name, field)| parameter(name, field, prefix)));
         if all.is_empty() {
-            keys.get("parameters").inspect(|field| field.wrong("none found"));
+            keys.get("parameters").inspect(|field| field.report("none found"));
         }
         keys.finish();
     }
@@ -29,7 +29,7 @@ pub(crate) fn parse(text: &str, prefix: &Prefix) -> std::result::Result<Vec<Para
 }
 
 fn parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Parameter> {
-    let name = prefix.with(name).map_err(|why| field.wrong(why)).ok()?;
+    let name = prefix.with(name).map_err(|why| field.report(why)).ok()?;
     let plain = |content| Parameter {
         name: name.clone(),
         content,
@@ -42,31 +42,32 @@ fn parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Parameter> {
     if !matches!(field.value(), Value::Map(_)) {
         return content(field, None).map(plain);
     }
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let pattern = keys.optional("pattern", Field::text);
     let (value, secret) = (keys.get("value"), keys.get("secret"));
     let content = match (&value, &secret) {
         (Some(value), None) => content(value, pattern.as_deref()),
         (None, Some(secret)) => place(secret),
         _ => {
-            field.wrong("it needs either a `value` or a `secret`");
+            field.report("it needs either a `value` or a `secret`");
             None
         }
     };
     let about = keys.optional("about", |field| short(field, 1024));
     let key = keys.optional("key", |field| short(field, 256));
     if key.is_some() && secret.is_none() {
-        field.wrong("only a `secret` is encrypted by a `key`");
+        field.report("only a `secret` is encrypted by a `key`");
     }
     let data = keys.optional("data", |field| short(field, 128));
-    let tier = keys.optional("tier", |field| field.word(&[("standard", "Standard"), ("advanced", ADVANCED)]));
+    let tier =
+        keys.optional("tier", |field| field.one_of(&[("standard", "Standard"), ("advanced", ADVANCED)]));
     let bytes = match &content {
         Some(Content::Text(text)) => text.len(),
         Some(Content::List(items)) => items.join(",").len(),
         _ => 0,
     };
     if tier == Some("Standard") && bytes > STANDARD_BYTES {
-        field.wrong(format!("it has {bytes} bytes; the standard tier allows {STANDARD_BYTES}"));
+        field.report(format!("it has {bytes} bytes; the standard tier allows {STANDARD_BYTES}"));
     }
     keys.finish();
     Some(Parameter { about, pattern, key, data, tier, ..plain(content?) })
@@ -78,7 +79,7 @@ fn content(field: &Field, pattern: Option<&str>) -> Option<Content> {
         Value::List(_) => Content::List(field.list(|item| {
             let text = scalar(item)?;
             if text.contains(',') {
-                item.wrong_hint(
+                item.report_with_hint(
                     "a list item cannot contain a comma: it would become two items",
                     "write one text",
                 );
@@ -93,7 +94,7 @@ fn content(field: &Field, pattern: Option<&str>) -> Option<Content> {
         Content::Secret(_) | Content::Kept => return Some(content),
     };
     if let Some(why) = fault(&value, pattern) {
-        field.wrong(why);
+        field.report(why);
     }
     Some(content)
 }
@@ -104,11 +105,14 @@ fn scalar(field: &Field) -> Option<String> {
         Value::Text(text) | Value::Number(text) => Some(text.clone()),
         Value::Boolean(yes) => Some(yes.to_string()),
         Value::Null => {
-            field.wrong("a parameter cannot be empty");
+            field.report("a parameter cannot be empty");
             None
         }
         other => {
-            field.wrong(format!("{} stands here; a parameter is a text or a list of texts", other.kind()));
+            field.report(format!(
+                "{} stands here; a parameter is a text or a list of texts",
+                other.type_name()
+            ));
             None
         }
     }
@@ -124,7 +128,7 @@ fn place(field: &Field) -> Option<Content> {
 fn short(field: &Field, most: usize) -> Option<String> {
     let text = field.text()?;
     if text.chars().count() > most {
-        field.wrong(format!("it has more than {most} characters"));
+        field.report(format!("it has more than {most} characters"));
     }
     Some(text)
 }

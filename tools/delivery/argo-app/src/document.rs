@@ -19,8 +19,8 @@ const WRITE_BACK: &str = "argocd-image-updater.argoproj.io/write-back-method";
 pub(crate) fn parse(text: &str) -> Result<Vec<Value>, Vec<Problem>> {
     let mut found = Vec::new();
     let mut problems = Vec::new();
-    for node in yaml::documents(text)? {
-        let mut read = node.value.json();
+    for node in yaml::parse_all(text)? {
+        let mut read = node.value.to_json();
         let own_name = read["metadata"]["name"].as_str().unwrap_or_default();
         let why = match () {
             () if read["apiVersion"] != VERSION || read["kind"] != KIND => {
@@ -226,7 +226,7 @@ mod tests {
         fn what_is_written_is_read_as_it_was(value in value()) {
             let value = json!({"a": value});
             let written = yaml(&value);
-            prop_assert_eq!(yaml::parse(&written).expect(&written).value.json(), value, "{}", written);
+            prop_assert_eq!(yaml::parse(&written).expect(&written).value.to_json(), value, "{}", written);
         }
     }
 }

@@ -69,21 +69,21 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
 }
 
 fn pipeline(root: &Field) -> Option<Pipeline> {
-    let mut keys = root.keys()?;
+    let mut keys = root.mapping()?;
     let agent = keys.optional("agent", word);
-    let timeout = keys.or("timeout", Duration::from_hours(1), duration);
-    let environment = keys.or("environment", Vec::new(), environment);
+    let timeout = keys.optional_or("timeout", Duration::from_hours(1), duration);
+    let environment = keys.optional_or("environment", Vec::new(), environment);
     let names = std::cell::RefCell::new(BTreeSet::new());
     let stages = keys.required("stages", |list| {
         let stages = list.list(|field| {
             let stage = stage(field)?;
             if !names.borrow_mut().insert(stage.name.clone()) {
-                field.wrong(format!("two stages are named {}", stage.name));
+                field.report(format!("two stages are named {}", stage.name));
             }
             Some(stage)
         })?;
         if stages.is_empty() {
-            list.wrong("no stage");
+            list.report("no stage");
         }
         Some(stages)
     });
@@ -92,26 +92,26 @@ fn pipeline(root: &Field) -> Option<Pipeline> {
 }
 
 fn stage(field: &Field) -> Option<Stage> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let name = keys.required("name", stage_name);
     let run = keys.required("run", commands);
     let image = keys.optional("image", |field| {
         field.parse::<oci::Reference>()?;
         field.text()
     });
-    let environment = keys.or("environment", Vec::new(), environment);
-    let secrets = keys.or("secrets", Vec::new(), secrets);
+    let environment = keys.optional_or("environment", Vec::new(), environment);
+    let secrets = keys.optional_or("secrets", Vec::new(), secrets);
     for secret in &secrets {
         if let Some((name, _)) = environment.iter().find(|(name, _)| secret.variables().contains(name)) {
-            field.wrong(format!("{name} is in environment and in secrets"));
+            field.report(format!("{name} is in environment and in secrets"));
         }
     }
-    let artifacts = keys.or("artifacts", Vec::new(), paths);
-    let junit = keys.or("junit", Vec::new(), paths);
+    let artifacts = keys.optional_or("artifacts", Vec::new(), paths);
+    let junit = keys.optional_or("junit", Vec::new(), paths);
     let timeout = keys.optional("timeout", duration);
-    let tries = keys.or("tries", 1, |field| field.number(1..=3));
-    let branches = keys.or("branches", Vec::new(), references);
-    let tags = keys.or("tags", Vec::new(), references);
+    let tries = keys.optional_or("tries", 1, |field| field.integer(1..=3));
+    let branches = keys.optional_or("branches", Vec::new(), references);
+    let tags = keys.optional_or("tags", Vec::new(), references);
     keys.finish();
     Some(Stage {
         name: name?,
@@ -132,11 +132,11 @@ fn stage_name(field: &Field) -> Option<String> {
     let name = field.text()?;
     let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !name.chars().all(fits) || !name.starts_with(|c: char| c.is_ascii_lowercase()) {
-        field.wrong("a stage's name has lower-case letters, digits and hyphens");
+        field.report("a stage's name has lower-case letters, digits and hyphens");
         return None;
     }
     if name == "checkout" {
-        field.wrong("every pipeline begins with a checkout: leave it out");
+        field.report("every pipeline begins with a checkout: leave it out");
         return None;
     }
     Some(name)
@@ -147,7 +147,7 @@ fn texts(field: &Field) -> Option<Vec<String>> {
     let one = |field: &Field| {
         let text = field.text()?;
         if text.trim().is_empty() {
-            field.wrong("it is empty");
+            field.report("it is empty");
         }
         Some(text)
     };
@@ -160,9 +160,9 @@ fn texts(field: &Field) -> Option<Vec<String>> {
 fn commands(field: &Field) -> Option<Vec<String>> {
     let commands = texts(field)?;
     match commands.first() {
-        None => field.wrong("no command: the stage would do nothing"),
+        None => field.report("no command: the stage would do nothing"),
         Some(first) if first.starts_with("#!") => {
-            field.wrong("the shell comes from the image: start another one with a command");
+            field.report("the shell comes from the image: start another one with a command");
         }
         Some(_) => {}
     }
@@ -174,7 +174,7 @@ fn environment(field: &Field) -> Option<Vec<(String, String)>> {
         let value = field.text()?;
         variable(name, &field);
         if value.contains('$') {
-            field.wrong_hint("Jenkins and GitLab treat $ differently here", "set it in `run`");
+            field.report_with_hint("Jenkins and GitLab treat $ differently here", "set it in `run`");
         }
         Some((name.to_owned(), value))
     });
@@ -184,7 +184,7 @@ fn environment(field: &Field) -> Option<Vec<(String, String)>> {
 fn variable(name: &str, field: &Field) {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
     if !name.chars().all(fits) || name.starts_with(|c: char| c.is_ascii_digit()) {
-        field.wrong("not a valid name for a shell variable");
+        field.report("not a valid name for a shell variable");
     }
 }
 
@@ -193,14 +193,14 @@ fn secrets(field: &Field) -> Option<Vec<Secret>> {
         variable(name, &field);
         let (kind, id) = match field.value() {
             Value::Map(_) => {
-                let mut keys = field.keys()?;
+                let mut keys = field.mapping()?;
                 let (file, login) = (keys.optional("file", word), keys.optional("login", word));
                 keys.finish();
                 match (file, login) {
                     (Some(id), None) => (Kind::File, id),
                     (None, Some(id)) => (Kind::Login, id),
                     _ => {
-                        field.wrong("use ID, {file: ID} or {login: ID}");
+                        field.report("use ID, {file: ID} or {login: ID}");
                         return None;
                     }
                 }
@@ -216,7 +216,7 @@ fn secrets(field: &Field) -> Option<Vec<Secret>> {
 fn word(field: &Field) -> Option<String> {
     let text = field.text()?;
     if text.is_empty() || text.contains(char::is_whitespace) {
-        field.wrong("expected a name without blanks");
+        field.report("expected a name without blanks");
         return None;
     }
     Some(text)
@@ -225,7 +225,7 @@ fn word(field: &Field) -> Option<String> {
 fn duration(field: &Field) -> Option<Duration> {
     let time = values::parse_duration(&field.text()?).filter(|time| time.as_secs() > 0);
     if time.is_none() {
-        field.wrong("not a duration such as 90s or 20m");
+        field.report("not a duration such as 90s or 20m");
     }
     time
 }
@@ -234,9 +234,9 @@ fn paths(field: &Field) -> Option<Vec<String>> {
     let paths = texts(field)?;
     for path in &paths {
         if path.contains([',', '$', '\\']) || path.contains(char::is_whitespace) {
-            field.wrong(format!("`{path}`: Jenkins accepts no path with blanks, commas, $ or backslashes"));
+            field.report(format!("`{path}`: Jenkins accepts no path with blanks, commas, $ or backslashes"));
         } else if path.starts_with('/') || path.split('/').any(|part| part == "..") {
-            field.wrong(format!("`{path}` is outside the working folder, where no files are kept"));
+            field.report(format!("`{path}` is outside the working folder, where no files are kept"));
         }
     }
     Some(paths)
@@ -245,11 +245,11 @@ fn paths(field: &Field) -> Option<Vec<String>> {
 fn references(field: &Field) -> Option<Vec<String>> {
     let patterns = texts(field)?;
     if patterns.is_empty() {
-        field.wrong_hint("the stage would never run", "leave the key out to run everywhere");
+        field.report_with_hint("the stage would never run", "leave the key out to run everywhere");
     }
     for pattern in &patterns {
         if let Err(why) = pattern::check(pattern) {
-            field.wrong(format!("`{pattern}` {why}: the stage would never run"));
+            field.report(format!("`{pattern}` {why}: the stage would never run"));
         }
     }
     Some(patterns)

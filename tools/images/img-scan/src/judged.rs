@@ -54,8 +54,8 @@ impl Judges {
 fn waivers(text: &str) -> Result<Vec<Waiver>, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let waivers = Field::root(&tree, &problems).keys().map(|mut keys| {
-        keys.required("version", |field| field.number(1..=1_u8));
+    let waivers = Field::root(&tree, &problems).mapping().map(|mut keys| {
+        keys.required("version", |field| field.integer(1..=1_u8));
         let waivers = keys.required("waivers", |field| field.list(Waiver::read));
         keys.finish();
         waivers.unwrap_or_default()

@@ -61,36 +61,39 @@ fn decode(root: &Field) -> Option<Policy> {
         only_fixed: false,
         exploited: false,
     };
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
     let app = rules(&mut keys, &default);
     let base = keys.optional("base", |field| {
-        let mut keys = field.keys()?;
+        let mut keys = field.mapping()?;
         let base = rules(&mut keys, &app);
         keys.finish();
         Some(base)
     });
     let unjudged = keys.optional_with_alias("incomplete_scan", "unjudged", |field| {
-        field.word(&[("deny", false), ("warn", true)])
+        field.one_of(&[("deny", false), ("warn", true)])
     });
-    let waivers = keys.or("waivers", Vec::new(), |field| field.list(Waiver::read)).into_iter().collect();
+    let waivers =
+        keys.optional_or("waivers", Vec::new(), |field| field.list(Waiver::read)).into_iter().collect();
     keys.finish();
     Some(Policy { base: base.unwrap_or_else(|| app.clone()), app, unjudged, waivers })
 }
 
-fn rules(keys: &mut yaml::Keys, default: &Rules) -> Rules {
+fn rules(keys: &mut yaml::MappingReader, default: &Rules) -> Rules {
     Rules {
-        max: keys.or("max", default.max.clone(), |f| by_severity(f, |f| f.number(0..=1_000_000_u64))),
-        grace: keys.or("grace", default.grace.clone(), |field| by_severity(field, time)),
-        only_fixed: keys.or("only_fixed", default.only_fixed, Field::boolean),
-        exploited: keys
-            .or("exploited", default.exploited, |f| f.word(&[("deny", false), ("as_others", true)])),
+        max: keys
+            .optional_or("max", default.max.clone(), |f| by_severity(f, |f| f.integer(0..=1_000_000_u64))),
+        grace: keys.optional_or("grace", default.grace.clone(), |field| by_severity(field, time)),
+        only_fixed: keys.optional_or("only_fixed", default.only_fixed, Field::boolean),
+        exploited: keys.optional_or("exploited", default.exploited, |f| {
+            f.one_of(&[("deny", false), ("as_others", true)])
+        }),
     }
 }
 
 fn time(field: &Field) -> Option<Duration> {
     if let Value::Number(number) = field.value() {
-        field.wrong_hint(format!("{number} has no unit"), format!("write {number}d for days"));
+        field.report_with_hint(format!("{number} has no unit"), format!("write {number}d for days"));
         return None;
     }
     Some(*field.parse::<cli::Duration>()?)
@@ -102,7 +105,7 @@ fn by_severity<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<V
     for (key, value) in field.entries()? {
         match SEVERITIES.iter().find(|(name, _)| *name == key) {
             Some((_, severity)) => all.extend(read(&value).map(|value| (*severity, value))),
-            None => value.wrong(format!("not a severity; there are: {known}")),
+            None => value.report(format!("not a severity; there are: {known}")),
         }
     }
     Some(all)

@@ -75,8 +75,8 @@ pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
 }
 
 fn decode(root: &Field) -> Option<Document> {
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
     let name = keys.optional("name", |field| field.text().inspect(|name| check_name(name, field)));
     let streams = keys.required("streams", |field| {
         let all = field.entries()?.into_iter().map(|(name, field)| {
@@ -93,33 +93,34 @@ fn decode(root: &Field) -> Option<Document> {
 fn check_name(name: &str, field: &Field) {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.".contains(c);
     if name.is_empty() || !name.chars().all(is_allowed) {
-        field.wrong("use lower-case letters, digits and dashes");
+        field.report("use lower-case letters, digits and dashes");
     }
 }
 
 fn stream(field: &Field) -> Option<Stream> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let names = keys.required("names", |field| field.list(Field::text));
     let keep = keys.optional("keep", Field::parse::<Span>);
     let age = if keep.is_some() { DAY } else { Span::from_millis(30 * DAY.ms) };
-    let (size, age) = keys.or("rollover", (SIZE, age), |field| {
-        let mut keys = field.keys()?;
-        let rollover = (keys.or("size", SIZE, Field::parse), keys.or("age", age, Field::parse));
+    let (size, age) = keys.optional_or("rollover", (SIZE, age), |field| {
+        let mut keys = field.mapping()?;
+        let rollover =
+            (keys.optional_or("size", SIZE, Field::parse), keys.optional_or("age", age, Field::parse));
         keys.finish();
         Some(rollover)
     });
-    let shards = keys.or("shards", 1, |field| field.number(1..=1024));
-    let replicas = keys.or("replicas", 1, |field| field.number(0..=100));
-    let priority = keys.or("priority", PRIORITY, |field| field.number(0..=1_000_000));
-    let fields = keys.or("fields", BTreeMap::new(), |field| {
+    let shards = keys.optional_or("shards", 1, |field| field.integer(1..=1024));
+    let replicas = keys.optional_or("replicas", 1, |field| field.integer(0..=100));
+    let priority = keys.optional_or("priority", PRIORITY, |field| field.integer(0..=1_000_000));
+    let fields = keys.optional_or("fields", BTreeMap::new(), |field| {
         let types = TYPES.map(|word| (word, word.to_owned()));
         let all = field.entries()?.into_iter();
-        Some(all.filter_map(|(name, field)| Some((name.to_owned(), field.word(&types)?))).collect())
+        Some(all.filter_map(|(name, field)| Some((name.to_owned(), field.one_of(&types)?))).collect())
     });
     keys.finish();
     let names = names?;
     if names.is_empty() {
-        field.wrong("`names` has no data stream, such as logs-web-*");
+        field.report("`names` has no data stream, such as logs-web-*");
     }
     Some(Stream { names, keep, size, age, shards, replicas, priority, fields })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cli::Duration;
-use yaml::{Field, Keys, Problem, Problems, Value};
+use yaml::{Field, MappingReader, Problem, Problems, Value};
 
 use crate::measure::Measure;
 
@@ -99,14 +99,15 @@ pub(crate) fn parse(text: &str) -> Result<Document, Vec<Problem>> {
 }
 
 fn decode(root: &Field) -> Option<Document> {
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
     let name = keys.required("name", name);
     let (known, found) = (names(keys.get("views").as_ref()), names(keys.get("searches").as_ref()));
     let views = keys.required("views", |field| named(field, view));
-    let searches = keys.or("searches", BTreeMap::new(), |field| named(field, |it| search(it, &known)));
-    let dashboards =
-        keys.or("dashboards", BTreeMap::new(), |field| named(field, |it| dashboard(it, &known, &found)));
+    let searches =
+        keys.optional_or("searches", BTreeMap::new(), |field| named(field, |it| search(it, &known)));
+    let dashboards = keys
+        .optional_or("dashboards", BTreeMap::new(), |field| named(field, |it| dashboard(it, &known, &found)));
     keys.finish();
     Some(Document { name: name?, views: views?, searches, dashboards })
 }
@@ -123,7 +124,7 @@ fn names(field: Option<&Field>) -> Vec<String> {
 fn named<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTreeMap<String, T>> {
     let all = field.entries()?.into_iter().filter_map(|(key, field)| {
         if !is_name(key) {
-            field.wrong("use lower-case letters, digits and dashes");
+            field.report("use lower-case letters, digits and dashes");
         }
         Some((key.to_owned(), read(&field)?))
     });
@@ -133,7 +134,7 @@ fn named<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTreeMa
 fn name(field: &Field) -> Option<String> {
     let name = field.text()?;
     if !is_name(&name) {
-        field.wrong("use lower-case letters, digits and dashes");
+        field.report("use lower-case letters, digits and dashes");
     }
     Some(name)
 }
@@ -147,52 +148,53 @@ fn view(field: &Field) -> Option<View> {
     if let Value::Text(index) = field.value() {
         return Some(View { index: index.clone(), time: TIME.to_owned() });
     }
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let index = keys.required("index", Field::text);
-    let time = keys.or("time", TIME.to_owned(), Field::text);
+    let time = keys.optional_or("time", TIME.to_owned(), Field::text);
     keys.finish();
     Some(View { index: index?, time })
 }
 
 /// Where there is one view, nobody has to name it.
-fn events(of: &Field, keys: &mut Keys, views: &[String]) -> Option<Events> {
+fn events(of: &Field, keys: &mut MappingReader, views: &[String]) -> Option<Events> {
     let view = match keys.get("view") {
         Some(field) => one_of(&field, views),
         None if views.len() == 1 => Some(views[0].clone()),
         None => {
             if !views.is_empty() {
-                of.wrong_hint("which view?", format!("`view` is one of: {}", views.join(", ")));
+                of.report_with_hint("which view?", format!("`view` is one of: {}", views.join(", ")));
             }
             None
         }
     };
-    let query = keys.or("query", String::new(), Field::text);
+    let query = keys.optional_or("query", String::new(), Field::text);
     Some(Events { view: view?, query })
 }
 
 fn one_of(field: &Field, names: &[String]) -> Option<String> {
     if names.is_empty() {
-        field.wrong(format!("there is no `{}`", field.text()?));
+        field.report(format!("there is no `{}`", field.text()?));
         return None;
     }
     let words: Vec<_> = names.iter().map(|name| (name.as_str(), name.clone())).collect();
-    field.word(&words)
+    field.one_of(&words)
 }
 
 fn search(field: &Field, views: &[String]) -> Option<Search> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let title = keys.required("title", Field::text);
     let events = events(field, &mut keys, views);
-    let columns = keys.or("columns", COLUMNS.map(str::to_owned).into(), |field| field.list(Field::text));
+    let columns =
+        keys.optional_or("columns", COLUMNS.map(str::to_owned).into(), |field| field.list(Field::text));
     keys.finish();
     Some(Search { title: title?, events: events?, columns })
 }
 
 fn dashboard(field: &Field, views: &[String], searches: &[String]) -> Option<Dashboard> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let title = keys.required("title", Field::text);
     let about = keys.optional("about", Field::text);
-    let since = keys.or("since", SINCE.into(), Field::parse);
+    let since = keys.optional_or("since", SINCE.into(), Field::parse);
     let panels = keys.required("panels", |field| {
         let panels = field.list(|it| panel(it, views, searches))?;
         alike(field, &panels);
@@ -208,7 +210,7 @@ fn alike(field: &Field, panels: &[Panel]) {
     for panel in panels {
         let Shows::Chart(chart) = &panel.shows else { continue };
         if let Some(other) = known.insert(step(&chart.title), &chart.title) {
-            field.wrong(format!("`{other}` and `{}` are too similar: change one title", chart.title));
+            field.report(format!("`{other}` and `{}` are too similar: change one title", chart.title));
         }
     }
 }
@@ -221,15 +223,15 @@ pub(crate) fn step(title: &str) -> String {
 }
 
 fn panel(field: &Field, views: &[String], searches: &[String]) -> Option<Panel> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let kinds = ["count", "top", "number", "lines"].map(|word| (word, word));
-    let kind = keys.required("show", |field| field.word(&kinds));
+    let kind = keys.required("show", |field| field.one_of(&kinds));
     let default = match kind {
         Some("lines") => 48,
         Some("number") => 12,
         _ => 24,
     };
-    let width = keys.or("width", default, |field| field.word(&WIDTHS));
+    let width = keys.optional_or("width", default, |field| field.one_of(&WIDTHS));
     let shows = match kind? {
         "lines" => keys.required("search", |field| one_of(field, searches)).map(Shows::Lines),
         kind => chart(field, &mut keys, kind, views).map(Shows::Chart),
@@ -238,21 +240,21 @@ fn panel(field: &Field, views: &[String], searches: &[String]) -> Option<Panel> 
     Some(Panel { width, shows: shows? })
 }
 
-fn chart(field: &Field, keys: &mut Keys, kind: &str, views: &[String]) -> Option<Chart> {
+fn chart(field: &Field, keys: &mut MappingReader, kind: &str, views: &[String]) -> Option<Chart> {
     let title = keys.required("title", |field| {
         let title = field.text()?;
         if step(&title).is_empty() {
-            field.wrong("a title has letters or digits");
+            field.report("a title has letters or digits");
         }
         Some(title)
     });
     let events = events(field, keys, views);
-    let measure = keys.or("measure", Measure::Count, Field::parse);
+    let measure = keys.optional_or("measure", Measure::Count, Field::parse);
     let kind = match kind {
         "count" => Some(Kind::Count { by: keys.optional("by", Field::text) }),
         "top" => {
             let by = keys.required("by", Field::text);
-            let size = keys.or("size", 10, |field| field.number(1..=1000));
+            let size = keys.optional_or("size", 10, |field| field.integer(1..=1000));
             by.map(|by| Kind::Top { by, size })
         }
         _ => Some(Kind::Number),

@@ -5,7 +5,7 @@ use std::path::Path;
 use cli::{Error, Input, Result};
 use monitoring_records::Health;
 use snmp::Oid;
-use yaml::{Field, Keys, Problem, Problems, Value};
+use yaml::{Field, MappingReader, Problem, Problems, Value};
 
 /// What machines of a kind tell.
 #[derive(Clone, Debug)]
@@ -97,8 +97,8 @@ impl Profile {
 fn read(name: &str, text: &str) -> std::result::Result<Profile, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let profile = Field::root(&tree, &problems).keys().and_then(|mut keys| {
-        keys.required("version", |field| field.number(1..=1_u32));
+    let profile = Field::root(&tree, &problems).mapping().and_then(|mut keys| {
+        keys.required("version", |field| field.integer(1..=1_u32));
         let below = keys.required("below", |field| oid(field, None));
         let unless = keys.optional("unless", |field| oid(field, None));
         let groups = keys.required("groups", |field| {
@@ -115,14 +115,14 @@ fn read(name: &str, text: &str) -> std::result::Result<Profile, Vec<Problem>> {
 }
 
 fn group(name: &str, field: &Field) -> Option<Group> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let (table, at) = (keys.get("table"), keys.get("at"));
     if table.is_some() == at.is_some() {
-        field.wrong("`table` or `at` is missing: one of them gives the place of its values");
+        field.report("`table` or `at` is missing: one of them gives the place of its values");
     }
     let is_table = table.is_some();
     let base = Base { oid: oid(&table.or(at)?, None)?, is_table };
-    let is_optional = keys.or("optional", false, Field::boolean);
+    let is_optional = keys.optional_or("optional", false, Field::boolean);
     let labels = keys.optional("labels", |field| {
         let each = field.entries()?.into_iter().filter_map(|(label, field)| {
             // A machine that names nothing is measured all the same.
@@ -133,13 +133,13 @@ fn group(name: &str, field: &Field) -> Option<Group> {
     let labels = labels.unwrap_or_default();
     let key = keys.optional("key", |field| {
         let names: Vec<_> = labels.iter().map(|(name, _)| (name.as_str(), name.clone())).collect();
-        field.word(&names)
+        field.one_of(&names)
     });
     let only = keys.optional("only", |field| {
-        let mut keys = field.keys()?;
+        let mut keys = field.mapping()?;
         let column = keys.required("oid", |field| oid(field, Some(&base)));
         let is = keys.required("is", |field| field.list(plain));
-        let not = keys.or("not", Vec::new(), |field| field.list(plain));
+        let not = keys.optional_or("not", Vec::new(), |field| field.list(plain));
         keys.finish();
         Some(Only { oid: column?, is: is?, not })
     });
@@ -159,17 +159,18 @@ fn group(name: &str, field: &Field) -> Option<Group> {
 fn measure(name: &str, field: &Field, base: &Base, is_optional: bool) -> Option<Measure> {
     let well = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'));
     if !well || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
-        field.wrong(format!("`{name}` is not a valid metric name: use lower-case letters, digits and `_`"));
+        field.report(format!("`{name}` is not a valid metric name: use lower-case letters, digits and `_`"));
     }
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let column = inner(&mut keys, base);
-    let scale =
-        keys.or("scale", 1.0, |field| plain(field)?.parse().map_err(|_| field.wrong("not a number")).ok());
-    let none = keys.or("none", Vec::new(), |field| {
-        field.list(|one| plain(one)?.parse().map_err(|_| one.wrong("not a number")).ok())
+    let scale = keys.optional_or("scale", 1.0, |field| {
+        plain(field)?.parse().map_err(|_| field.report("not a number")).ok()
+    });
+    let none = keys.optional_or("none", Vec::new(), |field| {
+        field.list(|one| plain(one)?.parse().map_err(|_| one.report("not a number")).ok())
     });
     let limits = keys.optional("limits", |field| {
-        let mut keys = field.keys()?;
+        let mut keys = field.mapping()?;
         let found = [
             "lower_fatal",
             "lower_critical",
@@ -182,7 +183,7 @@ fn measure(name: &str, field: &Field, base: &Base, is_optional: bool) -> Option<
         keys.finish();
         Some(found)
     });
-    let unit = keys.or("unit", String::new(), Field::text);
+    let unit = keys.optional_or("unit", String::new(), Field::text);
     let times = keys.optional("times", |field| oid(field, Some(base)));
     keys.finish();
     let column = column.map(|column| Column { is_optional: column.is_optional || is_optional, ..column })?;
@@ -208,18 +209,18 @@ fn column(field: &Field, base: &Base) -> Option<Column> {
     if !matches!(field.value(), Value::Map(_)) {
         return Some(Column { oid: oid(field, Some(base))?, means: Vec::new(), is_optional: false });
     }
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let column = inner(&mut keys, base);
     keys.finish();
     column
 }
 
-fn inner(keys: &mut Keys, base: &Base) -> Option<Column> {
+fn inner(keys: &mut MappingReader, base: &Base) -> Option<Column> {
     let means = keys.optional_with_alias("enum_values", "means", |field| {
         let each = field.entries()?.into_iter();
         Some(each.filter_map(|(number, field)| Some((number.to_owned(), meaning(&plain(&field)?)))).collect())
     });
-    let is_optional = keys.or("optional", false, Field::boolean);
+    let is_optional = keys.optional_or("optional", false, Field::boolean);
     let oid = keys.required("oid", |field| oid(field, Some(base)));
     Some(Column { oid: oid?, means: means.unwrap_or_default(), is_optional })
 }
@@ -248,7 +249,7 @@ fn oid(field: &Field, base: Option<&Base>) -> Option<Oid> {
         Some(base) if !whole => format!("{}.{text}{}", base.oid, if base.is_table { "" } else { ".0" }),
         _ => text,
     };
-    text.parse().map_err(|why: String| field.wrong(why)).ok()
+    text.parse().map_err(|why: String| field.report(why)).ok()
 }
 
 #[cfg(test)]

@@ -48,8 +48,8 @@ pub(crate) fn parse(text: &str) -> Result<Limits, Vec<Problem>> {
 }
 
 fn decode(root: &Field) -> Option<Limits> {
-    let mut keys = root.keys()?;
-    keys.required("version", |field| field.number(1..=1_u8));
+    let mut keys = root.mapping()?;
+    keys.required("version", |field| field.integer(1..=1_u8));
     let all = keys.required("limits", |field| field.list(limit));
     let missing = keys.optional("missing", duration);
     keys.finish();
@@ -57,20 +57,20 @@ fn decode(root: &Field) -> Option<Limits> {
 }
 
 fn limit(field: &Field) -> Option<Limit> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let limit = Limit {
         metric: keys.optional("metric", Field::text),
         target: keys.optional("target", Field::text),
-        labels: keys.or("labels", BTreeMap::new(), |field| {
+        labels: keys.optional_or("labels", BTreeMap::new(), |field| {
             let entries = field.entries()?.into_iter();
             Some(entries.filter_map(|(label, text)| Some((label.to_owned(), text.text()?))).collect())
         }),
-        above: keys.or("above", Edge::default(), edge),
-        below: keys.or("below", Edge::default(), edge),
-        from_machine: keys.or("from", false, |field| field.word(&[("machine", true)])),
-        ignore: keys.or("ignore", false, Field::boolean),
-        hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::decimal).unwrap_or(0.0),
-        after: keys.or("after", Duration::ZERO, duration),
+        above: keys.optional_or("above", Edge::default(), edge),
+        below: keys.optional_or("below", Edge::default(), edge),
+        from_machine: keys.optional_or("from", false, |field| field.one_of(&[("machine", true)])),
+        ignore: keys.optional_or("ignore", false, Field::boolean),
+        hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::float).unwrap_or(0.0),
+        after: keys.optional_or("after", Duration::ZERO, duration),
         line: field.line(),
     };
     keys.finish();
@@ -78,20 +78,20 @@ fn limit(field: &Field) -> Option<Limit> {
         |key: &str| matches!(field.value(), Value::Map(all) if all.iter().any(|entry| entry.key == key));
     let ways = [has("above") || has("below"), has("from"), has("ignore")];
     if ways.iter().filter(|way| **way).count() != 1 {
-        field.wrong("use one of: above and below, from: machine, ignore: true");
+        field.report("use one of: above and below, from: machine, ignore: true");
     }
     Some(limit)
 }
 
 fn edge(field: &Field) -> Option<Edge> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let edge = Edge {
-        warning: keys.optional("warning", Field::decimal),
-        critical: keys.optional("critical", Field::decimal),
+        warning: keys.optional("warning", Field::float),
+        critical: keys.optional("critical", Field::float),
     };
     keys.finish();
     if matches!(field.value(), Value::Map(all) if all.is_empty()) {
-        field.wrong("use {warning: N, critical: N}, or one of them");
+        field.report("use {warning: N, critical: N}, or one of them");
     }
     Some(edge)
 }

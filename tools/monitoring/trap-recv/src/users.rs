@@ -63,11 +63,11 @@ impl Users {
 fn parse(text: &str) -> std::result::Result<Written, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let written = Field::root(&tree, &problems).keys().map(|mut keys| {
-        keys.required("version", |field| field.number(1..=1_u32));
+    let written = Field::root(&tree, &problems).mapping().map(|mut keys| {
+        keys.required("version", |field| field.integer(1..=1_u32));
         let written = Written {
             communities: keys.optional("communities", |field| field.list(Field::parse)),
-            users: keys.or("users", Vec::new(), |field| {
+            users: keys.optional_or("users", Vec::new(), |field| {
                 Some(field.entries()?.into_iter().filter_map(|(name, field)| user(name, &field)).collect())
             }),
         };
@@ -79,7 +79,7 @@ fn parse(text: &str) -> std::result::Result<Written, Vec<Problem>> {
 }
 
 fn user(name: &str, field: &Field) -> Option<User> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let (auth, privacy) = (keys.get("auth"), keys.get("privacy"));
     let encrypts = privacy.is_some() || keys.get("privacy_password").is_some();
     // Who encrypts signs as well.

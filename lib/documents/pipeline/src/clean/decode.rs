@@ -21,7 +21,7 @@ pub(super) fn rules(field: &Field) -> Option<Vec<Rule>> {
 pub(crate) fn rule(field: &Field) -> Option<Rule> {
     let entries = field.entries()?;
     let [(name, below)] = entries.as_slice() else {
-        field.wrong_hint("expected one rule", "each rule is an item of the list: - trim: [name]");
+        field.report_with_hint("expected one rule", "each rule is an item of the list: - trim: [name]");
         return None;
     };
     Some(match *name {
@@ -39,7 +39,7 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
         "range" => Rule::Range(per_field(below, parsed)?),
         "match" => Rule::Match(per_field(below, pattern)?),
         "one_of" => Rule::OneOf(per_field(below, |f| rules::some(f, scalar))?),
-        "mask" => Rule::Mask(per_field(below, |f| f.number(0..=64))?),
+        "mask" => Rule::Mask(per_field(below, |f| f.integer(0..=64))?),
         "hash" => Rule::Hash(hash(below)?),
         "discard" => Rule::Discard(per_field(below, |f| rules::some(f, scalar))?),
         "purge" => Rule::Purge(per_field(below, rules::span)?),
@@ -51,11 +51,13 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
             let known = NAMES.map(|name| (name, ()));
             let problem = yaml::Node { line: 0, column: 0, value: Value::Text((*name).to_owned()) };
             let unknown = yaml::Problems::default();
-            Field::root(&problem, &unknown).word(&known);
+            Field::root(&problem, &unknown).one_of(&known);
             match unknown.into_sorted().into_iter().next() {
-                Some(yaml::Problem { message, hint: Some(hint), .. }) => below.wrong_hint(message, hint),
-                Some(problem) => below.wrong(problem.message),
-                None => below.wrong("unknown rule"),
+                Some(yaml::Problem { message, hint: Some(hint), .. }) => {
+                    below.report_with_hint(message, hint)
+                }
+                Some(problem) => below.report(problem.message),
+                None => below.report("unknown rule"),
             }
             return None;
         }
@@ -68,13 +70,13 @@ fn per_field<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<BTr
     let entries = field.entries()?;
     for (name, below) in &entries {
         match name.parse::<FieldPath>() {
-            Ok(path) if map.contains_key(&path) => below.wrong(format!("`{path}` occurs twice")),
+            Ok(path) if map.contains_key(&path) => below.report(format!("`{path}` occurs twice")),
             Ok(path) => drop(read(below).map(|value| map.insert(path, value))),
-            Err(why) => below.wrong(why),
+            Err(why) => below.report(why),
         }
     }
     if entries.is_empty() {
-        field.wrong("at least one field is required");
+        field.report("at least one field is required");
     }
     Some(map)
 }
@@ -84,7 +86,7 @@ fn paths(field: &Field) -> Option<Vec<FieldPath>> {
     let paths: Vec<FieldPath> = rules::some(field, parsed)?;
     for (n, one) in paths.iter().enumerate() {
         if paths[..n].contains(one) {
-            field.wrong(format!("`{one}` occurs twice"));
+            field.report(format!("`{one}` occurs twice"));
         }
     }
     Some(paths)
@@ -100,7 +102,8 @@ fn rename(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
             Some((one, outer))
         });
         if let Some((inner, outer)) = inner {
-            field.wrong_hint(format!("`{inner}` is inside `{outer}`"), "two rules, one after the other");
+            field
+                .report_with_hint(format!("`{inner}` is inside `{outer}`"), "two rules, one after the other");
         }
     }
     Some(names)
@@ -115,10 +118,10 @@ fn parsed<T: FromStr<Err: Display>>(field: &Field) -> Option<T> {
 fn scalar(field: &Field) -> Option<Scalar> {
     match field.value() {
         Value::Boolean(word) => Some(Scalar::Bool(*word)),
-        Value::Number(_) => field.number(i64::MIN..=i64::MAX).map(Scalar::Int),
+        Value::Number(_) => field.integer(i64::MIN..=i64::MAX).map(Scalar::Int),
         Value::Text(text) => Some(Scalar::Text(text.clone())),
         other => {
-            field.wrong(format!("expected text, a whole number or a boolean, not {}", other.kind()));
+            field.report(format!("expected text, a whole number or a boolean, not {}", other.type_name()));
             None
         }
     }
@@ -132,7 +135,7 @@ fn pattern(field: &Field) -> Option<String> {
         Err(error) => {
             let why = error.to_string();
             let why = why.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
-            field.wrong(format!(
+            field.report(format!(
                 "not a valid regular expression: {}",
                 why.trim().trim_start_matches("error: ")
             ));
@@ -147,14 +150,14 @@ fn expression(field: &Field) -> Option<String> {
     match jq::Filter::parse(&text) {
         Ok(_) => Some(text),
         Err(why) => {
-            field.wrong(why);
+            field.report(why);
             None
         }
     }
 }
 
 fn hash(field: &Field) -> Option<Hash> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let fields = keys.required("fields", paths);
     let key = keys.optional("key", Field::parse);
     keys.finish();
@@ -162,20 +165,20 @@ fn hash(field: &Field) -> Option<Hash> {
 }
 
 fn dedupe(field: &Field) -> Option<Dedupe> {
-    let mut keys = field.keys()?;
+    let mut keys = field.mapping()?;
     let key = keys.required("key", paths);
-    let last = keys.optional("last", |f| f.number(1..=10_000_000));
+    let last = keys.optional("last", |f| f.integer(1..=10_000_000));
     let within = keys.optional("within", rules::span);
     let time = keys.optional("time", parsed);
     keys.finish();
     match (last, within, &time) {
         (None, None, _) => {
-            field.wrong("missing how long keys are remembered: last: N, or within: 10m with time: FIELD");
+            field.report("missing how long keys are remembered: last: N, or within: 10m with time: FIELD");
         }
         (_, Some(_), None) => {
-            field.wrong_hint("missing: the field that says when a row happened", "time: FIELD");
+            field.report_with_hint("missing: the field that says when a row happened", "time: FIELD");
         }
-        (_, None, Some(_)) => field.wrong("`time` needs `within`"),
+        (_, None, Some(_)) => field.report("`time` needs `within`"),
         _ => {}
     }
     Some(Dedupe { key: key?, last: last.unwrap_or_else(defaults::dedupe_last), within, time })

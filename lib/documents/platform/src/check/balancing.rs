@@ -43,7 +43,7 @@ impl Checks<'_> {
     fn vip_on_network(&self, path: &str, vip: IpAddr) {
         let cidrs = &self.platform.network.node_cidrs;
         let Some(home) = cidrs.iter().find(|cidr| cidr.contains(vip)) else {
-            if !cidrs.is_empty() && !self.problems.touch("network.node_cidrs") {
+            if !cidrs.is_empty() && !self.problems.any_under("network.node_cidrs") {
                 let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 self.wrong(path, format!("{vip} is in none of network.node_cidrs: {list}"));
             }
@@ -118,7 +118,7 @@ impl Checks<'_> {
                     }
                     None => drop(seen.insert(priority, &host.name)),
                 },
-                None if given && host.is(Role::Lb) && !self.problems.touch(&path) => self.wrong_hint(
+                None if given && host.is(Role::Lb) && !self.problems.any_under(&path) => self.wrong_hint(
                     path,
                     "missing: another balancer has one",
                     "give one to each balancer, or to none",
@@ -131,7 +131,7 @@ impl Checks<'_> {
     /// No two listeners of a host share a port.
     pub(super) fn ports(&self) {
         let Some(balancing) = &self.platform.load_balancing else { return };
-        if ["network.api_port", "load_balancing.port"].iter().any(|path| self.problems.touch(path)) {
+        if ["network.api_port", "load_balancing.port"].iter().any(|path| self.problems.any_under(path)) {
             return;
         }
         let (api, balanced) = (self.platform.network.api_port, self.platform.balanced_port());

@@ -62,7 +62,7 @@ impl Checks<'_> {
                 (&network.node_cidrs, "node_cidrs")
             };
             // Without networks of its own a BMC may be anywhere.
-            let known = !cidrs.is_empty() && !self.problems.touch(&format!("network.{of}"));
+            let known = !cidrs.is_empty() && !self.problems.any_under(&format!("network.{of}"));
             if known && !cidrs.iter().any(|cidr| cidr.contains(address)) {
                 let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 self.wrong(path, format!("{address} is in none of network.{of}: {list}"));

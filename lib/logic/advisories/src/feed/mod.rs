@@ -85,7 +85,7 @@ const LONGEST_YAML: u64 = 64 << 20;
 
 /// YAML as if it were JSON. Scalars stay text: `1.10` is a version, not a number.
 fn yaml(text: &str) -> Result<Json, Malformed> {
-    let node = yaml::parse_within(text, LONGEST_YAML).map_err(|problems| {
+    let node = yaml::parse_with_limit(text, LONGEST_YAML).map_err(|problems| {
         problems.first().map_or_else(|| "not YAML".into(), |problem| Malformed(problem.to_string()))
     })?;
     Ok(json(node))

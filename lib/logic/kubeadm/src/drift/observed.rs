@@ -188,7 +188,7 @@ fn api(site: &Site, server: SocketAddr, node: &str) -> kubernetes::Result<Vec<(S
     let config_map = |name: &str, key: &str| -> kubernetes::Result<Value> {
         let map = get(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
         let Some(document) = map["data"][key].as_str() else { return Ok(Value::Null) };
-        Ok(yaml::parse(document).map_err(kubernetes::Error::Config)?.value.json())
+        Ok(yaml::parse(document).map_err(kubernetes::Error::Config)?.value.to_json())
     };
     let (uploaded, others) =
         settings::cluster_configuration(&config_map("kubeadm-config", "ClusterConfiguration")?);
