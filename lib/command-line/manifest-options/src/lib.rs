@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use cli::{Answer, Context, Error, Input, Out, Result};
 use records::Finding;
 
-const LIMIT_BYTES: u64 = yaml_edit::LIMIT_BYTES as u64;
+const LIMIT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 /// The files a command is about.
 #[derive(Clone, Debug, clap::Args)]

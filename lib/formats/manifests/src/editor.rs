@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use yaml_edit::{Edits, Error, Node, Stream, Style, Value, quoted, scalar};
+use yaml_edit::{Edits, Error, Node, Stream, Style, Value, double_quote, format_scalar};
 
 /// The bytes of a value, by which it is known again.
 type At = (usize, usize);
@@ -30,7 +30,7 @@ fn at(node: &Node) -> At {
 impl<'s, 't> Editor<'s, 't> {
     /// None so far.
     pub fn of(stream: &'s Stream<'t>) -> Self {
-        Self { stream, edits: Edits::of(stream), texts: HashMap::new(), added: HashMap::new() }
+        Self { stream, edits: Edits::new(stream), texts: HashMap::new(), added: HashMap::new() }
     }
 
     /// Whether nothing would change.
@@ -70,7 +70,7 @@ impl<'s, 't> Editor<'s, 't> {
         }
         let place = &self.stream.text[map.range.clone()];
         match &map.value {
-            _ if map.is_null() && !map.adorned => {
+            _ if map.is_null() && !map.has_anchor_or_tag => {
                 // Behind `key:` a blank comes first.
                 let blank = if place.is_empty() { " " } else { "" };
                 self.edits.replace(map.range.clone(), format!("{blank}{}", braces(below, entries, false)));
@@ -87,14 +87,14 @@ impl<'s, 't> Editor<'s, 't> {
                     let end = behind.range.end;
                     self.edits.replace(end..end, format!(", {}", &inside[1..inside.len() - 1]));
                 } else {
-                    let start = self.stream.line(first.line).start;
+                    let start = self.stream.line_range(first.line).start;
                     let indent = self.stream.text[start..first.range.start].chars().count();
                     let end = behind.range.end.saturating_sub(1).max(behind.range.start);
                     self.edits.add_lines(self.stream.line_at(end), &lines(indent, below, entries));
                 }
             }
             _ => {
-                return Err(Error::Place { line: map.line, why: "no mapping to add to" });
+                return Err(Error::NotEditable { line: map.line, reason: "no mapping to add to" });
             }
         }
         self.added.entry(at(map)).or_default().push(new);
@@ -113,7 +113,7 @@ impl<'s, 't> Editor<'s, 't> {
         let pairs = stream.documents.iter().zip(&edited.documents);
         for (number, (old, new)) in pairs.enumerate() {
             if !proof.holds(&old.root, &new.root) {
-                return Err(Error::Spread(format!("document {}", number + 1)));
+                return Err(Error::UnintendedChange(format!("document {}", number + 1)));
             }
         }
         Ok(text)
@@ -139,7 +139,7 @@ impl Proof {
             }
             (Value::Map(_), Value::Map(_)) => self.holds_map(old.entries(), new, added),
             (_, Value::Map(_)) if old.is_null() && !added.is_empty() => self.holds_map(&[], new, added),
-            _ => old.same(new),
+            _ => old.is_equivalent(new),
         }
     }
 
@@ -152,7 +152,7 @@ impl Proof {
                 fresh += 1;
                 return true;
             }
-            left.next().is_some_and(|(key, value)| key.same(&entry.0) && self.holds(value, &entry.1))
+            left.next().is_some_and(|(key, value)| key.is_equivalent(&entry.0) && self.holds(value, &entry.1))
         });
         all && left.next().is_none() && fresh == added.iter().map(Added::len).sum::<usize>()
     }
@@ -187,7 +187,7 @@ impl Added {
 
 /// `{labels: {app: api}}`
 fn braces(below: &[&str], entries: &[(String, String)], json: bool) -> String {
-    let write = if json { quoted } else { scalar };
+    let write = if json { double_quote } else { format_scalar };
     let entries: Vec<_> =
         entries.iter().map(|(key, text)| format!("{}: {}", write(key), write(text))).collect();
     let inside = format!("{{{}}}", entries.join(", "));
@@ -197,9 +197,11 @@ fn braces(below: &[&str], entries: &[(String, String)], json: bool) -> String {
 /// The same as lines of their own.
 fn lines(indent: usize, below: &[&str], entries: &[(String, String)]) -> String {
     let blanks = |depth: usize| " ".repeat(indent + 2 * depth);
-    let heads = below.iter().enumerate().map(|(depth, key)| format!("{}{}:", blanks(depth), scalar(key)));
-    let entry =
-        |(key, text): &(String, String)| format!("{}{}: {}", blanks(below.len()), scalar(key), scalar(text));
+    let heads =
+        below.iter().enumerate().map(|(depth, key)| format!("{}{}:", blanks(depth), format_scalar(key)));
+    let entry = |(key, text): &(String, String)| {
+        format!("{}{}: {}", blanks(below.len()), format_scalar(key), format_scalar(text))
+    };
     heads.chain(entries.iter().map(entry)).collect::<Vec<_>>().join("\n")
 }
 
@@ -213,7 +215,7 @@ mod tests {
         let stream = Stream::parse(text)?;
         let mut editor = Editor::of(&stream);
         let entries = [("app".to_owned(), "api".to_owned()), ("version".to_owned(), "1.10".to_owned())];
-        editor.add(stream.documents[0].root.at(path).unwrap(), None, below, &entries)?;
+        editor.add(stream.documents[0].root.get_path(path).unwrap(), None, below, &entries)?;
         editor.finish()
     }
 
@@ -273,7 +275,10 @@ mod tests {
     #[test]
     fn what_would_say_something_else_is_not_handed_out() {
         // The blank lines at the end of this text are part of it.
-        assert!(matches!(added("a:\n  b: |+\n    x\n\nc: 1\n", &["a"], &[]), Err(Error::Spread(_))));
-        assert!(matches!(added("a: [1]\n", &["a"], &[]), Err(Error::Place { line: 1, .. })));
+        assert!(matches!(
+            added("a:\n  b: |+\n    x\n\nc: 1\n", &["a"], &[]),
+            Err(Error::UnintendedChange(_))
+        ));
+        assert!(matches!(added("a: [1]\n", &["a"], &[]), Err(Error::NotEditable { line: 1, .. })));
     }
 }

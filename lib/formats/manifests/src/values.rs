@@ -29,8 +29,8 @@ impl<'n> Values<'n> {
                 Value::Map(entries) => waiting.extend(entries.iter().flat_map(|(key, value)| [key, value])),
                 Value::Scalar(..) => {}
             }
-            if node.anchor > 0 {
-                anchored.insert(node.anchor, node);
+            if node.anchor_id > 0 {
+                anchored.insert(node.anchor_id, node);
             }
         }
         Self { root, anchored, aliases }
@@ -38,7 +38,7 @@ impl<'n> Values<'n> {
 
     /// Counts the aliases of a value: an edit of it changes them too.
     pub fn alias_count(&self, node: &Node) -> usize {
-        self.aliases.get(&node.anchor).copied().unwrap_or(0)
+        self.aliases.get(&node.anchor_id).copied().unwrap_or(0)
     }
 
     /// Returns the keys and values of a mapping, merged ones included, with aliases followed.
@@ -47,7 +47,7 @@ impl<'n> Values<'n> {
         let (mut entries, mut keys) = (Vec::new(), HashSet::from(["<<"]));
         while let Some(map) = waiting.pop() {
             let map = self.follow(map);
-            if map.anchor > 0 && !seen.insert(map.anchor) {
+            if map.anchor_id > 0 && !seen.insert(map.anchor_id) {
                 continue;
             }
             for (key, value) in map.entries().iter().rev() {
@@ -78,7 +78,7 @@ impl<'n> Values<'n> {
         while let Some(map) = waiting.pop() {
             let map = self.follow(map);
             // Who merges itself has nothing new to say.
-            if map.anchor > 0 && !seen.insert(map.anchor) {
+            if map.anchor_id > 0 && !seen.insert(map.anchor_id) {
                 continue;
             }
             if let Some(value) = map.get(key) {

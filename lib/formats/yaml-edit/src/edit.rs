@@ -1,10 +1,10 @@
-//! Replacing bytes, and nothing else.
+//! Byte-range edits of a YAML stream, and the quoting of new scalars.
 
 use std::ops::Range;
 
 use crate::{Error, Node, Stream, Style, Value};
 
-/// Edits of one stream, made all at once.
+/// A batch of edits to one stream, applied together by [`Edits::apply`].
 #[derive(Debug)]
 pub struct Edits<'s, 't> {
     stream: &'s Stream<'t>,
@@ -12,170 +12,180 @@ pub struct Edits<'s, 't> {
 }
 
 impl<'s, 't> Edits<'s, 't> {
-    /// None so far.
-    pub fn of(stream: &'s Stream<'t>) -> Self {
+    /// Creates an empty batch.
+    pub fn new(stream: &'s Stream<'t>) -> Self {
         Self { stream, edits: Vec::new() }
     }
 
-    /// Whether nothing would change.
+    /// Returns whether the batch has no edits.
     pub fn is_empty(&self) -> bool {
         self.edits.is_empty()
     }
 
-    /// How many there are.
+    /// Returns the number of edits.
     pub fn len(&self) -> usize {
         self.edits.len()
     }
 
-    /// Gives a scalar another text. Its quotes stay; without quotes it gets
-    /// some only if the new text needs them.
+    /// Sets the text of a scalar and preserves its quoting style. A plain scalar is quoted only if the new
+    /// text requires it.
     ///
     /// # Errors
-    /// Fails if it is no scalar of one line, or carries a tag that makes no text of it.
+    /// Fails if the node is not a single-line scalar, or has a tag other than `!!str`.
     pub fn set(&mut self, node: &Node, text: &str) -> Result<(), Error> {
-        self.write(node, text, is_plain)
+        self.set_scalar(node, text, is_plain_safe)
     }
 
-    /// The same for what has to be text for every reader: not a number, not a boolean.
+    /// Like [`set`](Self::set), but also quotes text that a YAML parser could read as a number, boolean or
+    /// date.
     ///
     /// # Errors
-    /// As those of [`set`](Self::set).
+    /// See [`set`](Self::set).
     pub fn set_text(&mut self, node: &Node, text: &str) -> Result<(), Error> {
-        let was_text = !node.is_null();
-        self.write(node, text, |text| was_text && is_plain(text) && is_text(text))
+        let had_value = !node.is_null();
+        self.set_scalar(node, text, |text| had_value && is_plain_safe(text) && resolves_to_string(text))
     }
 
-    /// The same where a number stays a number and a boolean one, if they are written as
-    /// every reader prints them: 3 for 2, but "1.20" for 1.10, which would be 1.2.
+    /// Like [`set_text`](Self::set_text), but a number stays a number and a boolean stays a boolean, if both
+    /// the old and the new text round-trip. For example, `2` becomes `3`, but `1.10` becomes `"1.20"`,
+    /// because unquoted it would mean 1.2.
     ///
     /// # Errors
-    /// As those of [`set`](Self::set).
-    pub fn set_alike(&mut self, node: &Node, text: &str) -> Result<(), Error> {
+    /// See [`set`](Self::set).
+    pub fn set_preserving_type(&mut self, node: &Node, text: &str) -> Result<(), Error> {
         let Value::Scalar(old, Style::Plain) = &node.value else { return self.set_text(node, text) };
-        let boolean = |text: &str| ["true", "false"].contains(&text);
-        if (is_number(old) && is_number(text)) || (boolean(old) && boolean(text)) {
-            return self.write(node, text, |_| true);
+        let is_boolean = |text: &str| ["true", "false"].contains(&text);
+        if (is_canonical_number(old) && is_canonical_number(text)) || (is_boolean(old) && is_boolean(text)) {
+            return self.set_scalar(node, text, |_| true);
         }
         self.set_text(node, text)
     }
 
-    fn write(&mut self, node: &Node, text: &str, plain: impl Fn(&str) -> bool) -> Result<(), Error> {
-        let refuse = |why| Err(Error::Place { line: node.line, why });
+    fn set_scalar(
+        &mut self,
+        node: &Node,
+        text: &str,
+        can_be_plain: impl Fn(&str) -> bool,
+    ) -> Result<(), Error> {
+        let not_editable = |reason| Err(Error::NotEditable { line: node.line, reason });
         let Value::Scalar(_, style) = &node.value else {
-            return refuse("it is a list, a mapping or an alias, not a single value");
+            return not_editable("it is a list, a mapping or an alias, not a single value");
         };
-        if node.tagged {
-            return refuse("the value carries a tag");
+        if node.has_non_string_tag {
+            return not_editable("the value carries a tag");
         }
         let old = &self.stream.text[node.range.clone()];
         let new = match style {
-            Style::Block => return refuse("the value is a block of text"),
-            _ if old.is_empty() && (node.adorned || !self.stream.text[..node.range.start].ends_with(':')) => {
-                return refuse("it has no value");
+            Style::Block => return not_editable("the value is a block of text"),
+            _ if old.is_empty()
+                && (node.has_anchor_or_tag || !self.stream.text[..node.range.start].ends_with(':')) =>
+            {
+                return not_editable("it has no value");
             }
-            _ if old.contains('\n') => return refuse("the value spans several lines"),
+            _ if old.contains('\n') => return not_editable("the value spans several lines"),
             Style::Single if !text.contains(char::is_control) => format!("'{}'", text.replace('\'', "''")),
-            Style::Plain if plain(text) => text.to_owned(),
-            _ => quoted(text),
+            Style::Plain if can_be_plain(text) => text.to_owned(),
+            _ => double_quote(text),
         };
-        // Behind `key:` a blank comes first.
-        let blank = if old.is_empty() { " " } else { "" };
-        self.replace(node.range.clone(), format!("{blank}{new}"));
+        // An empty value needs a space after `key:`.
+        let space = if old.is_empty() { " " } else { "" };
+        self.replace(node.range.clone(), format!("{space}{new}"));
         Ok(())
     }
 
-    /// Replaces some bytes; does nothing if they are these already.
-    pub fn replace(&mut self, range: Range<usize>, by: String) {
-        if self.stream.text[range.clone()] != by {
-            self.edits.push((range, by));
+    /// Replaces a byte range. Does nothing if it already has that content.
+    pub fn replace(&mut self, range: Range<usize>, replacement: String) {
+        if self.stream.text[range.clone()] != replacement {
+            self.edits.push((range, replacement));
         }
     }
 
-    /// Replaces a line (from 1), its line end apart.
-    pub fn replace_line(&mut self, number: u32, by: String) {
-        self.replace(self.stream.line(number), by);
+    /// Replaces the content of a line (1-based) and keeps its line ending.
+    pub fn replace_line(&mut self, number: u32, replacement: String) {
+        self.replace(self.stream.line_range(number), replacement);
     }
 
-    /// Adds lines behind a line (from 1); they are separated by `\n`, and get
-    /// the text's own line ends.
+    /// Inserts lines after a line (1-based). Each `\n` in `lines` is converted to the stream's line ending.
     pub fn add_lines(&mut self, after: u32, lines: &str) {
-        let end = self.stream.line(after).end;
-        let newline = self.stream.line_end();
+        let end = self.stream.line_range(after).end;
+        let newline = self.stream.line_ending();
         self.edits.push((end..end, format!("{newline}{}", lines.replace('\n', newline))));
     }
 
-    /// The edited text.
+    /// Applies the edits and returns the new text.
     ///
     /// # Errors
-    /// Fails if edits overlap, or if the result would be no YAML or would
-    /// change a document no edit lies in.
+    /// Fails if edits overlap, or if the result is invalid YAML or changes a document that has no edit.
     pub fn apply(mut self) -> Result<String, Error> {
         self.edits.sort_by_key(|(range, _)| (range.start, range.end));
         let old = self.stream.text;
-        let (mut text, mut bare, mut done) = (String::with_capacity(old.len() + 256), String::new(), 0);
-        for (range, by) in &self.edits {
-            let kept = old.get(done..range.start).ok_or_else(|| Error::Spread("two edits overlap".into()))?;
-            self.push_bare(done..range.start, &mut bare);
-            text.push_str(kept);
-            text.push_str(by);
-            bare.push_str(by);
-            done = range.end;
+        let (mut text, mut stripped, mut position) =
+            (String::with_capacity(old.len() + 256), String::new(), 0);
+        for (range, replacement) in &self.edits {
+            let unchanged = old
+                .get(position..range.start)
+                .ok_or_else(|| Error::UnintendedChange("two edits overlap".into()))?;
+            self.push_without_comments(position..range.start, &mut stripped);
+            text.push_str(unchanged);
+            text.push_str(replacement);
+            stripped.push_str(replacement);
+            position = range.end;
         }
-        self.push_bare(done..old.len(), &mut bare);
-        text.push_str(&old[done..]);
-        self.verify(&bare)?;
+        self.push_without_comments(position..old.len(), &mut stripped);
+        text.push_str(&old[position..]);
+        self.verify(&stripped)?;
         Ok(text)
     }
 
-    /// What stays as it was, without what comments say: most of a chart's values are comments,
-    /// and reading them again would take most of the time. Their `#` stays, as it ends a block of
-    /// text.
-    fn push_bare(&self, kept: Range<usize>, bare: &mut String) {
-        let (first, last) = (self.stream.line_at(kept.start), self.stream.line_at(kept.end));
-        let mut from = kept.start;
+    /// Appends an unchanged range without the text of its comment lines. Chart values files are mostly
+    /// comments, which would dominate the time for verification. The `#` is kept because it ends a block
+    /// scalar.
+    fn push_without_comments(&self, range: Range<usize>, out: &mut String) {
+        let (first, last) = (self.stream.line_at(range.start), self.stream.line_at(range.end));
+        let mut start = range.start;
         for number in first..=last {
-            let line = self.stream.line(number);
-            let comment = self.stream.comment(number).filter(|_| from <= line.start && line.end < kept.end);
+            let line = self.stream.line_range(number);
+            let comment = self.stream.comment(number).filter(|_| start <= line.start && line.end < range.end);
             if let Some(comment) = comment {
-                bare.push_str(&self.stream.text[from..line.end - comment.len()]);
-                from = line.end;
+                out.push_str(&self.stream.text[start..line.end - comment.len()]);
+                start = line.end;
             }
         }
-        bare.push_str(&self.stream.text[from..kept.end]);
+        out.push_str(&self.stream.text[start..range.end]);
     }
 
     fn verify(&self, text: &str) -> Result<(), Error> {
-        let edited = Stream::parse(text).map_err(|error| Error::Spread(error.to_string()))?;
+        let edited = Stream::parse(text).map_err(|error| Error::UnintendedChange(error.to_string()))?;
         let (before, after) = (&self.stream.documents, &edited.documents);
-        // Where there was no document none can be hurt.
+        // A stream without documents has none that an edit could damage.
         if before.len() != after.len() && !before.is_empty() {
-            return Err(Error::Spread("the number of documents changed".into()));
+            return Err(Error::UnintendedChange("the number of documents changed".into()));
         }
         for (n, (old, new)) in before.iter().zip(after).enumerate() {
             let end = before.get(n + 1).map_or(usize::MAX, |next| next.start);
-            let meant = self.edits.iter().any(|(range, _)| range.end >= old.start && range.start <= end);
-            if !meant && !old.root.same(&new.root) {
-                return Err(Error::Spread(format!("document {}", n + 1)));
+            let is_edited = self.edits.iter().any(|(range, _)| range.end >= old.start && range.start <= end);
+            if !is_edited && !old.root.is_equivalent(&new.root) {
+                return Err(Error::UnintendedChange(format!("document {}", n + 1)));
             }
         }
         Ok(())
     }
 }
 
-/// A text as a new scalar: in quotes only where some reader would take it for something else.
-pub fn scalar(text: &str) -> String {
-    if is_plain(text) && is_text(text) { text.to_owned() } else { quoted(text) }
+/// Formats a string as a YAML scalar, quoted only if some parser could read it differently.
+pub fn format_scalar(text: &str) -> String {
+    if is_plain_safe(text) && resolves_to_string(text) { text.to_owned() } else { double_quote(text) }
 }
 
-/// A text in double quotes (YAML 1.2, section 7.3.1).
-pub fn quoted(text: &str) -> String {
+/// Formats a string as a double-quoted scalar (YAML 1.2, section 7.3.1).
+pub fn double_quote(text: &str) -> String {
     let mut out = String::from("\"");
     for character in text.chars() {
         match character {
             '"' | '\\' => out.extend(['\\', character]),
             '\n' => out.push_str("\\n"),
             '\t' => out.push_str("\\t"),
-            // Line breaks of YAML 1.1, and what may not stand in a text at all.
+            // Line breaks of YAML 1.1, and characters that must not appear unescaped.
             '\u{85}' | '\u{a0}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}' => {
                 out.push_str(&format!("\\u{:04x}", character as u32));
             }
@@ -187,49 +197,51 @@ pub fn quoted(text: &str) -> String {
     out
 }
 
-/// Whether a text means itself without quotes: no sign of YAML's own in it.
-fn is_plain(text: &str) -> bool {
-    let harmless = |c: char| c.is_ascii_alphanumeric() || "./_-()@+=".contains(c);
-    // A colon is harmless inside a word, as in an image's name.
+/// Returns whether text contains no YAML syntax, so that it can be written without quotes.
+fn is_plain_safe(text: &str) -> bool {
+    let is_safe = |c: char| c.is_ascii_alphanumeric() || "./_-()@+=".contains(c);
+    // A colon inside a word is safe, as in an image reference.
     let mut words = text.split(':');
-    words.all(|word| !word.is_empty() && word.chars().all(harmless))
+    words.all(|word| !word.is_empty() && word.chars().all(is_safe))
         && text.starts_with(|c: char| c.is_ascii_alphanumeric())
 }
 
-/// Whether a text is a number that comes out as it went in: no zeros nobody needs, no exponent.
-fn is_number(text: &str) -> bool {
+/// Returns whether text is a number that round-trips through a parser: no redundant zeros and no exponent.
+fn is_canonical_number(text: &str) -> bool {
     let text = text.strip_prefix('-').unwrap_or(text);
-    let (whole, part) = text.split_once('.').map_or((text, None), |(whole, part)| (whole, Some(part)));
-    let digits = |text: &str| !text.is_empty() && text.len() < 16 && text.bytes().all(|c| c.is_ascii_digit());
-    digits(whole)
-        && (whole == "0" || !whole.starts_with('0'))
-        && part.is_none_or(|part| digits(part) && !part.ends_with('0'))
+    let (integer, fraction) =
+        text.split_once('.').map_or((text, None), |(integer, fraction)| (integer, Some(fraction)));
+    let is_digits =
+        |text: &str| !text.is_empty() && text.len() < 16 && text.bytes().all(|c| c.is_ascii_digit());
+    is_digits(integer)
+        && (integer == "0" || !integer.starts_with('0'))
+        && fraction.is_none_or(|part| is_digits(part) && !part.ends_with('0'))
 }
 
-/// Whether a text without quotes is text by YAML 1.1 and 1.2, and to the readers that go by
-/// neither: no number of any form, no date, no time, no boolean.
-fn is_text(text: &str) -> bool {
-    let word = text.to_ascii_lowercase();
-    if ["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(&word.as_str()) {
+/// Returns whether unquoted text is a string in YAML 1.1, YAML 1.2 and nonconforming parsers: not a number,
+/// date, time, boolean or null.
+fn resolves_to_string(text: &str) -> bool {
+    let lower = text.to_ascii_lowercase();
+    if ["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(&lower.as_str()) {
         return false;
     }
-    let numeral = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '_');
+    let is_numeral = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '_');
     // 0x1f, 0o17, 0b1
-    let base = ["0x", "0o", "0b"].iter().find_map(|base| word.strip_prefix(base));
+    let base = ["0x", "0o", "0b"].iter().find_map(|base| lower.strip_prefix(base));
     if base.is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit() || c == '_')) {
         return false;
     }
     // 12, 1.5, 1., 12e45
-    let (mantissa, exponent) = word.split_once('e').map_or((&*word, None), |(m, e)| (m, Some(e)));
-    let exponent = exponent.is_none_or(|digits| numeral(digits.trim_start_matches(['+', '-'])));
-    let (whole, part) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
-    if exponent && numeral(whole) && (part.is_empty() || numeral(part)) {
+    let (mantissa, exponent) = lower.split_once('e').map_or((&*lower, None), |(m, e)| (m, Some(e)));
+    let is_valid_exponent = exponent.is_none_or(|digits| is_numeral(digits.trim_start_matches(['+', '-'])));
+    let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+    if is_valid_exponent && is_numeral(integer) && (fraction.is_empty() || is_numeral(fraction)) {
         return false;
     }
     // 2024-01-01, 12:30:45
-    let date = word.split(['-', 't', ' ']).take(3).collect::<Vec<_>>();
-    let is_date = date.len() == 3 && date[0].len() == 4 && date.iter().all(|part| numeral(part));
-    let is_time = word.contains(':') && word.split([':', '.']).all(numeral);
+    let date = lower.split(['-', 't', ' ']).take(3).collect::<Vec<_>>();
+    let is_date = date.len() == 3 && date[0].len() == 4 && date.iter().all(|field| is_numeral(field));
+    let is_time = lower.contains(':') && lower.split([':', '.']).all(is_numeral);
     !(is_date || is_time)
 }
 
@@ -238,15 +250,15 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn edited(text: &str, path: &[&str], to: &str) -> Result<String, Error> {
+    fn set_at_path(text: &str, path: &[&str], value: &str) -> Result<String, Error> {
         let stream = Stream::parse(text)?;
-        let mut edits = Edits::of(&stream);
-        edits.set(stream.documents[0].root.at(path).unwrap(), to)?;
+        let mut edits = Edits::new(&stream);
+        edits.set(stream.documents[0].root.get_path(path).unwrap(), value)?;
         edits.apply()
     }
 
     #[test]
-    fn quotes_comments_and_line_ends_stay() {
+    fn preserves_quotes_comments_and_line_endings() {
         for (before, after) in [
             ("a: x # c\n", "a: 1.2/3 # c\n"),
             ("a: \"x\"   # ü\r\nb: 1", "a: \"1.2/3\"   # ü\r\nb: 1"),
@@ -257,22 +269,22 @@ mod tests {
             ("a: &n x # c\nb: *n", "a: &n 1.2/3 # c\nb: *n"),
             ("a: &n !!str \"x\" # c", "a: &n !!str \"1.2/3\" # c"),
         ] {
-            assert_eq!(edited(before, &["a"], "1.2/3").as_deref(), Ok(after), "{before:?}");
+            assert_eq!(set_at_path(before, &["a"], "1.2/3").as_deref(), Ok(after), "{before:?}");
         }
     }
 
     #[test]
-    fn what_would_mean_something_else_without_quotes_gets_some() {
+    fn quotes_values_that_contain_yaml_syntax() {
         for value in ["fd00::/64", "", "- x", "a #b", "*x", "{}", "\u{85}", "a\nb", "\\\""] {
-            let text = edited("a: x\n", &["a"], value).unwrap();
+            let text = set_at_path("a: x\n", &["a"], value).unwrap();
             let stream = Stream::parse(&text).unwrap();
             assert_eq!(stream.documents[0].root.get("a").and_then(Node::text), Some(value), "{text:?}");
         }
     }
 
     #[test]
-    fn what_has_to_be_text_gets_quotes_where_it_looks_like_something_else() {
-        for (before, to, after) in [
+    fn set_text_quotes_values_that_look_like_other_types() {
+        for (before, value, after) in [
             ("a: x", "24", "a: \"24\""),
             ("a: x", "true", "a: \"true\""),
             ("a: x", "Never", "a: Never"),
@@ -294,15 +306,15 @@ mod tests {
             ("a: 'x'", "24", "a: '24'"),
         ] {
             let stream = Stream::parse(before).unwrap();
-            let mut edits = Edits::of(&stream);
-            edits.set_text(stream.documents[0].root.get("a").unwrap(), to).unwrap();
+            let mut edits = Edits::new(&stream);
+            edits.set_text(stream.documents[0].root.get("a").unwrap(), value).unwrap();
             assert_eq!(edits.apply().as_deref(), Ok(after));
         }
     }
 
     #[test]
-    fn a_number_stays_one_only_if_it_comes_out_as_it_went_in() {
-        for (before, to, after) in [
+    fn keeps_a_number_unquoted_only_if_it_round_trips() {
+        for (before, value, after) in [
             ("a: 2", "3", "a: 3"),
             ("a: 2", "-3", "a: -3"),
             ("a: 0.5", "1.25", "a: 1.25"),
@@ -316,54 +328,57 @@ mod tests {
             ("a: \"2\"", "3", "a: \"3\""),
         ] {
             let stream = Stream::parse(before).unwrap();
-            let mut edits = Edits::of(&stream);
-            edits.set_alike(stream.documents[0].root.get("a").unwrap(), to).unwrap();
+            let mut edits = Edits::new(&stream);
+            edits.set_preserving_type(stream.documents[0].root.get("a").unwrap(), value).unwrap();
             assert_eq!(edits.apply().as_deref(), Ok(after));
         }
     }
 
     #[test]
-    fn what_is_no_value_of_one_line_is_refused() {
+    fn rejects_nodes_that_are_not_single_line_scalars() {
         for text in
             ["a: [1]", "a: {b: 1}", "a: |\n  x\n", "a: x\n  y\n", "a: &n", "a: !!int 2", "b: &n 1\na: *n\n"]
         {
-            assert!(matches!(edited(text, &["a"], "1"), Err(Error::Place { .. })), "{text:?}");
+            assert!(matches!(set_at_path(text, &["a"], "1"), Err(Error::NotEditable { .. })), "{text:?}");
         }
     }
 
     #[test]
-    fn lines_are_added_with_the_texts_own_line_ends() {
+    fn added_lines_use_the_streams_line_ending() {
         for (before, after) in [
             ("a: 1\nb: 2\n", "a: 1\nx: 1\ny: 2\nb: 2\n"),
             ("a: 1\r\nb: 2\r\n", "a: 1\r\nx: 1\r\ny: 2\r\nb: 2\r\n"),
             ("a: 1", "a: 1\nx: 1\ny: 2"),
         ] {
             let stream = Stream::parse(before).unwrap();
-            let mut edits = Edits::of(&stream);
+            let mut edits = Edits::new(&stream);
             edits.add_lines(1, "x: 1\ny: 2");
             assert_eq!(edits.apply().as_deref(), Ok(after));
         }
     }
 
     #[test]
-    fn an_edit_that_spreads_is_not_handed_out() {
+    fn rejects_edits_with_unintended_effects() {
         let stream = Stream::parse("a: x\n---\nb: y\n").unwrap();
-        let refused = |range: Range<usize>, by: &str| {
-            let mut edits = Edits::of(&stream);
-            edits.replace(range, by.into());
-            matches!(edits.apply(), Err(Error::Spread(_)))
+        let is_rejected = |range: Range<usize>, replacement: &str| {
+            let mut edits = Edits::new(&stream);
+            edits.replace(range, replacement.into());
+            matches!(edits.apply(), Err(Error::UnintendedChange(_)))
         };
         assert!(
-            refused(3..4, "\"") && refused(3..4, "x\n---\nc: 1") && refused(3..4, "[") && !refused(3..4, "z")
+            is_rejected(3..4, "\"")
+                && is_rejected(3..4, "x\n---\nc: 1")
+                && is_rejected(3..4, "[")
+                && !is_rejected(3..4, "z")
         );
-        let mut twice = Edits::of(&stream);
-        twice.replace(0..4, "z: 1".into());
-        twice.replace(3..4, "2".into());
-        assert!(matches!(twice.apply(), Err(Error::Spread(_))));
+        let mut overlapping = Edits::new(&stream);
+        overlapping.replace(0..4, "z: 1".into());
+        overlapping.replace(3..4, "2".into());
+        assert!(matches!(overlapping.apply(), Err(Error::UnintendedChange(_))));
     }
 
     #[test]
-    fn a_comment_is_none_inside_a_text() {
+    fn a_hash_inside_a_multiline_scalar_is_not_a_comment() {
         let stream = Stream::parse("# 1\na: |\n  # 2\n  x\n # 3\nb: 'x\n  # 4\n  '\n  # 5\n").unwrap();
         let comments: Vec<_> = (1..=stream.line_count()).filter_map(|line| stream.comment(line)).collect();
         assert_eq!(comments, [" 1", " 3", " 5"]);
@@ -373,85 +388,85 @@ mod tests {
     #[test]
     fn depth_and_length_are_bounded() {
         let nested = |n: usize| format!("{}{}", "[".repeat(n), "]".repeat(n));
-        assert!(Stream::parse(&nested(crate::LIMIT_DEPTH)).is_ok());
-        assert_eq!(Stream::parse(&nested(crate::LIMIT_DEPTH + 1)).unwrap_err(), Error::Deep { line: 1 });
+        assert!(Stream::parse(&nested(crate::MAX_DEPTH)).is_ok());
+        assert_eq!(Stream::parse(&nested(crate::MAX_DEPTH + 1)).unwrap_err(), Error::TooDeep { line: 1 });
         assert!(Stream::parse(&nested(100_000)).is_err());
-        assert_eq!(Stream::parse(&"#".repeat(crate::LIMIT_BYTES + 1)).unwrap_err(), Error::Long);
+        assert_eq!(Stream::parse(&"#".repeat(crate::MAX_BYTES + 1)).unwrap_err(), Error::TooLong);
     }
 
     #[test]
-    fn what_holds_only_comments_may_get_a_first_value() {
+    fn allows_adding_a_value_to_a_comment_only_file() {
         for text in ["", "# a\n"] {
             let stream = Stream::parse(text).unwrap();
-            let mut edits = Edits::of(&stream);
+            let mut edits = Edits::new(&stream);
             edits.replace(text.len()..text.len(), "b: 1\n".to_owned());
             assert_eq!(edits.apply(), Ok(format!("{text}b: 1\n")));
         }
     }
 
-    /// Documents as people write them, and some they do not.
-    const TEXT: &str = "((---|# c|[ ]{0,3}(- )?[abé]:( |  )(\"x\\\\\"é\" # k|'a''b'|plain w|[|]|>-|\\{a: 1, b: \\[x\\]\\}|12|&n y|\\*n|)|[ ]{0,4}(text|- a|# x|))(\n|\r\n)){0,12}";
+    /// A regex that generates typical and unusual YAML documents.
+    const DOCUMENT_PATTERN: &str = "((---|# c|[ ]{0,3}(- )?[abé]:( |  )(\"x\\\\\"é\" # k|'a''b'|plain w|[|]|>-|\\{a: 1, b: \\[x\\]\\}|12|&n y|\\*n|)|[ ]{0,4}(text|- a|# x|))(\n|\r\n)){0,12}";
 
-    /// Every scalar of a stream that can be set.
-    fn scalars<'n>(node: &'n Node, all: &mut Vec<&'n Node>) {
+    /// Collects all scalar values below a node, excluding keys.
+    fn collect_scalars<'n>(node: &'n Node, out: &mut Vec<&'n Node>) {
         match &node.value {
-            Value::Scalar(..) => all.push(node),
-            Value::List(items) => items.iter().for_each(|item| scalars(item, all)),
-            Value::Map(entries) => entries.iter().for_each(|(_, value)| scalars(value, all)),
+            Value::Scalar(..) => out.push(node),
+            Value::List(items) => items.iter().for_each(|item| collect_scalars(item, out)),
+            Value::Map(entries) => entries.iter().for_each(|(_, value)| collect_scalars(value, out)),
             Value::Alias(_) => {}
         }
     }
 
-    /// The texts of every scalar, in order.
-    fn texts(stream: &Stream) -> Vec<String> {
-        let mut all = Vec::new();
-        stream.documents.iter().for_each(|document| scalars(&document.root, &mut all));
-        all.iter().filter_map(|node| node.text().map(str::to_owned)).collect()
+    /// Returns the text of every scalar value, in order.
+    fn scalar_texts(stream: &Stream) -> Vec<String> {
+        let mut nodes = Vec::new();
+        stream.documents.iter().for_each(|document| collect_scalars(&document.root, &mut nodes));
+        nodes.iter().filter_map(|node| node.text().map(str::to_owned)).collect()
     }
 
     #[test]
-    fn a_comment_ends_a_block_of_text() {
+    fn a_comment_ends_a_block_scalar() {
         let text = "a: |\n b\n# c\n  \n---\nd: 1\n";
-        assert_eq!(Edits::of(&Stream::parse(text).unwrap()).apply().as_deref(), Ok(text));
+        assert_eq!(Edits::new(&Stream::parse(text).unwrap()).apply().as_deref(), Ok(text));
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 2000, failure_persistence: None, ..Default::default() })]
 
         #[test]
-        fn a_value_that_is_set_is_the_one_that_differs(text in TEXT, pick: prop::sample::Index, to in "[ -~é\n]{0,12}") {
+        fn set_changes_only_the_chosen_value(text in DOCUMENT_PATTERN, pick: prop::sample::Index, value in "[ -~é\n]{0,12}") {
             let Ok(stream) = Stream::parse(&text) else { return Ok(()) };
-            let mut all = Vec::new();
-            stream.documents.iter().for_each(|document| scalars(&document.root, &mut all));
-            if all.is_empty() {
+            let mut nodes = Vec::new();
+            stream.documents.iter().for_each(|document| collect_scalars(&document.root, &mut nodes));
+            if nodes.is_empty() {
                 return Ok(());
             }
-            let picked = pick.index(all.len());
-            let mut edits = Edits::of(&stream);
-            if edits.set(all[picked], &to).is_err() {
+            let picked = pick.index(nodes.len());
+            let mut edits = Edits::new(&stream);
+            if edits.set(nodes[picked], &value).is_err() {
                 return Ok(());
             }
-            // What nothing was written for has no place of its own everywhere: then it is refused.
+            // An omitted value does not always have an insertion point, in which case the edit is rejected.
             let edited = edits.apply();
-            if all[picked].range.is_empty() && edited.is_err() {
+            if nodes[picked].range.is_empty() && edited.is_err() {
                 return Ok(());
             }
             let edited = edited.unwrap();
-            let range = &all[picked].range;
+            let range = &nodes[picked].range;
             prop_assert!(edited.starts_with(&text[..range.start]) && edited.ends_with(&text[range.end..]));
-            let mut want = texts(&stream);
-            want[picked] = to;
-            prop_assert_eq!(texts(&Stream::parse(&edited).unwrap()), want, "{:?}", edited);
+            let mut expected = scalar_texts(&stream);
+            expected[picked] = value;
+            prop_assert_eq!(scalar_texts(&Stream::parse(&edited).unwrap()), expected, "{:?}", edited);
         }
 
         #[test]
-        fn no_edits_give_the_text_back(text in TEXT) {
+        fn an_empty_batch_returns_the_input(text in DOCUMENT_PATTERN) {
             let Ok(stream) = Stream::parse(&text) else { return Ok(()) };
-            prop_assert_eq!(Edits::of(&stream).apply().unwrap(), text.clone());
+            prop_assert_eq!(Edits::new(&stream).apply().unwrap(), text.clone());
         }
 
         #[test]
-        fn no_text_panics(text in ".{0,200}") {
+        fn arbitrary_text_never_panics(text in ".{0,200}") {
             if let Ok(stream) = Stream::parse(&text) {
                 for line in 1..=stream.line_count() {
                     stream.comment(line);

@@ -1,20 +1,18 @@
-//! Byte-exact edits of YAML that others wrote.
+//! Edits YAML text in place, preserving comments and formatting.
 //!
-//! [`Stream::parse`] finds the place of every value in a stream of documents;
-//! [`Edits`] replaces some of them, and lines around them. Every other byte
-//! stays as it was: comments, quotes, indents, line ends. Nothing is printed
-//! anew from a tree.
+//! [`Stream::parse`] finds the byte range of every value in a stream of documents, and [`Edits`] replaces
+//! values and lines. All other bytes are preserved, including comments, quotes, indentation and line endings.
+//! The tree is never serialized.
 //!
-//! It is bounded: at most [`LIMIT_BYTES`], [`LIMIT_DEPTH`] levels; aliases are
-//! never followed. Before an edited text is handed out it is parsed again:
-//! documents nobody meant to touch must read as before.
+//! Input is limited to [`MAX_BYTES`] and [`MAX_DEPTH`] levels, and aliases are never expanded. The edited
+//! text is parsed again before it is returned, to verify that documents without edits are unchanged.
 //!
 //! ```
 //! use yaml_edit::{Edits, Stream};
 //! let text = "spec:\n  cidr: \"10.0.0.0/8\"   # pods\n";
 //! let stream = Stream::parse(text)?;
-//! let cidr = stream.documents[0].root.at(&["spec", "cidr"]).unwrap();
-//! let mut edits = Edits::of(&stream);
+//! let cidr = stream.documents[0].root.get_path(&["spec", "cidr"]).unwrap();
+//! let mut edits = Edits::new(&stream);
 //! edits.set(cidr, "10.244.0.0/16")?;
 //! assert_eq!(edits.apply()?, "spec:\n  cidr: \"10.244.0.0/16\"   # pods\n");
 //! # Ok::<(), yaml_edit::Error>(())
@@ -25,46 +23,46 @@ mod node;
 mod sops;
 mod stream;
 
-pub use edit::{Edits, quoted, scalar};
+pub use edit::{Edits, double_quote, format_scalar};
 pub use node::{Node, Style, Value};
 pub use sops::is_sops_encrypted;
-pub use stream::{Document, LIMIT_BYTES, LIMIT_DEPTH, Stream};
+pub use stream::{Document, MAX_BYTES, MAX_DEPTH, Stream};
 
 use fault::{Fault, FaultKind};
 
-/// Why a stream cannot be read or edited.
+/// An error from parsing or editing a YAML stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It is too long.
-    #[error("longer than {LIMIT_BYTES} bytes")]
-    Long,
-    /// It nests too deep.
-    #[error("line {line}: nested deeper than {LIMIT_DEPTH} levels")]
-    Deep {
-        /// The line, from 1.
+    /// The input exceeds [`MAX_BYTES`].
+    #[error("longer than {MAX_BYTES} bytes")]
+    TooLong,
+    /// The nesting exceeds [`MAX_DEPTH`].
+    #[error("line {line}: nested deeper than {MAX_DEPTH} levels")]
+    TooDeep {
+        /// The 1-based line.
         line: u32,
     },
-    /// It is no YAML.
-    #[error("line {line} column {column}: invalid YAML: {why}")]
+    /// The input is not valid YAML.
+    #[error("line {line} column {column}: invalid YAML: {message}")]
     Syntax {
-        /// The line, from 1.
+        /// The 1-based line.
         line: u32,
-        /// The column, in characters, from 1.
+        /// The 1-based column, in characters.
         column: u32,
-        /// What the scanner says.
-        why: String,
+        /// The scanner's error message.
+        message: String,
     },
-    /// A value is written in a way that is not edited.
-    #[error("line {line}: {why}")]
-    Place {
-        /// The line, from 1.
+    /// The value is written in a style that cannot be edited.
+    #[error("line {line}: {reason}")]
+    NotEditable {
+        /// The 1-based line.
         line: u32,
-        /// What is in the way.
-        why: &'static str,
+        /// The reason that the value cannot be edited.
+        reason: &'static str,
     },
-    /// The edited text does not say what was meant; nothing is handed out.
+    /// The edits overlap, break the syntax or change an unrelated document, so they were discarded.
     #[error("the edit would change more than it should ({0}): left alone")]
-    Spread(String),
+    UnintendedChange(String),
 }
 
 impl Fault for Error {

@@ -1,39 +1,38 @@
-//! Values and their places.
+//! The nodes of a parsed document, with their byte ranges.
 
 use std::ops::Range;
 
-/// A value and its place.
+/// A value and its position in the source text.
 #[derive(Clone, Debug)]
 pub struct Node {
-    /// The line it begins on, from 1.
+    /// The 1-based line on which the value starts.
     pub line: u32,
-    /// The bytes it is written in, quotes and brackets included; of a block
-    /// scalar its content.
+    /// The byte range of the value, including quotes and brackets. For a block scalar, only its content.
     pub range: Range<usize>,
-    /// What it is.
+    /// The parsed value.
     pub value: Value,
-    /// Whether it carries an anchor or a tag.
-    pub adorned: bool,
-    /// Whether it carries a tag that makes something else than text of it, such as `!!int`.
-    pub tagged: bool,
-    /// The number of its anchor, by which an alias names it; 0 without one.
-    pub anchor: usize,
+    /// Whether the node has an anchor or a tag.
+    pub has_anchor_or_tag: bool,
+    /// Whether the node is a scalar with a tag other than `!!str`, such as `!!int`.
+    pub has_non_string_tag: bool,
+    /// The ID by which aliases refer to the node's anchor, or 0 if it has none.
+    pub anchor_id: usize,
 }
 
-/// What a value is.
+/// The content of a node.
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// Text, a number, a boolean, nothing: as text, and how it is written.
+    /// A string, number, boolean or null, as its text and its quoting style.
     Scalar(String, Style),
-    /// A list.
+    /// A sequence.
     List(Vec<Node>),
-    /// A mapping: keys and values in the writer's order.
+    /// A mapping, as key-value pairs in document order.
     Map(Vec<(Node, Node)>),
-    /// `*name`, not followed: the number of the anchor it stands for.
+    /// An unresolved `*name` alias, with the ID of its anchor.
     Alias(usize),
 }
 
-/// How a scalar is written.
+/// The quoting style of a scalar.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
     /// Without quotes.
@@ -42,12 +41,12 @@ pub enum Style {
     Single,
     /// In double quotes.
     Double,
-    /// As lines behind `|` or `>`.
+    /// A literal (`|`) or folded (`>`) block.
     Block,
 }
 
 impl Node {
-    /// The text of a scalar; none of what is no scalar.
+    /// Returns the text of a scalar, or `None` for other nodes.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
             Value::Scalar(text, _) => Some(text),
@@ -55,17 +54,17 @@ impl Node {
         }
     }
 
-    /// Whether it says nothing: `key:`, `~`, `null`.
+    /// Returns whether the node is null: an empty value, `~` or `null`.
     pub fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar(text, Style::Plain) if ["", "~", "null", "Null", "NULL"].contains(&text.as_str()))
     }
 
-    /// The value of a key; of one that is there twice, the last.
+    /// Returns the value of a key. If the key occurs more than once, the last one wins.
     pub fn get(&self, key: &str) -> Option<&Self> {
         self.entries().iter().rev().find(|(name, _)| name.text() == Some(key)).map(|(_, value)| value)
     }
 
-    /// A key with its value.
+    /// Returns the key node and the value node for a key.
     pub fn entry(&self, key: &str) -> Option<(&Self, &Self)> {
         self.entries()
             .iter()
@@ -74,12 +73,12 @@ impl Node {
             .map(|(key, value)| (key, value))
     }
 
-    /// The value at a path of keys.
-    pub fn at(&self, path: &[&str]) -> Option<&Self> {
+    /// Returns the value at a path of mapping keys.
+    pub fn get_path(&self, path: &[&str]) -> Option<&Self> {
         path.iter().try_fold(self, |node, key| node.get(key))
     }
 
-    /// Keys and values of a mapping; none of what is no mapping.
+    /// Returns the entries of a mapping, or an empty slice for other nodes.
     pub fn entries(&self) -> &[(Self, Self)] {
         match &self.value {
             Value::Map(entries) => entries,
@@ -87,7 +86,7 @@ impl Node {
         }
     }
 
-    /// The items of a list; none of what is no list.
+    /// Returns the items of a sequence, or an empty slice for other nodes.
     pub fn items(&self) -> &[Self] {
         match &self.value {
             Value::List(items) => items,
@@ -95,15 +94,19 @@ impl Node {
         }
     }
 
-    /// Whether two values say the same, wherever and however they are written.
-    pub fn same(&self, other: &Self) -> bool {
+    /// Returns whether two nodes have the same content, ignoring position and the kind of quotes. A plain
+    /// scalar differs from a quoted one, and any two aliases are equal.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
         match (&self.value, &other.value) {
-            (Value::Scalar(a, how), Value::Scalar(b, other)) => {
-                a == b && (*how == Style::Plain) == (*other == Style::Plain)
+            (Value::Scalar(a, style), Value::Scalar(b, other_style)) => {
+                a == b && (*style == Style::Plain) == (*other_style == Style::Plain)
             }
-            (Value::List(a), Value::List(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b)),
+            (Value::List(a), Value::List(b)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.is_equivalent(b))
+            }
             (Value::Map(a), Value::Map(b)) => {
-                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.0.same(&b.0) && a.1.same(&b.1))
+                a.len() == b.len()
+                    && a.iter().zip(b).all(|(a, b)| a.0.is_equivalent(&b.0) && a.1.is_equivalent(&b.1))
             }
             (Value::Alias(_), Value::Alias(_)) => true,
             _ => false,

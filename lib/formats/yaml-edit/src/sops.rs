@@ -2,7 +2,7 @@
 
 use crate::{Node, Stream};
 
-const CIPHERTEXT: &str = "ENC[AES256_GCM,";
+const CIPHERTEXT_PREFIX: &str = "ENC[AES256_GCM,";
 
 /// Returns whether SOPS has encrypted this YAML or JSON text, in whole or in part.
 ///
@@ -15,11 +15,12 @@ pub fn is_sops_encrypted(text: &str) -> bool {
     match Stream::parse(text.strip_prefix('\u{feff}').unwrap_or(text)) {
         Ok(stream) => stream.documents.iter().any(|document| has_metadata(&document.root)),
         // SOPS reads some texts that this parser does not.
-        Err(_) => text.contains(CIPHERTEXT) && text.contains("lastmodified"),
+        Err(_) => text.contains(CIPHERTEXT_PREFIX) && text.contains("lastmodified"),
     }
 }
 
-/// A chart may have its own `sops` key, so the name alone proves nothing.
+/// Returns whether a document has SOPS metadata. A chart may have its own `sops` key, so the key alone is not
+/// enough.
 fn has_metadata(root: &Node) -> bool {
     root.get("sops").is_some_and(|metadata| {
         metadata.get("mac").and_then(Node::text).is_some_and(|mac| mac.starts_with("ENC["))

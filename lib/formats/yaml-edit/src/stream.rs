@@ -1,4 +1,4 @@
-//! From text to the places of its values.
+//! Parses YAML text into nodes with byte ranges.
 
 use std::ops::Range;
 
@@ -6,93 +6,100 @@ use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, StrInput};
 
 use crate::{Error, Node, Style, Value};
 
-/// The longest stream: 16 MiB. The manifests of a whole release are below one.
-pub const LIMIT_BYTES: usize = 16 << 20;
+/// The maximum size of a stream: 16 MiB. The manifests of a whole release take less than 1 MiB.
+pub const MAX_BYTES: usize = 16 << 20;
 
-/// How deep lists and mappings may nest.
-pub const LIMIT_DEPTH: usize = 64;
+/// The maximum nesting depth of sequences and mappings.
+pub const MAX_DEPTH: usize = 64;
 
-/// Documents, and the place of every value in them.
+/// A parsed stream of YAML documents, with the byte range of every value.
 #[derive(Debug)]
 pub struct Stream<'t> {
-    /// The text, as it was given.
+    /// The source text.
     pub text: &'t str,
-    /// The documents, those that hold nothing included.
+    /// The documents, including empty ones.
     pub documents: Vec<Document>,
-    /// Where each line begins.
-    lines: Vec<usize>,
-    /// Scalars of several lines: what looks like a comment in them is none.
-    blocks: Vec<Range<usize>>,
+    /// The byte offset at which each line starts.
+    line_starts: Vec<usize>,
+    /// The ranges of block and multi-line scalars, in which `#` does not start a comment.
+    multiline_scalars: Vec<Range<usize>>,
 }
 
-/// One document.
+/// One document of a stream.
 #[derive(Debug)]
 pub struct Document {
-    /// Where it begins.
+    /// The byte offset at which the document starts.
     pub start: usize,
-    /// What it holds.
+    /// The root node.
     pub root: Node,
 }
 
 impl<'t> Stream<'t> {
-    /// Finds the place of every value.
+    /// Parses a stream of documents.
     ///
     /// # Errors
-    /// Fails if it is no YAML, too long or too deep.
+    /// Fails if the text is invalid YAML, too long or too deeply nested.
     pub fn parse(text: &'t str) -> Result<Self, Error> {
-        if text.len() > LIMIT_BYTES {
-            return Err(Error::Long);
+        if text.len() > MAX_BYTES {
+            return Err(Error::TooLong);
         }
-        let mut extra = 0;
-        let wide = text.char_indices().enumerate().filter(|(_, (_, character))| !character.is_ascii());
-        let wide = wide.map(|(index, (_, character))| {
-            extra += character.len_utf8() - 1;
-            (index, extra)
+        let mut extra_bytes = 0;
+        let multibyte = text.char_indices().enumerate().filter(|(_, (_, character))| !character.is_ascii());
+        let multibyte = multibyte.map(|(index, (_, character))| {
+            extra_bytes += character.len_utf8() - 1;
+            (index, extra_bytes)
         });
-        let wide = if text.is_ascii() { Vec::new() } else { wide.collect() };
+        let multibyte = if text.is_ascii() { Vec::new() } else { multibyte.collect() };
         let newlines = text.match_indices('\n').map(|(n, _)| n + 1);
-        let lines = [0].into_iter().chain(newlines).collect();
+        let line_starts = [0].into_iter().chain(newlines).collect();
         let events = Parser::new_from_str(text);
-        let mut builder = Builder { text, wide, lines, events, blocks: Vec::new() };
-        let documents = builder.documents()?;
-        Ok(Self { text, documents, lines: builder.lines, blocks: builder.blocks })
+        let mut builder = TreeBuilder { text, multibyte, line_starts, events, multiline_scalars: Vec::new() };
+        let documents = builder.parse_documents()?;
+        Ok(Self {
+            text,
+            documents,
+            line_starts: builder.line_starts,
+            multiline_scalars: builder.multiline_scalars,
+        })
     }
 
-    /// How many lines there are.
+    /// Returns the number of lines.
     pub fn line_count(&self) -> u32 {
-        let open = usize::from(!self.text.is_empty() && !self.text.ends_with('\n'));
-        u32::try_from(self.lines.len() - 1 + open).unwrap_or(u32::MAX)
+        let unterminated = usize::from(!self.text.is_empty() && !self.text.ends_with('\n'));
+        u32::try_from(self.line_starts.len() - 1 + unterminated).unwrap_or(u32::MAX)
     }
 
-    /// The line an offset lies on, from 1.
+    /// Returns the 1-based line that contains a byte offset.
     pub fn line_at(&self, offset: usize) -> u32 {
-        line_at(&self.lines, offset)
+        line_at(&self.line_starts, offset)
     }
 
-    /// The bytes of a line (from 1) without its line end; empty behind the last one.
-    pub fn line(&self, number: u32) -> Range<usize> {
-        let at = |n: usize| self.lines.get(n).copied().unwrap_or(self.text.len());
-        let (start, end) = (at(number as usize - 1), at(number as usize));
+    /// Returns the byte range of a line (1-based) without its line ending. The range is empty past the last
+    /// line.
+    pub fn line_range(&self, number: u32) -> Range<usize> {
+        let line_start = |n: usize| self.line_starts.get(n).copied().unwrap_or(self.text.len());
+        let (start, end) = (line_start(number as usize - 1), line_start(number as usize));
         let line = &self.text[start..end];
         start..start + line.trim_end_matches('\n').trim_end_matches('\r').len()
     }
 
-    /// The text of a line (from 1) without its line end.
+    /// Returns the text of a line (1-based) without its line ending.
     pub fn line_text(&self, number: u32) -> &'t str {
-        &self.text[self.line(number)]
+        &self.text[self.line_range(number)]
     }
 
-    /// What a line (from 1) says behind its `#`; none if it is no comment, or
-    /// part of a text of several lines.
+    /// Returns the text after the `#` of a comment line (1-based). Returns `None` for other lines, including
+    /// those inside a multi-line scalar.
     pub fn comment(&self, number: u32) -> Option<&'t str> {
-        let line = self.line(number);
+        let line = self.line_range(number);
         let text = self.text[line.clone()].trim_start().strip_prefix('#')?;
-        let inside = self.blocks.iter().any(|block| block.start < line.end && line.start < block.end);
-        (!inside).then_some(text)
+        let is_in_scalar =
+            self.multiline_scalars.iter().any(|block| block.start < line.end && line.start < block.end);
+        (!is_in_scalar).then_some(text)
     }
 
-    /// How the text ends its lines.
-    pub fn line_end(&self) -> &'static str {
+    /// Returns the line ending of the first line: CRLF or, by default, LF.
+    pub fn line_ending(&self) -> &'static str {
         match self.text.find('\n') {
             Some(end) if self.text[..end].ends_with('\r') => "\r\n",
             _ => "\n",
@@ -100,49 +107,49 @@ impl<'t> Stream<'t> {
     }
 }
 
-struct Builder<'t> {
+struct TreeBuilder<'t> {
     text: &'t str,
-    /// Marks count characters: where those of several bytes are, and how many bytes more than
-    /// characters there are behind each.
-    wide: Vec<(usize, usize)>,
-    lines: Vec<usize>,
+    /// The character index of each multibyte character, with the cumulative number of extra bytes. Needed
+    /// because the parser's markers count characters.
+    multibyte: Vec<(usize, usize)>,
+    line_starts: Vec<usize>,
     events: Parser<'t, StrInput<'t>>,
-    blocks: Vec<Range<usize>>,
+    multiline_scalars: Vec<Range<usize>>,
 }
 
-impl<'t> Builder<'t> {
-    fn documents(&mut self) -> Result<Vec<Document>, Error> {
+impl<'t> TreeBuilder<'t> {
+    fn parse_documents(&mut self) -> Result<Vec<Document>, Error> {
         let mut documents = Vec::new();
         loop {
-            match self.next()? {
+            match self.next_event()? {
                 (Event::StreamEnd, _) => return Ok(documents),
                 (Event::DocumentStart(_), span) => {
-                    let event = self.next()?;
-                    let root = self.node(event, 0)?;
-                    documents.push(Document { start: self.offset(span.start), root });
+                    let event = self.next_event()?;
+                    let root = self.parse_node(event, 0)?;
+                    documents.push(Document { start: self.byte_offset(span.start), root });
                 }
                 _ => {}
             }
         }
     }
 
-    /// The value that begins with an event.
-    fn node(&mut self, (event, span): (Event<'t>, Span), depth: usize) -> Result<Node, Error> {
-        let start = self.offset(span.start);
-        // The scanner counts a lone CR as well.
-        let line = line_at(&self.lines, start);
-        let written = start..self.offset(span.end).max(start);
-        let nested = matches!(event, Event::SequenceStart(..) | Event::MappingStart(..));
-        if nested && depth >= LIMIT_DEPTH {
-            return Err(Error::Deep { line });
+    /// Parses the value that starts with `event`.
+    fn parse_node(&mut self, (event, span): (Event<'t>, Span), depth: usize) -> Result<Node, Error> {
+        let start = self.byte_offset(span.start);
+        // The scanner's line numbers are not used, because it also counts a lone CR as a line break.
+        let line = line_at(&self.line_starts, start);
+        let event_range = start..self.byte_offset(span.end).max(start);
+        let is_collection = matches!(event, Event::SequenceStart(..) | Event::MappingStart(..));
+        if is_collection && depth >= MAX_DEPTH {
+            return Err(Error::TooDeep { line });
         }
-        let (anchor, adorned) = match &event {
+        let (anchor_id, has_anchor_or_tag) = match &event {
             Event::Scalar(_, _, anchor, tag)
             | Event::SequenceStart(anchor, tag)
             | Event::MappingStart(anchor, tag) => (*anchor, *anchor > 0 || tag.is_some()),
             _ => (0, false),
         };
-        let tagged = matches!(&event, Event::Scalar(_, _, _, Some(tag)) if tag.suffix != "str");
+        let has_non_string_tag = matches!(&event, Event::Scalar(_, _, _, Some(tag)) if tag.suffix != "str");
         let (value, range) = match event {
             Event::Scalar(text, style, _, _) => {
                 let style = match style {
@@ -154,121 +161,125 @@ impl<'t> Builder<'t> {
                 let range = if text.is_empty() && style == Style::Plain {
                     start..start
                 } else {
-                    self.scalar(written, style)
+                    self.scalar_range(event_range, style)
                 };
                 if style == Style::Block || self.text[range.clone()].contains('\n') {
-                    self.blocks.push(range.clone());
+                    self.multiline_scalars.push(range.clone());
                 }
                 (Value::Scalar(text.into_owned(), style), range)
             }
-            Event::Alias(anchor) => (Value::Alias(anchor), written),
+            Event::Alias(anchor) => (Value::Alias(anchor), event_range),
             Event::SequenceStart(..) => {
                 let mut items = Vec::new();
                 let end = loop {
-                    match self.next()? {
-                        (Event::SequenceEnd, span) => break self.offset(span.end),
-                        event => items.push(self.node(event, depth + 1)?),
+                    match self.next_event()? {
+                        (Event::SequenceEnd, span) => break self.byte_offset(span.end),
+                        event => items.push(self.parse_node(event, depth + 1)?),
                     }
                 };
-                let last = items.last().map(|item: &Node| item.range.end);
-                (Value::List(items), self.collection(written, last, end))
+                let last_end = items.last().map(|item: &Node| item.range.end);
+                (Value::List(items), self.collection_range(event_range, last_end, end))
             }
             Event::MappingStart(..) => {
                 let mut entries = Vec::new();
                 let end = loop {
-                    match self.next()? {
-                        (Event::MappingEnd, span) => break self.offset(span.end),
+                    match self.next_event()? {
+                        (Event::MappingEnd, span) => break self.byte_offset(span.end),
                         event => {
-                            let key = self.node(event, depth + 1)?;
-                            let event = self.next()?;
-                            let mut value = self.node(event, depth + 1)?;
-                            if value.range.is_empty() && !value.adorned {
-                                value.range = self.behind(&key, value.range);
+                            let key = self.parse_node(event, depth + 1)?;
+                            let event = self.next_event()?;
+                            let mut value = self.parse_node(event, depth + 1)?;
+                            if value.range.is_empty() && !value.has_anchor_or_tag {
+                                value.range = self.empty_value_range(&key, value.range);
                             }
                             entries.push((key, value));
                         }
                     }
                 };
-                let last =
+                let last_end =
                     entries.last().map(|(key, value): &(Node, Node)| value.range.end.max(key.range.end));
-                (Value::Map(entries), self.collection(written, last, end))
+                (Value::Map(entries), self.collection_range(event_range, last_end, end))
             }
-            _ => return Err(Error::Syntax { line, column: 1, why: "unexpected value".into() }),
+            _ => return Err(Error::Syntax { line, column: 1, message: "unexpected value".into() }),
         };
-        Ok(Node { line, range, value, adorned, tagged, anchor })
+        Ok(Node { line, range, value, has_anchor_or_tag, has_non_string_tag, anchor_id })
     }
 
-    /// The bytes of a scalar. The scanner's marks of a quoted one may reach
-    /// over the blanks and the comment behind it.
-    fn scalar(&self, mut written: Range<usize>, style: Style) -> Range<usize> {
-        // Nor do they leave out the anchor and the tag before it.
-        while style != Style::Block && self.text[written.clone()].starts_with(['&', '!']) {
-            let text = &self.text[written.clone()];
-            let behind =
-                text.trim_start_matches(|c: char| !c.is_whitespace()).trim_start_matches([' ', '\t']);
-            written.start = written.end - behind.len();
+    /// Returns the exact byte range of a scalar. The scanner's span of a quoted scalar may include the
+    /// whitespace and comment after it.
+    fn scalar_range(&self, mut span: Range<usize>, style: Style) -> Range<usize> {
+        // The span may also include a preceding anchor and tag.
+        while style != Style::Block && self.text[span.clone()].starts_with(['&', '!']) {
+            let text = &self.text[span.clone()];
+            let rest = text.trim_start_matches(|c: char| !c.is_whitespace()).trim_start_matches([' ', '\t']);
+            span.start = span.end - rest.len();
         }
-        let text = &self.text[written.clone()];
+        let text = &self.text[span.clone()];
         let length = match style {
-            Style::Single => closing(text, '\'', None),
-            Style::Double => closing(text, '"', Some('\\')),
-            // A block's may reach into the indent of the comment behind it.
+            Style::Single => quoted_len(text, '\'', None),
+            Style::Double => quoted_len(text, '"', Some('\\')),
+            // The span of a block scalar may extend into the indentation of a following comment.
             Style::Plain | Style::Block => Some(text.trim_end().len()),
         };
-        written.start..written.start + length.unwrap_or(text.len())
+        span.start..span.start + length.unwrap_or(text.len())
     }
 
-    /// The bytes of a list or mapping: to its bracket, or to the end of what is last in it.
-    fn collection(&self, begun: Range<usize>, last: Option<usize>, end: usize) -> Range<usize> {
-        let flow = self.text[begun.clone()].ends_with(['[', '{']);
-        begun.start..if flow { end } else { last.unwrap_or(begun.end) }
+    /// Returns the byte range of a sequence or mapping: up to its closing bracket in flow style, or else to
+    /// the end of its last item.
+    fn collection_range(&self, opening: Range<usize>, last_end: Option<usize>, end: usize) -> Range<usize> {
+        let is_flow = self.text[opening.clone()].ends_with(['[', '{']);
+        opening.start..if is_flow { end } else { last_end.unwrap_or(opening.end) }
     }
 
-    /// Where a value goes that is not written yet: behind the colon of its key.
-    fn behind(&self, key: &Node, range: Range<usize>) -> Range<usize> {
+    /// Returns the insertion point for an omitted value, directly after the colon of its key.
+    fn empty_value_range(&self, key: &Node, range: Range<usize>) -> Range<usize> {
         let rest = &self.text[key.range.end..];
-        let blanks = rest.len() - rest.trim_start_matches([' ', '\t']).len();
-        let colon = key.range.end + blanks;
+        let spaces = rest.len() - rest.trim_start_matches([' ', '\t']).len();
+        let colon = key.range.end + spaces;
         if self.text[colon..].starts_with(':') { colon + 1..colon + 1 } else { range }
     }
 
-    fn next(&mut self) -> Result<(Event<'t>, Span), Error> {
+    fn next_event(&mut self) -> Result<(Event<'t>, Span), Error> {
         match self.events.next_event() {
             Some(Ok(event)) => Ok(event),
             Some(Err(error)) => {
                 let column = u32::try_from(error.marker().col() + 1).unwrap_or(u32::MAX);
-                let why = error.info().split_whitespace().collect::<Vec<_>>().join(" ");
-                Err(Error::Syntax { line: line_at(&self.lines, self.offset(*error.marker())), column, why })
+                let message = error.info().split_whitespace().collect::<Vec<_>>().join(" ");
+                Err(Error::Syntax {
+                    line: line_at(&self.line_starts, self.byte_offset(*error.marker())),
+                    column,
+                    message,
+                })
             }
-            None => Err(Error::Syntax { line: 1, column: 1, why: "it ends too early".into() }),
+            None => Err(Error::Syntax { line: 1, column: 1, message: "it ends too early".into() }),
         }
     }
 
-    fn offset(&self, mark: Marker) -> usize {
-        let before = self.wide.partition_point(|(index, _)| *index < mark.index());
-        let extra = before.checked_sub(1).map_or(0, |last| self.wide[last].1);
-        (mark.index() + extra).min(self.text.len())
+    fn byte_offset(&self, marker: Marker) -> usize {
+        let before = self.multibyte.partition_point(|(index, _)| *index < marker.index());
+        let extra = before.checked_sub(1).map_or(0, |last| self.multibyte[last].1);
+        (marker.index() + extra).min(self.text.len())
     }
 }
 
-fn line_at(lines: &[usize], offset: usize) -> u32 {
-    u32::try_from(lines.partition_point(|start| *start <= offset)).unwrap_or(u32::MAX)
+fn line_at(line_starts: &[usize], offset: usize) -> u32 {
+    u32::try_from(line_starts.partition_point(|start| *start <= offset)).unwrap_or(u32::MAX)
 }
 
-/// How long a quoted text is that begins at its quote. Doubled single quotes
-/// end it and begin it again, which comes to the same.
-fn closing(text: &str, quote: char, escape: Option<char>) -> Option<usize> {
+/// Returns the length of the quoted scalar at the start of `text`, including both quotes. Without an `escape`
+/// character, a doubled quote is an escaped quote.
+fn quoted_len(text: &str, quote: char, escape: Option<char>) -> Option<usize> {
     let mut characters = text.char_indices().peekable();
     if characters.next()?.1 != quote {
         return None;
     }
-    while let Some((at, character)) = characters.next() {
+    while let Some((i, character)) = characters.next() {
         if Some(character) == escape {
             characters.next();
         } else if character == quote {
-            let doubled = escape.is_none() && characters.peek().is_some_and(|(_, next)| *next == quote);
-            if !doubled {
-                return Some(at + 1);
+            let is_doubled = escape.is_none() && characters.peek().is_some_and(|(_, next)| *next == quote);
+            if !is_doubled {
+                return Some(i + 1);
             }
             characters.next();
         }

@@ -12,7 +12,7 @@ pub(crate) fn settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<Settin
     if root.get("kind").and_then(Node::text) != Some("ConfigMap") {
         return Vec::new();
     }
-    let canal = root.at(&["data", "net-conf.json"]).is_some();
+    let canal = root.get_path(&["data", "net-conf.json"]).is_some();
     let form = if canal { Form::Canal } else { Form::Manifest };
     let known = [
         ("veth_mtu", Name::Mtu),
@@ -21,7 +21,7 @@ pub(crate) fn settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<Settin
         ("net-conf.json", Name::Network),
     ];
     let found = known.into_iter().filter_map(|(key, name)| {
-        let node = root.at(&["data", key])?;
+        let node = root.get_path(&["data", key])?;
         let setting = Setting {
             form,
             object: object(root),

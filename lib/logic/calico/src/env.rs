@@ -29,7 +29,7 @@ const VARIABLES: [(&str, Name, Family, &[&str]); 12] = [
 
 /// The settings of a `DaemonSet`; none of another object.
 pub(crate) fn settings<'s>(stream: &'s Stream<'_>, root: &'s Node, six: bool) -> Vec<Setting<'s>> {
-    let containers = root.at(&["spec", "template", "spec", "containers"]).map_or(&[][..], Node::items);
+    let containers = root.get_path(&["spec", "template", "spec", "containers"]).map_or(&[][..], Node::items);
     let named = |name: &str| {
         containers.iter().find(|container| container.get("name").and_then(Node::text) == Some(name))
     };
@@ -174,7 +174,7 @@ impl<'s> Env<'s, '_> {
     /// What stands before the dash of an item.
     fn dash(&self) -> String {
         let item = self.list.items().first().map_or(self.list.range.start, |item| item.range.start);
-        let line = self.stream.line(self.stream.line_at(item));
+        let line = self.stream.line_range(self.stream.line_at(item));
         let text = &self.stream.text[line];
         text[..text.len() - text.trim_start().len()].to_owned()
     }

@@ -124,7 +124,7 @@ pub fn settings<'s>(stream: &'s Stream<'_>, six: bool) -> Result<Vec<Setting<'s>
 
 /// An object's kind and name.
 pub(crate) fn object(root: &Node) -> String {
-    let text = |path: &[&str]| root.at(path).and_then(Node::text);
+    let text = |path: &[&str]| root.get_path(path).and_then(Node::text);
     let namespace = text(&["metadata", "namespace"]).map(|space| format!("{space}/")).unwrap_or_default();
     let (kind, name) = (text(&["kind"]).unwrap_or_default(), text(&["metadata", "name"]).unwrap_or_default());
     format!("{kind} {namespace}{name}")
@@ -138,6 +138,6 @@ pub(crate) fn in_lines(stream: &Stream, node: &Node) -> bool {
 
 /// As many blanks as stand before an offset on its line.
 pub(crate) fn indent(stream: &Stream, offset: usize) -> String {
-    let start = stream.line(stream.line_at(offset)).start;
+    let start = stream.line_range(stream.line_at(offset)).start;
     " ".repeat(stream.text[start..offset].chars().count())
 }

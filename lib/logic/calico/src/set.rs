@@ -2,7 +2,7 @@
 
 use cidr::{Cidr, Family};
 use platform::{Encap, Platform};
-use yaml_edit::{Edits, Node, Stream, Value, quoted};
+use yaml_edit::{Edits, Node, Stream, Value, double_quote};
 
 use crate::form::{Form, Name, Setting, Site, State, settings};
 use crate::{Error, words};
@@ -85,7 +85,7 @@ pub fn set(text: &str, wanted: &Wanted) -> Result<String, Error> {
     for _ in 0..32 {
         let stream = Stream::parse(&text)?;
         let all = settings(&stream, wanted.cidr(Family::V6).is_some())?;
-        let mut edits = Edits::of(&stream);
+        let mut edits = Edits::new(&stream);
         let mut added = false;
         for setting in &all {
             let Some(value) = wanted.of(setting).filter(|value| !says(setting, value)) else { continue };
@@ -95,7 +95,7 @@ pub fn set(text: &str, wanted: &Wanted) -> Result<String, Error> {
             // A network that is shared through an alias is meant to change everywhere.
             if let Site::Scalar(node) = setting.site
                 && setting.name != Name::Cidr
-                && stream.documents.iter().any(|document| has_alias(&document.root, node.anchor))
+                && stream.documents.iter().any(|document| has_alias(&document.root, node.anchor_id))
             {
                 let why = "an alias uses the same value elsewhere";
                 return Err(Error::Fixed { field: setting.field.clone(), line: node.line, why });
@@ -135,7 +135,7 @@ fn write(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), Error>
     let spelled = match (setting.form, setting.name) {
         (Form::Operator, Name::Autodetect) => words::operator_autodetect(value),
         (Form::Operator, _) if !value.contains(':') => value.to_owned(),
-        _ => quoted(value),
+        _ => double_quote(value),
     };
     match &setting.site {
         // A variable is text, even if it looks like a number.

@@ -100,7 +100,7 @@ pub fn autodetect(method: &str) -> Result<String, String> {
 
 /// The key and value of `nodeAddressAutodetectionV4`.
 pub(crate) fn operator_autodetect(method: &str) -> String {
-    let quoted = yaml_edit::quoted;
+    let quoted = yaml_edit::double_quote;
     match method.split_once('=').unwrap_or((method, "")) {
         ("kubernetes-internal-ip", _) => "kubernetes: NodeInternalIP".into(),
         ("can-reach", host) => format!("canReach: {}", quoted(host)),

@@ -189,7 +189,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-const LIMIT_BYTES: u64 = yaml_edit::LIMIT_BYTES as u64;
+const LIMIT_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 fn parse<'t>(text: &'t str, file: &Input) -> cli::Result<Stream<'t>> {
     let stream = Stream::parse(text).doing(format!("reading {file}"));

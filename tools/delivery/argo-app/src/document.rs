@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use yaml::Problem;
-use yaml_edit::scalar;
+use yaml_edit::format_scalar;
 
 use crate::metadata::BOOKKEEPING;
 
@@ -119,7 +119,7 @@ fn write(value: &Value, depth: usize, to: &mut String) {
     match value {
         Value::Object(fields) if !fields.is_empty() => {
             for (key, value) in fields {
-                *to += &format!("{indent}{}:", scalar(key));
+                *to += &format!("{indent}{}:", format_scalar(key));
                 below(value, depth + 1, to);
             }
         }
@@ -131,7 +131,7 @@ fn write(value: &Value, depth: usize, to: &mut String) {
                 *to += &format!("{indent}- {}", written.trim_start());
             }
         }
-        Value::String(text) => *to += &format!("{}\n", scalar(text)),
+        Value::String(text) => *to += &format!("{}\n", format_scalar(text)),
         other => *to += &format!("{other}\n"),
     }
 }

@@ -77,7 +77,7 @@ pub(crate) struct Editor<'s, 't> {
 
 impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn new(file: &'s str, stream: &'s Stream<'t>) -> Self {
-        Self { file, stream, edits: Edits::of(stream), values: Vec::new(), cleared: Vec::new() }
+        Self { file, stream, edits: Edits::new(stream), values: Vec::new(), cleared: Vec::new() }
     }
 
     fn doing(&self) -> String {
@@ -88,7 +88,7 @@ impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn put(&mut self, path: &Path, node: &Node, text: &str) -> cli::Result<()> {
         let before = self.edits.len();
         if self.is_json_literal(node) {
-            self.edits.replace(node.range.clone(), yaml_edit::quoted(text));
+            self.edits.replace(node.range.clone(), yaml_edit::double_quote(text));
         } else {
             self.edits.set_text(node, text).doing(self.doing())?;
         }
@@ -149,7 +149,9 @@ impl<'s, 't> Editor<'s, 't> {
                         self.put(path, node, text)?;
                     } else {
                         let before = self.edits.len();
-                        self.edits.set_alike(node, text).doing(format!("editing {}: {path}", self.file))?;
+                        self.edits
+                            .set_preserving_type(node, text)
+                            .doing(format!("editing {}: {path}", self.file))?;
                         self.note(path, node, text, before);
                     }
                     there = true;
@@ -183,7 +185,7 @@ impl<'s, 't> Editor<'s, 't> {
         let Some((first, _)) = parent.entries().first() else {
             return refuse("no mapping to add the key to");
         };
-        let line = self.stream.line(first.line);
+        let line = self.stream.line_range(first.line);
         let indent = &self.stream.text[line.start..first.range.start.max(line.start)];
         if !indent.chars().all(|letter| letter == ' ' || letter == '-') {
             return refuse("the mapping starts in the middle of a line: add the key by hand");
@@ -199,10 +201,10 @@ impl<'s, 't> Editor<'s, 't> {
             return Err(Error::invalid(self.doing(), format!("{path}: list items cannot be created")));
         };
         let old = self.stream.text;
-        let end = if old.is_empty() || old.ends_with('\n') { "" } else { self.stream.line_end() };
+        let end = if old.is_empty() || old.ends_with('\n') { "" } else { self.stream.line_ending() };
         let lines = block(0, &keys, text);
-        let new = lines.join(self.stream.line_end());
-        self.edits.replace(old.len()..old.len(), format!("{end}{new}{}", self.stream.line_end()));
+        let new = lines.join(self.stream.line_ending());
+        self.edits.replace(old.len()..old.len(), format!("{end}{new}{}", self.stream.line_ending()));
         let line = self.stream.line_count() + u32::try_from(lines.len()).unwrap_or(u32::MAX);
         self.made(line, path, text);
         Ok(())
@@ -213,8 +215,8 @@ impl<'s, 't> Editor<'s, 't> {
         let is_json = self.stream.text.trim_start().starts_with('{');
         let mut pair = String::new();
         for key in keys.iter().rev() {
-            let value = if pair.is_empty() { yaml_edit::quoted(text) } else { format!("{{{pair}}}") };
-            let key = if is_json { yaml_edit::quoted(key) } else { written(key) };
+            let value = if pair.is_empty() { yaml_edit::double_quote(text) } else { format!("{{{pair}}}") };
+            let key = if is_json { yaml_edit::double_quote(key) } else { written(key) };
             pair = format!("{key}: {value}");
         }
         if let Some((key, value)) = parent.entries().last() {
@@ -230,7 +232,7 @@ impl<'s, 't> Editor<'s, 't> {
 
     /// Adds a parameter of Helm's behind the last one that Argo CD hands on.
     fn create_parameter(&mut self, last: &Node, path: &Path, text: &str) -> cli::Result<()> {
-        let line = self.stream.line(last.line).start;
+        let line = self.stream.line_range(last.line).start;
         let dash = &self.stream.text[line..last.range.start.max(line)];
         if dash.trim() != "-" {
             let why = format!("{path}: the parameters are on one line, in brackets: add it by hand");
@@ -238,8 +240,8 @@ impl<'s, 't> Editor<'s, 't> {
         }
         let indent = " ".repeat(dash.len());
         let lines = [
-            format!("{dash}name: {}", yaml_edit::quoted(&path.to_string())),
-            format!("{indent}value: {}", yaml_edit::quoted(text)),
+            format!("{dash}name: {}", yaml_edit::double_quote(&path.to_string())),
+            format!("{indent}value: {}", yaml_edit::double_quote(text)),
             format!("{indent}forcestring: true"),
         ];
         self.add(last, &lines, 2, path, text);
@@ -359,7 +361,7 @@ fn renamed(node: &Node, image: &Reference) -> String {
 fn parameters(root: &Node) -> impl Iterator<Item = &Node> {
     [["helm"].as_slice(), &["spec", "source", "helm"]]
         .into_iter()
-        .filter_map(|path| root.at(path)?.get("parameters"))
+        .filter_map(|path| root.get_path(path)?.get("parameters"))
 }
 
 /// The value of the parameter with this name.
@@ -377,8 +379,11 @@ fn keys(steps: &[Step]) -> Option<Vec<&str>> {
 /// Keys below each other with a text below the last, as lines.
 fn block(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
     let line = |(depth, key): (usize, &&str)| {
-        let value =
-            if depth + 1 == keys.len() { format!(" {}", yaml_edit::quoted(text)) } else { String::new() };
+        let value = if depth + 1 == keys.len() {
+            format!(" {}", yaml_edit::double_quote(text))
+        } else {
+            String::new()
+        };
         format!("{}{}:{value}", " ".repeat(indent + 2 * depth), written(key))
     };
     keys.iter().enumerate().map(line).collect()
@@ -388,7 +393,7 @@ fn block(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
 fn written(key: &str) -> String {
     let plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
         && key.starts_with(|letter: char| letter.is_ascii_alphabetic());
-    if plain { key.to_owned() } else { yaml_edit::quoted(key) }
+    if plain { key.to_owned() } else { yaml_edit::double_quote(key) }
 }
 
 /// The keys beside which something was looked for, in the order they are written.

@@ -6,7 +6,7 @@ use delivery_records::ChartValue;
 use crate::edit::Editor;
 use crate::pending;
 
-const MAX_FILE_BYTES: u64 = yaml_edit::LIMIT_BYTES as u64;
+const MAX_FILE_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 

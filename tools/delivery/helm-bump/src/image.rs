@@ -67,7 +67,8 @@ const TAGS: [&str; 2] = ["tag", "imageTag"];
 pub(crate) fn places<'n>(root: &'n Node, image: &Reference) -> Vec<Place<'n>> {
     let mut found = Vec::new();
     // Many charts let one registry stand for all of theirs.
-    let global = root.at(&["global", "imageRegistry"]).and_then(Node::text).filter(|text| !text.is_empty());
+    let global =
+        root.get_path(&["global", "imageRegistry"]).and_then(Node::text).filter(|text| !text.is_empty());
     let is_ours = |name: &str| name.parse::<Reference>().is_ok_and(|it| same(&it, image));
     let is_split = |registry: Option<&str>, repository: &str| {
         let mut named = registry.into_iter().chain(global).map(|host| format!("{host}/{repository}"));
@@ -138,8 +139,8 @@ impl<'n> Anchors<'n> {
     fn of(root: &'n Node) -> Self {
         let (mut found, mut left) = (HashMap::new(), vec![root]);
         while let Some(node) = left.pop() {
-            if node.anchor > 0 {
-                found.insert(node.anchor, node);
+            if node.anchor_id > 0 {
+                found.insert(node.anchor_id, node);
             }
             left.extend(node.items());
             left.extend(node.entries().iter().map(|(_, value)| value));
@@ -209,7 +210,7 @@ pub(crate) fn marked<'n>(stream: &Stream, root: &'n Node, policy: &str) -> Vec<(
         if node.text().is_none() {
             return;
         }
-        let line = stream.line(node.line).end;
+        let line = stream.line_range(node.line).end;
         let behind = stream.text.get(node.range.end..line).unwrap_or_default();
         found.extend(part(behind, policy).map(|part| (path.clone(), node, part)));
     });

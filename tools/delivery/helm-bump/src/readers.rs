@@ -29,8 +29,9 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
     let Ok(stream) = Stream::parse(text) else { return Vec::new() };
     let mut unmatched = Vec::new();
     for root in stream.documents.iter().map(|document| &document.root) {
-        let selector = root.at(&["spec", "selector", "matchLabels"]);
-        let (Some(selector), Some(labels)) = (selector, root.at(&["spec", "template", "metadata", "labels"]))
+        let selector = root.get_path(&["spec", "selector", "matchLabels"]);
+        let (Some(selector), Some(labels)) =
+            (selector, root.get_path(&["spec", "template", "metadata", "labels"]))
         else {
             continue;
         };
