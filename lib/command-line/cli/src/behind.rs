@@ -39,7 +39,8 @@ impl Behind {
     pub fn open(path: &Path, batch: &Batch) -> Result<(Self, Option<Vec<u8>>)> {
         let mut next = path.as_os_str().to_owned();
         next.push(".next");
-        let (next, lock) = (PathBuf::from(next), files::Lock::beside(path).doing("locked: locking a state")?);
+        let (next, lock) =
+            (PathBuf::from(next), files::Lock::acquire_sidecar(path).doing("locked: locking a state")?);
         let (before, behind) = (read(path)?, read(&next)?);
         if let Some((of, _)) = behind.as_ref().or(before.as_ref()).filter(|(of, _)| of.stream != batch.stream)
         {

@@ -189,7 +189,7 @@ impl Edited<'_> {
         if files::read(&path, LIMIT_BYTES).doing(&doing)? != self.text.content.as_bytes() {
             return Err(Error::unavailable(doing, "another program has changed it since it was read"));
         }
-        let attributes = files::Attributes::of(&path).doing(&doing)?;
+        let attributes = files::Attributes::from_path(&path).doing(&doing)?;
         files::replace(&path, self.after.as_bytes(), &attributes).doing(doing)
     }
 }

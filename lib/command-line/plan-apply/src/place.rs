@@ -122,7 +122,7 @@ impl Place {
     /// # Errors
     /// Fails if its links go round in circles.
     pub fn path(&self, path: &Path) -> Result<PathBuf> {
-        files::within(&self.root, path).doing(format!("reading {}", path.display()))
+        files::resolve_in_root(&self.root, path).doing(format!("reading {}", path.display()))
     }
 }
 

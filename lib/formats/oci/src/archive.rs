@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use files::{Attributes, Draft, Lock};
+use files::{AtomicFile, Attributes, Lock};
 
 use crate::entry::Limits;
 use crate::layout::hold;
@@ -125,7 +125,7 @@ impl Archive {
     /// then come last, and everything else bit for bit.
     pub(crate) fn rewrite(&self, changes: &BTreeMap<String, Option<Vec<u8>>>) -> Result<()> {
         let old = self.bytes.plain_file()?;
-        let mut draft = Draft::beside(&self.path, &Attributes::of(&self.path)?)?;
+        let mut draft = AtomicFile::create(&self.path, &Attributes::from_path(&self.path)?)?;
         let mut tar = Tar::new(self.bytes.scan()?);
         let mut copied = 0;
         let mut name = Vec::new();
@@ -149,7 +149,7 @@ impl Archive {
             }
         }
         draft.write_all(&[0; 2 * BLOCK])?;
-        Ok(draft.place()?)
+        Ok(draft.commit()?)
     }
 
     /// What an OCI layout in it says is there.

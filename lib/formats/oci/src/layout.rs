@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use files::{Attributes, Draft, Lock};
+use files::{AtomicFile, Attributes, Lock};
 use serde_json::Value;
 
 use crate::named::{REF_NAME, names};
@@ -259,9 +259,9 @@ impl Sink for Layout {
         if self.has(blob)? {
             return Ok(());
         }
-        let mut draft = Draft::beside(&self.place(blob)?, &Attributes::mode(0o644))?;
+        let mut draft = AtomicFile::create(&self.place(blob)?, &Attributes::mode(0o644))?;
         io::copy(&mut BufReader::with_capacity(1 << 18, Verified::new(content, blob)), &mut draft)?;
-        Ok(draft.place()?)
+        Ok(draft.commit()?)
     }
 
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()> {

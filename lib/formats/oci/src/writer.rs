@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use files::{Attributes, Draft};
+use files::{AtomicFile, Attributes};
 
 use crate::layout::{VERSION, entry};
 use crate::tar::BLOCK;
@@ -20,7 +20,7 @@ pub struct ArchiveWriter(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
-    draft: Draft,
+    draft: AtomicFile,
     /// The end of what counts; what is after it was cut off.
     end: u64,
     there: HashSet<Digest>,
@@ -33,7 +33,7 @@ impl ArchiveWriter {
     /// # Errors
     /// Fails if it cannot be made.
     pub fn create(file: &Path) -> Result<Self> {
-        let draft = Draft::beside(file, &Attributes::mode(0o644))?;
+        let draft = AtomicFile::create(file, &Attributes::mode(0o644))?;
         let mut state = State { draft, end: 0, there: HashSet::new(), index: Vec::new() };
         for folder in ["blobs/", "blobs/sha256/"] {
             state.add(folder, 0, &mut io::empty())?;
@@ -55,7 +55,7 @@ impl ArchiveWriter {
         let file = state.draft.file();
         file.write_all_at(&[0; 2 * BLOCK], state.end)?;
         file.set_len(state.end + 2 * BLOCK as u64)?;
-        Ok(state.draft.place()?)
+        Ok(state.draft.commit()?)
     }
 }
 

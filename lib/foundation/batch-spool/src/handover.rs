@@ -104,7 +104,7 @@ impl Handover {
     ) -> Result<Self> {
         let ledger = Ledger::open(state, settings.commands.len())?;
         batch::sweep(state, &ledger.batches).doing(format!("looking for batches of {}", state.display()))?;
-        lock.hold_in_children()?;
+        lock.share_with_children()?;
         let folder = state.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let shared = Arc::new(Shared {
             state: state.to_owned(),

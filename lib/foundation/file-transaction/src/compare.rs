@@ -52,7 +52,7 @@ impl Snapshot {
             Ok(found) if !found.is_file() => return Err(Error::NotAFile(place.to_owned())),
             Ok(_) => {}
         }
-        let Attributes { mode, owner } = Attributes::of(place)?;
+        let Attributes { mode, owner } = Attributes::from_path(place)?;
         Ok(Some(Self { content: files::read(place, FILE_BYTES)?, mode, owner, link: false }))
     }
 

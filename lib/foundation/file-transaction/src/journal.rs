@@ -110,7 +110,7 @@ impl Journal {
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::kept(&path, JOURNAL_BYTES, VERSION)?;
+        let text = files::read_versioned(&path, JOURNAL_BYTES, VERSION)?;
         serde_json::from_slice(&text)
             .map(Some)
             .map_err(|error| Error::Broken { path, why: error.to_string() })

@@ -198,7 +198,7 @@ impl Tree {
         if !path.is_absolute() {
             return Err(Error::Relative(path.to_owned()));
         }
-        Ok(files::within(&self.root, path)?)
+        Ok(files::resolve_in_root(&self.root, path)?)
     }
 
     /// The same for a path that is, or becomes, a link itself.
@@ -206,7 +206,7 @@ impl Tree {
         if !path.is_absolute() {
             return Err(Error::Relative(path.to_owned()));
         }
-        Ok(files::within_unfollowed(&self.root, path)?)
+        Ok(files::resolve_in_root_no_follow(&self.root, path)?)
     }
 }
 

@@ -7,69 +7,74 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown, symlink};
 use std::path::{Path, PathBuf};
 
-use crate::{At, Result};
+use crate::{PathContext, Result};
 
-/// Who owns a file and who may read it.
+/// The permission bits and owner of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attributes {
     /// Permission bits.
     pub mode: u32,
-    /// User and group; `None` leaves them to the system.
+    /// The user and group ID; `None` leaves the system's default.
     pub owner: Option<(u32, u32)>,
 }
 
 impl Attributes {
-    /// Permission bits alone; the owner is whoever writes.
+    /// Creates attributes with these permission bits and the default owner.
     pub fn mode(mode: u32) -> Self {
         Self { mode, owner: None }
     }
 
-    /// What an existing file has.
+    /// Reads the attributes of an existing file.
     ///
     /// # Errors
-    /// Fails if the file cannot be looked at.
-    pub fn of(path: &Path) -> Result<Self> {
+    /// Fails if the file's metadata cannot be read.
+    pub fn from_path(path: &Path) -> Result<Self> {
         use std::os::unix::fs::MetadataExt;
-        let found = fs::metadata(path).at(path)?;
-        Ok(Self { mode: found.mode() & 0o7777, owner: Some((found.uid(), found.gid())) })
+        let metadata = fs::metadata(path).with_path(path)?;
+        Ok(Self { mode: metadata.mode() & 0o7777, owner: Some((metadata.uid(), metadata.gid())) })
     }
 }
 
-/// What a write must survive.
+/// The kind of crash that a write must survive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// A power cut: the file and its directory are synced.
-    PowerCut,
-    /// A killed process: renamed, not synced. For state that dies with the machine.
-    Kill,
+    /// A power loss: the file and its directory are synced.
+    PowerLoss,
+    /// A killed process: the file is renamed but not synced. Suits state that a reboot invalidates anyway.
+    ProcessCrash,
 }
 
-/// Replaces a file whole; it survives a power cut.
+/// Atomically replaces a file, so that the write survives a power loss.
 ///
 /// # Errors
-/// Fails if the system refuses at any step; the old file is then untouched.
+/// Fails on any I/O error; the old file is then untouched.
 pub fn replace(path: &Path, content: &[u8], attributes: &Attributes) -> Result<()> {
-    replace_with(path, content, attributes, Durability::PowerCut)
+    replace_with(path, content, attributes, Durability::PowerLoss)
 }
 
-/// Replaces a file whole, as durably as asked.
+/// Atomically replaces a file, with the given durability.
 ///
 /// # Errors
-/// Fails if the system refuses at any step; the old file is then untouched.
-pub fn replace_with(path: &Path, content: &[u8], attributes: &Attributes, lasts: Durability) -> Result<()> {
-    if is_a_way(path) {
+/// Fails on any I/O error; the old file is then untouched.
+pub fn replace_with(
+    path: &Path,
+    content: &[u8],
+    attributes: &Attributes,
+    durability: Durability,
+) -> Result<()> {
+    if is_special_file(path) {
         return OpenOptions::new()
             .append(true)
             .open(path)
-            .and_then(|mut way| way.write_all(content))
-            .at(path);
+            .and_then(|mut file| file.write_all(content))
+            .with_path(path);
     }
-    let temporary = beside(path);
-    let written = write(&temporary, content, attributes, lasts)
-        .and_then(|()| fs::rename(&temporary, path).at(path))
-        .and_then(|()| match lasts {
-            Durability::PowerCut => sync_directory(path),
-            Durability::Kill => Ok(()),
+    let temporary = temp_path(path);
+    let written = write_new_file(&temporary, content, attributes, durability)
+        .and_then(|()| fs::rename(&temporary, path).with_path(path))
+        .and_then(|()| match durability {
+            Durability::PowerLoss => sync_directory(path),
+            Durability::ProcessCrash => Ok(()),
         });
     if written.is_err() {
         let _ = fs::remove_file(&temporary);
@@ -77,22 +82,22 @@ pub fn replace_with(path: &Path, content: &[u8], attributes: &Attributes, lasts:
     written
 }
 
-/// Whether somebody reads behind this name, as of `/dev/stdout` or a pipe: it is never replaced itself.
-fn is_a_way(path: &Path) -> bool {
+/// Whether the path is a device or pipe, such as `/dev/stdout`, which must be written to and never replaced.
+fn is_special_file(path: &Path) -> bool {
     let is_special = |kind: fs::FileType| !kind.is_file() && !kind.is_dir() && !kind.is_symlink();
     path.starts_with("/dev") && !path.starts_with("/dev/shm")
-        || fs::symlink_metadata(path).is_ok_and(|about| is_special(about.file_type()))
+        || fs::symlink_metadata(path).is_ok_and(|metadata| is_special(metadata.file_type()))
 }
 
-/// Makes `path` a symbolic link to `target`, replacing what is there; it survives a power cut.
+/// Atomically replaces `path` with a symbolic link to `target`, so that the link survives a power loss.
 ///
 /// # Errors
-/// Fails if the system refuses at any step; what was there is then untouched.
+/// Fails on any I/O error; the old file or link is then untouched.
 pub fn replace_link(path: &Path, target: &Path) -> Result<()> {
-    let temporary = beside(path);
+    let temporary = temp_path(path);
     let written = symlink(target, &temporary)
-        .at(&temporary)
-        .and_then(|()| fs::rename(&temporary, path).at(path))
+        .with_path(&temporary)
+        .and_then(|()| fs::rename(&temporary, path).with_path(path))
         .and_then(|()| sync_directory(path));
     if written.is_err() {
         let _ = fs::remove_file(&temporary);
@@ -100,50 +105,55 @@ pub fn replace_link(path: &Path, target: &Path) -> Result<()> {
     written
 }
 
-/// Removes a file and syncs its directory; a file already gone is no failure.
+/// Removes a file and syncs its directory. A missing file is not an error.
 ///
 /// # Errors
-/// Fails if the system refuses.
+/// Fails on any other I/O error.
 pub fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        removed => removed.at(path).and_then(|()| sync_directory(path)),
+        removed => removed.with_path(path).and_then(|()| sync_directory(path)),
     }
 }
 
-/// Syncs the directory that holds `path`, so that a rename or removal lasts.
+/// Syncs the directory that holds `path`, which makes a rename or removal durable.
 ///
 /// # Errors
 /// Fails if the directory cannot be opened or synced.
 pub fn sync_directory(path: &Path) -> Result<()> {
-    let directory = directory_of(path);
-    File::open(&directory).and_then(|d| d.sync_all()).at(&directory)
+    let directory = parent_dir(path);
+    File::open(&directory).and_then(|d| d.sync_all()).with_path(&directory)
 }
 
-fn write(path: &Path, content: &[u8], attributes: &Attributes, lasts: Durability) -> Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).at(path)?;
-    // The owner first: a change of owner clears set-id bits.
+fn write_new_file(
+    path: &Path,
+    content: &[u8],
+    attributes: &Attributes,
+    durability: Durability,
+) -> Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).with_path(path)?;
+    // Set the owner before the mode: changing the owner clears the set-ID bits.
     if let Some((uid, gid)) = attributes.owner {
-        fchown(&file, Some(uid), Some(gid)).at(path)?;
+        fchown(&file, Some(uid), Some(gid)).with_path(path)?;
     }
-    file.set_permissions(Permissions::from_mode(attributes.mode)).at(path)?;
-    file.write_all(content).at(path)?;
-    match lasts {
-        Durability::PowerCut => file.sync_all().at(path),
-        Durability::Kill => Ok(()),
+    file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
+    file.write_all(content).with_path(path)?;
+    match durability {
+        Durability::PowerLoss => file.sync_all().with_path(path),
+        Durability::ProcessCrash => Ok(()),
     }
 }
 
-/// A name nobody else uses, in the same directory, hidden from `*.cfg` globs.
-/// Process ids come again: in a container every run may have the same.
-pub(crate) fn beside(path: &Path) -> PathBuf {
+/// Returns a unique temporary name in the same directory, which globs such as `*.cfg` do not match. The
+/// process ID alone is not unique: in a container every run may have the same one.
+pub(crate) fn temp_path(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    // The keys of a RandomState are random.
+    // `RandomState` has random keys, so even the hash of no input is random.
     let unique = RandomState::new().build_hasher().finish();
-    directory_of(path).join(format!(".{name}.{}-{unique:x}.tmp", std::process::id()))
+    parent_dir(path).join(format!(".{name}.{}-{unique:x}.tmp", std::process::id()))
 }
 
-pub(crate) fn directory_of(path: &Path) -> PathBuf {
+pub(crate) fn parent_dir(path: &Path) -> PathBuf {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
         _ => PathBuf::from("."),
@@ -155,36 +165,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replaced_file_has_the_new_content_and_the_mode() {
+    fn replace_sets_content_and_mode() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         replace(&path, b"one", &Attributes::mode(0o600)).unwrap();
         replace(&path, b"two", &Attributes::mode(0o640)).unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two");
-        assert_eq!(Attributes::of(&path).unwrap().mode, 0o640);
+        assert_eq!(Attributes::from_path(&path).unwrap().mode, 0o640);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file stays");
     }
 
     #[test]
-    fn what_somebody_reads_behind_a_name_is_written_to_and_not_replaced() {
+    fn writes_to_a_device_without_replacing_it() {
         replace(Path::new("/dev/null"), b"one", &Attributes::mode(0o600)).unwrap();
         assert!(!fs::metadata("/dev/null").unwrap().is_file());
     }
 
     #[test]
-    fn a_file_becomes_a_link_and_a_file_again() {
+    fn replaces_a_file_with_a_link_and_back() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         replace(&path, b"one", &Attributes::mode(0o600)).unwrap();
         replace_link(&path, Path::new("/dev/null")).unwrap();
         assert_eq!(fs::read_link(&path).unwrap(), Path::new("/dev/null"));
         replace(&path, b"two", &Attributes::mode(0o600)).unwrap();
-        assert_eq!(fs::read(&path).unwrap(), b"two", "the link is replaced, not what it leads to");
+        assert_eq!(fs::read(&path).unwrap(), b"two", "the link is replaced, not its target");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file stays");
     }
 
     #[test]
-    fn a_failed_write_leaves_the_old_file_and_no_litter() {
+    fn failed_write_keeps_the_old_file_and_leaves_no_temp_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("d");
         fs::create_dir(&path).unwrap();
@@ -195,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_run_of_the_same_process_id_left_is_in_nobodys_way() {
+    fn stale_temp_files_with_the_same_pid_do_not_collide() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("f");
         for count in 0..1000 {
@@ -206,9 +216,12 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_worth_another_try() {
+    fn full_disk_is_retryable() {
         use fault::{Fault, FaultKind};
-        let full = std::io::Error::from_raw_os_error(nix::libc::ENOSPC);
-        assert_eq!(Err::<(), _>(full).at(Path::new("f")).unwrap_err().kind(), FaultKind::Unavailable);
+        let no_space = std::io::Error::from_raw_os_error(nix::libc::ENOSPC);
+        assert_eq!(
+            Err::<(), _>(no_space).with_path(Path::new("f")).unwrap_err().kind(),
+            FaultKind::Unavailable
+        );
     }
 }

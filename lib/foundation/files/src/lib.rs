@@ -1,10 +1,12 @@
-//! Files that are never seen half-written.
+//! Atomic file writes, file locks and size-limited reads.
 //!
-//! [`replace`] writes a temporary file beside the target, syncs it, renames
-//! it over the target and syncs the directory: after a crash at any moment
-//! the old or the new file is there, whole. [`Lock`] keeps two runs apart,
-//! a [`Draft`] is too large for memory, [`read`] refuses what is larger than expected, [`kept`] what a
-//! newer release has written, and [`within`] joins a path to a root tree without leaving it.
+//! [`replace`] writes a temporary file next to the target, syncs it, renames it over the target and syncs the
+//! directory. After a crash at any moment, either the old or the new file exists, complete. [`AtomicFile`]
+//! does the same for content that is too large for memory.
+//!
+//! [`Lock`] keeps two runs apart. [`read`] rejects a file that is larger than expected, and
+//! [`read_versioned`] one that a newer release has written. [`resolve_in_root`] resolves a path inside a root
+//! directory without leaving it.
 //!
 //! ```
 //! # let dir = tempfile::tempdir().unwrap();
@@ -14,16 +16,16 @@
 //! ```
 
 mod atomic;
-mod draft;
-mod kept;
+mod atomic_file;
 mod lock;
 mod root;
+mod versioned;
 
 pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_with, sync_directory};
-pub use draft::Draft;
-pub use kept::{kept, newer};
+pub use atomic_file::AtomicFile;
 pub use lock::Lock;
-pub use root::{within, within_unfollowed};
+pub use root::{resolve_in_root, resolve_in_root_no_follow};
+pub use versioned::{read_versioned, unsupported_version};
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -32,47 +34,47 @@ use std::path::{Path, PathBuf};
 use fault::{Fault, FaultKind};
 use sha2::{Digest, Sha256};
 
-/// Why a file could not be read, written or locked.
+/// An error in reading, writing or locking a file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The system refused.
+    /// An I/O operation failed.
     #[error("{}: {source}", path.display())]
     Io {
-        /// The file concerned.
+        /// The path of the file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The file is larger than the reader is prepared to take.
+    /// The file exceeds the caller's size limit.
     #[error("{}: larger than {limit_bytes} bytes", path.display())]
     TooLarge {
-        /// The file concerned.
+        /// The path of the file.
         path: PathBuf,
-        /// The bound, bytes.
+        /// The size limit in bytes.
         limit_bytes: u64,
     },
-    /// Somebody else holds the lock.
+    /// Another process holds the lock.
     #[error("{}: locked by another process", path.display())]
     Locked {
         /// The lock file.
         path: PathBuf,
     },
-    /// It has a form that came after us.
-    #[error("{}: written by a newer release (version {version}; this one supports up to {known})", path.display())]
-    Newer {
-        /// The file concerned.
+    /// The file has a format version that is newer than this release supports.
+    #[error("{}: written by a newer release (version {version}; this one supports up to {max_version})", path.display())]
+    UnsupportedVersion {
+        /// The path of the file.
         path: PathBuf,
-        /// Its version.
+        /// The file's format version.
         version: u64,
-        /// The newest version we know.
-        known: u64,
+        /// The newest supported version.
+        max_version: u64,
     },
-    /// The path leads out of the tree it should stay in.
+    /// The path cannot be resolved inside the root directory.
     #[error("{}: points outside {}", path.display(), root.display())]
-    Escapes {
+    OutsideRoot {
         /// The path as given.
         path: PathBuf,
-        /// The tree.
+        /// The root directory.
         root: PathBuf,
     },
 }
@@ -81,32 +83,34 @@ impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
-            Self::TooLarge { .. } | Self::Newer { .. } | Self::Escapes { .. } => FaultKind::Invalid,
+            Self::TooLarge { .. } | Self::UnsupportedVersion { .. } | Self::OutsideRoot { .. } => {
+                FaultKind::Invalid
+            }
             Self::Locked { .. } => FaultKind::Unavailable,
         }
     }
 
     fn hint(&self) -> Option<String> {
-        matches!(self, Self::Newer { .. }).then(|| "use the newer release".to_owned())
+        matches!(self, Self::UnsupportedVersion { .. }).then(|| "use the newer release".to_owned())
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-pub(crate) trait At<T> {
-    fn at(self, path: &Path) -> Result<T>;
+pub(crate) trait PathContext<T> {
+    fn with_path(self, path: &Path) -> Result<T>;
 }
 
-impl<T> At<T> for io::Result<T> {
-    fn at(self, path: &Path) -> Result<T> {
+impl<T> PathContext<T> for io::Result<T> {
+    fn with_path(self, path: &Path) -> Result<T> {
         self.map_err(|source| Error::Io { path: path.to_owned(), source })
     }
 }
 
-impl<T> At<T> for nix::Result<T> {
-    fn at(self, path: &Path) -> Result<T> {
-        self.map_err(io::Error::from).at(path)
+impl<T> PathContext<T> for nix::Result<T> {
+    fn with_path(self, path: &Path) -> Result<T> {
+        self.map_err(io::Error::from).with_path(path)
     }
 }
 
@@ -116,7 +120,7 @@ impl<T> At<T> for nix::Result<T> {
 /// Fails if the file cannot be read or is larger.
 pub fn read(path: &Path, limit_bytes: u64) -> Result<Vec<u8>> {
     let mut content = Vec::new();
-    File::open(path).at(path)?.take(limit_bytes + 1).read_to_end(&mut content).at(path)?;
+    File::open(path).with_path(path)?.take(limit_bytes + 1).read_to_end(&mut content).with_path(path)?;
     if content.len() as u64 > limit_bytes {
         return Err(Error::TooLarge { path: path.to_owned(), limit_bytes });
     }
@@ -128,16 +132,16 @@ pub fn sha256_hex(content: &[u8]) -> String {
     hex(&Sha256::digest(content))
 }
 
-/// The same of all there is to read, however much that is.
+/// Returns the SHA-256 of a stream of any length, in lower-case hex.
 ///
 /// # Errors
-/// Fails if reading does.
-pub fn sha256_of(mut input: impl Read) -> io::Result<String> {
-    let (mut hash, mut room) = (Sha256::new(), vec![0; 256 << 10]);
+/// Fails if `input` cannot be read.
+pub fn sha256_hex_reader(mut input: impl Read) -> io::Result<String> {
+    let (mut hasher, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
     loop {
-        match input.read(&mut room)? {
-            0 => return Ok(hex(&hash.finalize())),
-            read => hash.update(&room[..read]),
+        match input.read(&mut buffer)? {
+            0 => return Ok(hex(&hasher.finalize())),
+            count => hasher.update(&buffer[..count]),
         }
     }
 }

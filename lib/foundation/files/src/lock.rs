@@ -1,4 +1,4 @@
-//! One process at a time.
+//! Exclusive file locks (`flock`) between processes.
 
 use std::fs::{File, OpenOptions};
 use std::os::unix::fs::OpenOptionsExt;
@@ -7,55 +7,60 @@ use std::path::Path;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, Flock, FlockArg, fcntl};
 
-use crate::{At, Error, Result};
+use crate::{Error, PathContext, Result};
 
-/// A lock held until it is dropped or the process ends, however it ends.
+/// An exclusive file lock, held until it is dropped or the process exits or is killed.
 #[derive(Debug)]
 pub struct Lock(Flock<File>);
 
 impl Lock {
-    /// Takes the lock, creating its file if need be; does not wait.
+    /// Takes the lock without waiting, and creates its file if necessary.
     ///
     /// # Errors
-    /// [`Error::Locked`] if somebody holds it; otherwise what the system said.
+    /// [`Error::Locked`] if another process holds the lock; otherwise an I/O error.
     pub fn acquire(path: &Path) -> Result<Self> {
-        Self::take(path, FlockArg::LockExclusiveNonblock)
+        Self::open_and_lock(path, FlockArg::LockExclusiveNonblock)
     }
 
-    /// Takes the lock of a file that is written anew: it stands beside it, as `FILE.lock`.
+    /// Takes the lock `FILE.lock` for a file that is replaced on each write and so cannot be locked itself.
     ///
     /// # Errors
     /// As [`Lock::acquire`].
-    pub fn beside(path: &Path) -> Result<Self> {
+    pub fn acquire_sidecar(path: &Path) -> Result<Self> {
         let mut name = path.as_os_str().to_owned();
         name.push(".lock");
         Self::acquire(Path::new(&name))
     }
 
-    /// Waits for the lock as long as others hold it; Linux gives it to them in
-    /// the order in which they asked.
+    /// Waits for the lock and takes it. Linux grants it to waiters in the order of their requests.
     ///
     /// # Errors
-    /// What the system said.
-    pub fn in_turn(path: &Path) -> Result<Self> {
-        Self::take(path, FlockArg::LockExclusive)
+    /// Fails on any I/O error.
+    pub fn acquire_blocking(path: &Path) -> Result<Self> {
+        Self::open_and_lock(path, FlockArg::LockExclusive)
     }
 
-    /// Programs that are started from now on hold it too, until the last of them has ended.
+    /// Lets child processes that are spawned later inherit the lock, which is then held until the last one
+    /// exits.
     ///
     /// # Errors
-    /// What the system said.
-    pub fn hold_in_children(&self) -> Result<()> {
-        fcntl(&*self.0, FcntlArg::F_SETFD(FdFlag::empty())).map(drop).at(Path::new("lock"))
+    /// Fails if the close-on-exec flag cannot be cleared.
+    pub fn share_with_children(&self) -> Result<()> {
+        fcntl(&*self.0, FcntlArg::F_SETFD(FdFlag::empty())).map(drop).with_path(Path::new("lock"))
     }
 
-    fn take(path: &Path, how: FlockArg) -> Result<Self> {
-        let file =
-            OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(path).at(path)?;
-        match Flock::lock(file, how) {
+    fn open_and_lock(path: &Path, mode: FlockArg) -> Result<Self> {
+        let file = OpenOptions::new()
+            .create(true)
+            .truncate(false)
+            .write(true)
+            .mode(0o600)
+            .open(path)
+            .with_path(path)?;
+        match Flock::lock(file, mode) {
             Ok(lock) => Ok(Self(lock)),
             Err((_, Errno::EWOULDBLOCK)) => Err(Error::Locked { path: path.to_owned() }),
-            Err((_, errno)) => Err(errno).at(path),
+            Err((_, errno)) => Err(errno).with_path(path),
         }
     }
 }
@@ -65,19 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_second_taker_is_told_and_the_next_one_after_release_gets_it() {
+    fn second_acquire_fails_until_the_lock_is_released() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("lock");
-        let held = Lock::acquire(&path).unwrap();
+        let lock = Lock::acquire(&path).unwrap();
         assert!(matches!(Lock::acquire(&path), Err(Error::Locked { .. })));
-        drop(held);
+        drop(lock);
         Lock::acquire(&path).unwrap();
     }
 
     #[test]
-    fn the_lock_of_a_file_stands_beside_it() {
+    fn sidecar_lock_has_the_suffix_lock() {
         let dir = tempfile::tempdir().unwrap();
-        let _held = Lock::beside(&dir.path().join("state")).unwrap();
+        let _lock = Lock::acquire_sidecar(&dir.path().join("state")).unwrap();
         assert!(matches!(Lock::acquire(&dir.path().join("state.lock")), Err(Error::Locked { .. })));
     }
 }

@@ -1,61 +1,60 @@
-//! Paths of another tree: `--root DIR`.
+//! Resolves paths inside another root directory, for `--root DIR`.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use crate::{At, Error, Result};
+use crate::{Error, PathContext, Result};
 
-/// The place of `path` in the tree `root`, following the tree's symbolic
-/// links as they would be followed from inside it (as `chroot` would).
+/// Resolves `path` inside the directory `root`, following symbolic links as a process in a `chroot` would.
 ///
-/// The file itself need not exist, nor its directories.
+/// Neither the file nor its directories need to exist.
 ///
 /// # Errors
-/// [`Error::Escapes`] after forty links (a loop); otherwise what the system said.
-pub fn within(root: &Path, path: &Path) -> Result<PathBuf> {
-    let mut inside = PathBuf::new();
-    let mut ahead: Vec<PathBuf> = parts(path);
-    let mut links = 0;
-    while let Some(part) = ahead.pop() {
-        if part.as_os_str() == ".." {
-            inside.pop();
+/// [`Error::OutsideRoot`] after forty links, which indicates a loop; otherwise an I/O error.
+pub fn resolve_in_root(root: &Path, path: &Path) -> Result<PathBuf> {
+    let mut resolved = PathBuf::new();
+    let mut remaining: Vec<PathBuf> = reversed_components(path);
+    let mut link_count = 0;
+    while let Some(component) = remaining.pop() {
+        if component.as_os_str() == ".." {
+            resolved.pop();
             continue;
         }
-        let here = root.join(&inside).join(&part);
-        match fs::symlink_metadata(&here) {
-            Ok(found) if found.is_symlink() => {
-                links += 1;
-                if links > 40 {
-                    return Err(Error::Escapes { path: path.to_owned(), root: root.to_owned() });
+        let current = root.join(&resolved).join(&component);
+        match fs::symlink_metadata(&current) {
+            Ok(metadata) if metadata.is_symlink() => {
+                link_count += 1;
+                if link_count > 40 {
+                    return Err(Error::OutsideRoot { path: path.to_owned(), root: root.to_owned() });
                 }
-                let target = fs::read_link(&here).at(&here)?;
+                let target = fs::read_link(&current).with_path(&current)?;
                 if target.is_absolute() {
-                    inside = PathBuf::new();
+                    resolved = PathBuf::new();
                 }
-                ahead.extend(parts(&target));
+                remaining.extend(reversed_components(&target));
             }
-            Ok(_) => inside.push(part),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => inside.push(part),
-            Err(error) => return Err(error).at(&here),
+            Ok(_) => resolved.push(component),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => resolved.push(component),
+            Err(error) => return Err(error).with_path(&current),
         }
     }
-    Ok(root.join(inside))
+    Ok(root.join(resolved))
 }
 
-/// The same, but a link at the very end is not followed: the place of the link itself.
+/// Like [`resolve_in_root`], but does not follow a link in the last component.
 ///
 /// # Errors
-/// As [`within`]; [`Error::Escapes`] if the path names no file.
-pub fn within_unfollowed(root: &Path, path: &Path) -> Result<PathBuf> {
+/// As [`resolve_in_root`]; also [`Error::OutsideRoot`] if the path has no file name.
+pub fn resolve_in_root_no_follow(root: &Path, path: &Path) -> Result<PathBuf> {
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-        return Err(Error::Escapes { path: path.to_owned(), root: root.to_owned() });
+        return Err(Error::OutsideRoot { path: path.to_owned(), root: root.to_owned() });
     };
-    Ok(within(root, parent)?.join(name))
+    Ok(resolve_in_root(root, parent)?.join(name))
 }
 
-/// The names of a path, the last one first; `.` and `/` left out.
-fn parts(path: &Path) -> Vec<PathBuf> {
-    let names = path.components().filter_map(|part| match part {
+/// Returns the components of a path in reverse order, without `.` and `/`.
+fn reversed_components(path: &Path) -> Vec<PathBuf> {
+    let names = path.components().filter_map(|component| match component {
         Component::Normal(name) => Some(PathBuf::from(name)),
         Component::ParentDir => Some(PathBuf::from("..")),
         _ => None,
@@ -69,37 +68,40 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn an_absolute_link_of_the_tree_stays_in_the_tree() {
+    fn absolute_link_resolves_inside_the_root() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("usr/etc")).unwrap();
         symlink("/usr/etc", root.path().join("etc")).unwrap();
-        assert_eq!(within(root.path(), Path::new("/etc/hosts")).unwrap(), root.path().join("usr/etc/hosts"));
+        assert_eq!(
+            resolve_in_root(root.path(), Path::new("/etc/hosts")).unwrap(),
+            root.path().join("usr/etc/hosts")
+        );
     }
 
     #[test]
-    fn dots_do_not_lead_out() {
+    fn parent_components_cannot_escape_the_root() {
         let root = tempfile::tempdir().unwrap();
         symlink("../../../..", root.path().join("up")).unwrap();
-        assert_eq!(within(root.path(), Path::new("up/../../etc")).unwrap(), root.path().join("etc"));
+        assert_eq!(resolve_in_root(root.path(), Path::new("up/../../etc")).unwrap(), root.path().join("etc"));
     }
 
     #[test]
-    fn a_link_at_the_end_has_a_place_of_its_own() {
+    fn no_follow_returns_the_path_of_the_link() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("usr/etc")).unwrap();
         symlink("/usr/etc", root.path().join("etc")).unwrap();
         symlink("/dev/null", root.path().join("usr/etc/x")).unwrap();
         assert_eq!(
-            within_unfollowed(root.path(), Path::new("/etc/x")).unwrap(),
+            resolve_in_root_no_follow(root.path(), Path::new("/etc/x")).unwrap(),
             root.path().join("usr/etc/x")
         );
     }
 
     #[test]
-    fn a_loop_of_links_is_refused() {
+    fn rejects_a_symlink_loop() {
         let root = tempfile::tempdir().unwrap();
         symlink("b", root.path().join("a")).unwrap();
         symlink("a", root.path().join("b")).unwrap();
-        assert!(matches!(within(root.path(), Path::new("a")), Err(Error::Escapes { .. })));
+        assert!(matches!(resolve_in_root(root.path(), Path::new("a")), Err(Error::OutsideRoot { .. })));
     }
 }

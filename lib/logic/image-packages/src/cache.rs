@@ -47,7 +47,12 @@ pub(crate) fn store(folder: &Path, diff_id: &Digest, sheet: &Sheet) -> Result<()
     let whole = [head_of(&rest).as_bytes(), b"\n", &rest].concat();
     std::fs::create_dir_all(folder).map_err(|source| oci::Error::Io { path: folder.to_owned(), source })?;
     // After a power cut a damaged entry is as none.
-    Ok(files::replace_with(&place(folder, diff_id), &whole, &Attributes::mode(0o644), Durability::Kill)?)
+    Ok(files::replace_with(
+        &place(folder, diff_id),
+        &whole,
+        &Attributes::mode(0o644),
+        Durability::ProcessCrash,
+    )?)
 }
 
 fn head_of(rest: &[u8]) -> String {

@@ -52,7 +52,7 @@ impl Credentials {
     /// Fails if it cannot be read, or is no such file.
     pub fn load(path: &Path) -> Result<Self> {
         let broken = |why: String| Error::Value(format!("{}: {why}", path.display()));
-        let text = files::kept(path, LIMIT_BYTES, VERSION)?;
+        let text = files::read_versioned(path, LIMIT_BYTES, VERSION)?;
         // What serde says of a value it dislikes could quote a secret.
         let kept: Kept = serde_json::from_slice(&text).map_err(|error| {
             broken(format!("no credentials (line {} column {})", error.line(), error.column()))

@@ -156,7 +156,7 @@ impl Site {
 
     /// A text file of the machine, with links followed as from inside; `None` if it is missing or empty.
     pub(crate) fn read(&self, path: &str) -> Result<Option<String>> {
-        let path = files::within(&self.root, Path::new(path))?;
+        let path = files::resolve_in_root(&self.root, Path::new(path))?;
         match files::read(&path, LIMIT_BYTES) {
             Ok(bytes) => Ok((!bytes.is_empty()).then(|| String::from_utf8_lossy(&bytes).into_owned())),
             Err(files::Error::Io { source, .. })
@@ -170,7 +170,7 @@ impl Site {
 
     /// The sorted names in a directory of the machine; none if it is missing.
     pub(crate) fn list(&self, directory: &str) -> Result<Vec<String>> {
-        let path = files::within(&self.root, Path::new(directory))?;
+        let path = files::resolve_in_root(&self.root, Path::new(directory))?;
         let entries = match fs::read_dir(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             entries => entries.map_err(|source| at(&path, source))?,

@@ -84,8 +84,10 @@ fn name(number: u64) -> String {
 /// Refuses what a newer release has written.
 fn check_version(name: &str, content: &[u8]) -> Result<()> {
     let known = VERSION.into();
-    match files::newer(content, known) {
-        Some(version) => Err(files::Error::Newer { path: name.into(), version, known }.into()),
+    match files::unsupported_version(content, known) {
+        Some(version) => {
+            Err(files::Error::UnsupportedVersion { path: name.into(), version, max_version: known }.into())
+        }
         None => Ok(()),
     }
 }

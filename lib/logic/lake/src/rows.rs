@@ -37,7 +37,7 @@ impl Lake {
         if bytes != file.bytes {
             return Err(wrong(format!("it has {bytes} bytes, not {}", file.bytes)));
         }
-        let sha256 = files::sha256_of(&content).map_err(at(path))?;
+        let sha256 = files::sha256_hex_reader(&content).map_err(at(path))?;
         let reader = SerializedFileReader::new(content).map_err(|why| wrong(why.to_string()))?;
         let reader = RowIter::from_file_into(Box::new(reader));
         Ok(Rows { schema, name: file.file.clone(), reader, sha256 })

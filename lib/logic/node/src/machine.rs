@@ -4,8 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use file_transaction::Wanted;
 use conf::os_release::OsRelease;
+use file_transaction::Wanted;
 use files::Attributes;
 
 use crate::Result;
@@ -78,12 +78,12 @@ impl Machine {
 
     /// Where a path of it really is; `None` if its links go round in circles.
     pub fn place(&self, path: &str) -> Option<PathBuf> {
-        files::within(&self.root, Path::new(path)).ok()
+        files::resolve_in_root(&self.root, Path::new(path)).ok()
     }
 
     /// A file's content; `None` if there is none, or what is there is no file.
     pub fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
-        let place = files::within(&self.root, Path::new(path))?;
+        let place = files::resolve_in_root(&self.root, Path::new(path))?;
         match fs::metadata(&place) {
             Ok(found) if found.is_file() => Ok(Some(files::read(&place, FILE_BYTES)?)),
             Ok(_) => Ok(None),
@@ -105,7 +105,7 @@ impl Machine {
     /// Where a symbolic link leads; `None` if there is none. In a tree that was kept where there
     /// are no links, such as an archive of Windows, a file that holds nothing but a path is one.
     pub fn link(&self, path: &str) -> Option<PathBuf> {
-        let place = files::within_unfollowed(&self.root, Path::new(path)).ok()?;
+        let place = files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?;
         let flat = || {
             let text = files::read(&place, 4096).ok().and_then(|text| String::from_utf8(text).ok())?;
             let is_path = text.starts_with(['/', '.']) && !text.contains(['\n', '\0']) && text.contains('/');
@@ -148,7 +148,7 @@ impl Machine {
 
     /// A file with another content and the mode it has (or 0644).
     pub fn edited(&self, path: &str, content: impl Into<Vec<u8>>) -> Wanted {
-        let mode = self.place(path).and_then(|place| Attributes::of(&place).ok());
+        let mode = self.place(path).and_then(|place| Attributes::from_path(&place).ok());
         Wanted::file(path, content, mode.map_or(0o644, |attributes| attributes.mode))
     }
 }

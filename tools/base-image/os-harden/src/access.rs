@@ -42,7 +42,7 @@ impl Access {
     }
 
     fn place(&self, name: &str) -> Result<PathBuf, Refused> {
-        files::within(&self.root, Path::new(name)).map_err(|error| refused(error.kind(), &error))
+        files::resolve_in_root(&self.root, Path::new(name)).map_err(|error| refused(error.kind(), &error))
     }
 }
 

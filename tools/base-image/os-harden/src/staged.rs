@@ -78,7 +78,7 @@ impl Staged {
 
     /// Returns the target of the symbolic link at this very path.
     pub(crate) fn link(&self, path: &str) -> Option<PathBuf> {
-        fs::read_link(files::within_unfollowed(&self.root, Path::new(path)).ok()?).ok()
+        fs::read_link(files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?).ok()
     }
 
     pub(crate) fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {

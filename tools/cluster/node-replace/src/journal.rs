@@ -134,7 +134,7 @@ impl Folder {
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::kept(&path, LIMIT_BYTES, VERSION).doing("reading the journal")?;
+        let text = files::read_versioned(&path, LIMIT_BYTES, VERSION).doing("reading the journal")?;
         let journal: Journal = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(format!("reading {}", path.display()), error)
                 .hint("not written by node-replace; check it and move it away")

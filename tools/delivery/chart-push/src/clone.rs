@@ -29,7 +29,7 @@ impl Clone {
         let folder = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent).doing(doing)?;
         let lock = Lock::acquire(&folder.path().join("lock")).doing(doing)?;
         // A push that outlives us still needs it.
-        lock.hold_in_children().doing(doing)?;
+        lock.share_with_children().doing(doing)?;
         let clone = Self { folder, _lock: lock };
         fs::create_dir(clone.path()).doing(doing)?;
         Ok(clone)

@@ -66,7 +66,7 @@ impl EditedFile {
         let doing = format!("writing {}", self.name);
         // Replace the target of a symbolic link, not the link.
         let path = std::fs::canonicalize(&self.name).doing(&doing)?;
-        let attributes = files::Attributes::of(&path).doing(&doing)?;
+        let attributes = files::Attributes::from_path(&path).doing(&doing)?;
         files::replace(&path, self.after.as_bytes(), &attributes).doing(doing)
     }
 }

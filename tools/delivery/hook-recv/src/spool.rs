@@ -123,10 +123,10 @@ impl Spool {
                 spool.database.execute_batch(HISTORY_INDEX).unavailable(&doing)?;
                 Ok(spool)
             }
-            version => Err(files::Error::Newer {
+            version => Err(files::Error::UnsupportedVersion {
                 path: path.to_owned(),
                 version: version.into(),
-                known: VERSION.into(),
+                max_version: VERSION.into(),
             })
             .doing(doing),
         }
@@ -168,7 +168,7 @@ impl Spool {
     /// Writes, in turn, all or nothing. It is on the disk when this returns.
     fn write<T>(&mut self, work: impl FnOnce(&Transaction) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
         // Without a lock SQLite's own holds: it makes some wait for long.
-        let _turn = files::Lock::in_turn(&beside(&self.path, "turn")).ok();
+        let _turn = files::Lock::acquire_blocking(&beside(&self.path, "turn")).ok();
         let transaction = self.database.transaction_with_behavior(TransactionBehavior::Immediate)?;
         let done = work(&transaction)?;
         transaction.commit().map(|()| done)
@@ -287,7 +287,7 @@ impl Spool {
     pub(crate) fn tidy(&self) -> rusqlite::Result<()> {
         let tidy = || self.database.query_row("pragma wal_checkpoint(passive)", [], |_| Ok(()));
         tidy()?;
-        let _turn = files::Lock::in_turn(&beside(&self.path, "turn")).ok();
+        let _turn = files::Lock::acquire_blocking(&beside(&self.path, "turn")).ok();
         tidy()
     }
 

@@ -8,8 +8,8 @@ use std::thread;
 
 use advisories::feed::{self, Content, Item, Malformed};
 use cli::{Context, Error, Result};
-use text_input::Intake;
 use serde_json::Value;
+use text_input::Intake;
 
 use crate::tree::Member;
 
@@ -100,7 +100,10 @@ fn read(form: Form, path: &Path) -> Result<ReadFile> {
     let mut entries = Vec::with_capacity(1);
     if form == Form::Osv && ending == "zip" {
         unzip(path, &mut entries).doing(doing())?;
-        return Ok(ReadFile { sha256: File::open(path).and_then(files::sha256_of).doing(doing())?, entries });
+        return Ok(ReadFile {
+            sha256: File::open(path).and_then(files::sha256_hex_reader).doing(doing())?,
+            entries,
+        });
     }
     let many = form != Form::Rustsec && !(form == Form::Osv && is_single(&ending));
     let (bytes, sha256) = whole(path, if many { LARGEST } else { LONGEST })?;

@@ -158,7 +158,7 @@ impl Reader {
         }
         let turn = self.state_file.take().map(|(path, states)| {
             drop(states);
-            Lock::in_turn(&beside(&path, ".hooks.lock")).doing("waiting for the hooks of other runs")
+            Lock::acquire_blocking(&beside(&path, ".hooks.lock")).doing("waiting for the hooks of other runs")
         });
         let _turn = turn.transpose()?;
         self.call_hooks(&event);
@@ -187,7 +187,8 @@ impl Reader {
             let mut content = serde_json::to_vec(&self.states).invalid(&doing)?;
             content.push(b'\n');
             // It describes processes, so it need not outlive the machine.
-            files::replace_with(path, &content, &Attributes::mode(0o644), Durability::Kill).doing(doing)?;
+            files::replace_with(path, &content, &Attributes::mode(0o644), Durability::ProcessCrash)
+                .doing(doing)?;
         }
         Ok(())
     }
@@ -251,7 +252,7 @@ const VERSION: u64 = 1;
 /// no help to stop reporting over it.
 fn remembered(path: &Path) -> Result<VrrpStates> {
     let doing = format!("reading {}", path.display());
-    match files::kept(path, 16 << 20, VERSION) {
+    match files::read_versioned(path, 16 << 20, VERSION) {
         Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
             cli::warn(format!("{doing}: {error}: starting anew"));
             VrrpStates::default()

@@ -40,7 +40,7 @@ impl Track {
     /// length can still be overwritten.
     pub(crate) fn write(&self, ok: bool) -> files::Result<()> {
         let content = text(ok);
-        files::replace_with(&self.path, content, &Attributes::mode(0o644), Durability::Kill).or_else(
+        files::replace_with(&self.path, content, &Attributes::mode(0o644), Durability::ProcessCrash).or_else(
             |error| {
                 let file = OpenOptions::new().write(true).open(&self.path);
                 file.and_then(|file| file.write_all_at(content, 0)).map_err(|_| error)

@@ -23,7 +23,7 @@ const SPOOLING: &str = "keeping events in the spool";
 /// Keeps events beside `path`, and runs this command without `--spool` for each batch of them.
 pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
     let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
-    let lock = files::Lock::beside(path).doing("locked: locking the spool")?;
+    let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the spool")?;
     let state = json!({"version": 1});
     let settings =
         Settings { commands: vec![ourselves()?], bytes: BATCH_BYTES, age: BATCH_AGE, variable: cli::BATCH };

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use cli::{Context, Error, Out};
 use batch_spool::Handover;
+use cli::{Context, Error, Out};
 use process::Stop;
 use serde::{Deserialize, Serialize};
 
@@ -56,7 +56,7 @@ impl<'a> Sink<'a> {
     pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<Stop>) -> cli::Result<Self> {
         let (mut known, mut into, mut held) = (Known::default(), None, None);
         if let Some(path) = &args.state {
-            let lock = files::Lock::beside(path).doing("locked: locking the state")?;
+            let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
             known = kept(path)?;
             into = args.into.open(path, &lock, &State::of(&known), stop)?;
             held = Some(lock);
@@ -140,7 +140,7 @@ fn kept(path: &Path) -> cli::Result<Known> {
     if !path.try_exists().doing(&doing)? {
         return Ok(Known::default());
     }
-    let text = files::kept(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
     let kept = serde_json::from_slice::<Kept>(&text).ok();
     kept.and_then(|kept| Known::of_text(&kept.chunks)).ok_or_else(|| {
         Error::invalid(doing, "not a state file of fluent-in").hint("use another file to start over")

@@ -48,7 +48,7 @@ struct Counts {
 impl<'a> Run<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
         let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
-        let lock = args.state.path().map(files::Lock::beside);
+        let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().doing("locked: locking the state")?;
         let place: Place = args.state.load(VERSION)?.unwrap_or_default();
         let into = match (args.state.path(), &lock) {

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use cli::{Context, Out};
 use batch_spool::Handover;
+use cli::{Context, Out};
 use logging_records::LogLines;
 
 use crate::log::Log;

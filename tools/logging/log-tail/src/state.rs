@@ -39,13 +39,13 @@ impl State {
         struct Kept {
             logs: Vec<Log>,
         }
-        let lock = files::Lock::beside(path).doing("locked: locking the state")?;
+        let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
         let this = Self { path: path.to_owned(), lock };
         let doing = format!("reading {}", path.display());
         if !path.try_exists().doing(&doing)? {
             return Ok((this, None));
         }
-        let text = files::kept(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
         let kept: Kept = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(&doing, format!("not a state file of log-tail: {error}"))
                 .hint("use another file to start over")

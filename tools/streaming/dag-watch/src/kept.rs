@@ -44,7 +44,7 @@ impl Place {
         if !self.path.exists() {
             return Ok(None);
         }
-        let text = files::kept(&self.path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+        let text = files::read_versioned(&self.path, LIMIT_BYTES, VERSION).doing("reading the state")?;
         let doing = format!("reading {}", self.path.display());
         let kept: Kept = serde_json::from_slice(&text).invalid(&doing)?;
         if kept.dag != dag {

@@ -23,13 +23,13 @@ pub(crate) struct State {
 impl State {
     /// Takes hold of it; with what was kept there, if anything was.
     pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Checkpoint>)> {
-        let lock = files::Lock::beside(path).doing("locked: locking the state")?;
+        let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
         let this = Self { path: path.to_owned(), lock, waiting: VecDeque::new() };
         let doing = format!("reading {}", path.display());
         if !path.try_exists().doing(&doing)? {
             return Ok((this, None));
         }
-        let text = files::kept(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+        let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
         let kept = serde_json::from_slice(&text).map_err(|error| {
             Error::invalid(&doing, format!("not a state file of db-extract: {error}"))
                 .hint("use another file to start over")

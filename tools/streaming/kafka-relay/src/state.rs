@@ -40,7 +40,7 @@ pub(crate) struct State {
 impl State {
     /// Takes hold of it, with what the last run wrote; nothing if there was none.
     pub(crate) fn open(path: &Path) -> cli::Result<Self> {
-        let lock = files::Lock::beside(path).doing("locked: locking the state")?;
+        let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
         let kept = if path.exists() { read(path)? } else { Kept { version: VERSION, next: Next::new() } };
         Ok(Self { path: path.to_owned(), lock, kept })
     }
@@ -61,7 +61,7 @@ impl State {
 }
 
 fn read(path: &Path) -> cli::Result<Kept> {
-    let text = files::kept(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
+    let text = files::read_versioned(path, LIMIT_BYTES, VERSION).doing("reading the state")?;
     Ok(match serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))? {
         Found::Kept(kept) => kept,
         Found::Next(next) => Kept { version: VERSION, next },

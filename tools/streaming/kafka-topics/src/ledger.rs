@@ -134,7 +134,7 @@ impl Ledger {
 }
 
 fn read<T: DeserializeOwned>(value: Option<&[u8]>) -> serde_json::Result<Option<T>> {
-    if let Some(version) = value.and_then(|value| files::newer(value, VERSION)) {
+    if let Some(version) = value.and_then(|value| files::unsupported_version(value, VERSION)) {
         let why = format!(
             "written by a newer release (version {version}; this one supports up to {VERSION}): use that release"
         );

@@ -205,7 +205,7 @@ fn read(path: &Path) -> cli::Result<Option<Kept>> {
     if !path.exists() {
         return Ok(None);
     }
-    let text = files::kept(path, KEPT_BYTES, VERSION).doing("reading the last change")?;
+    let text = files::read_versioned(path, KEPT_BYTES, VERSION).doing("reading the last change")?;
     serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))
 }
 

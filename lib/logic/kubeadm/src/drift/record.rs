@@ -28,7 +28,7 @@ impl Record {
         if !site.has(PATH)? {
             return Ok(None);
         }
-        let text = files::kept(&site.path(PATH), LIMIT_BYTES, VERSION)?;
+        let text = files::read_versioned(&site.path(PATH), LIMIT_BYTES, VERSION)?;
         let record: Self =
             serde_json::from_slice(&text).map_err(|error| Error::Value(format!("{PATH}: {error}")))?;
         let pins = site.ca_pins()?;

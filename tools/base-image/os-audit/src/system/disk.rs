@@ -46,8 +46,9 @@ impl Files for Disk<'_> {
     }
 
     fn names(&self, directory: &str) -> Vec<String> {
-        let entries =
-            files::within(self.root, Path::new(directory)).ok().and_then(|place| fs::read_dir(place).ok());
+        let entries = files::resolve_in_root(self.root, Path::new(directory))
+            .ok()
+            .and_then(|place| fs::read_dir(place).ok());
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
         let mut names: Vec<_> = names.filter_map(|name| name.into_string().ok()).collect();
         names.sort_unstable();
@@ -55,7 +56,7 @@ impl Files for Disk<'_> {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        let place = files::within(self.root, Path::new(path)).ok().filter(|place| place.exists())?;
+        let place = files::resolve_in_root(self.root, Path::new(path)).ok().filter(|place| place.exists())?;
         Some(format!("/{}", place.strip_prefix(self.root).ok()?.display()))
     }
 }

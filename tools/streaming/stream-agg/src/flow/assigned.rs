@@ -119,7 +119,7 @@ impl Flow<'_> {
             let why = "the group has used other windows before, or topics with fewer partitions";
             Error::invalid(&doing, why).hint("another --group starts over")
         };
-        if let Some(version) = files::newer(known.metadata.as_bytes(), VERSION) {
+        if let Some(version) = files::unsupported_version(known.metadata.as_bytes(), VERSION) {
             let why = format!(
                 "the group uses a newer release (version {version}; this one supports up to {VERSION})"
             );

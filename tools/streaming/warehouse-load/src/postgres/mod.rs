@@ -86,7 +86,9 @@ fn of_input(
     let doing = format!("reading {input}");
     // What can be read twice has its name before it is copied.
     let hashed = || match input {
-        Input::File(path) if path.is_file() => files::sha256_of(input.rows(stop)?).doing(&doing).map(Some),
+        Input::File(path) if path.is_file() => {
+            files::sha256_hex_reader(input.rows(stop)?).doing(&doing).map(Some)
+        }
         _ => Ok(None),
     };
     let before = if name.id.is_none() { hashed()? } else { None };
@@ -98,7 +100,7 @@ fn of_input(
     let (answer, load) = if let Some(load) = known {
         let sha256 = match hashed()? {
             // The commands before this one may turn a repeated batch into other rows.
-            None if !is_batch => Some(files::sha256_of(input.rows(stop)?).doing(&doing)?),
+            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).doing(&doing)?),
             sha256 => sha256,
         };
         if let Some(ours) = sha256.filter(|ours| *ours != load.sha256) {

@@ -1,0 +1,145 @@
+//! Atomic writes of files that are too large for memory.
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::{Flock, FlockArg};
+
+use crate::atomic::{parent_dir, sync_directory, temp_path};
+use crate::{Attributes, PathContext, Result};
+
+/// A temporary file next to its target, which [`AtomicFile::commit`] renames into place. Dropping it
+/// uncommitted deletes it. If its process is killed, the next `AtomicFile` for the same target deletes it.
+#[derive(Debug)]
+pub struct AtomicFile {
+    file: Flock<File>,
+    temporary: PathBuf,
+    target: PathBuf,
+    is_committed: bool,
+}
+
+impl AtomicFile {
+    /// Creates the temporary file that will replace `path`.
+    ///
+    /// # Errors
+    /// Fails on any I/O error.
+    pub fn create(path: &Path, attributes: &Attributes) -> Result<Self> {
+        remove_stale_drafts(path).with_path(path)?;
+        let temporary = temp_path(path).with_extension("draft");
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&temporary)
+            .with_path(path)?;
+        let file =
+            Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| errno).with_path(path)?;
+        let draft = Self { file, temporary, target: path.to_owned(), is_committed: false };
+        // Set the owner before the mode: changing the owner clears the set-ID bits.
+        if let Some((uid, gid)) = attributes.owner {
+            fchown(&*draft.file, Some(uid), Some(gid)).with_path(path)?;
+        }
+        draft.file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
+        Ok(draft)
+    }
+
+    /// Returns the temporary file, for writes at any offset.
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// Renames the file over its target, so that it survives a power loss.
+    ///
+    /// # Errors
+    /// Fails on any I/O error; the old file is then untouched.
+    pub fn commit(mut self) -> Result<()> {
+        self.file.sync_all().with_path(&self.target)?;
+        fs::rename(&self.temporary, &self.target).with_path(&self.target)?;
+        self.is_committed = true;
+        sync_directory(&self.target)
+    }
+}
+
+impl Write for AtomicFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        (&*self.file).write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Drop for AtomicFile {
+    fn drop(&mut self) {
+        if !self.is_committed {
+            let _ = fs::remove_file(&self.temporary);
+        }
+    }
+}
+
+/// Removes the temporary files for `path` that are not locked, which means that their process has exited.
+fn remove_stale_drafts(path: &Path) -> io::Result<()> {
+    let prefix = format!(".{}.", path.file_name().unwrap_or_default().to_string_lossy());
+    for entry in fs::read_dir(parent_dir(path))? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        if name.starts_with(&prefix)
+            && Path::new(&*name).extension().is_some_and(|extension| extension == "draft")
+            && let Ok(file) = File::open(entry.path())
+            // An empty file may have just been created and not be locked yet.
+            && file.metadata().is_ok_and(|metadata| metadata.len() > 0)
+            && Flock::lock(file, FlockArg::LockExclusiveNonblock).is_ok()
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(directory: &Path) -> Vec<String> {
+        fs::read_dir(directory)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect()
+    }
+
+    #[test]
+    fn new_content_is_invisible_until_commit() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("f");
+        fs::write(&path, "old").unwrap();
+        let mut draft = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
+        draft.write_all(b"new").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"old");
+        draft.commit().unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"new");
+        assert_eq!(names(dir.path()), ["f"]);
+    }
+
+    #[test]
+    fn removes_dropped_and_stale_drafts() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("f");
+        drop(AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap());
+        assert_eq!(names(dir.path()).len(), 0);
+        fs::write(dir.path().join(".f.1-0.draft"), "half").unwrap();
+        fs::write(dir.path().join(".g.1-0.draft"), "of another").unwrap();
+        let mut running = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
+        running.write_all(b"x").unwrap();
+        let second = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
+        let names = names(dir.path());
+        assert!(names.len() == 3 && !names.contains(&".f.1-0.draft".to_owned()), "{names:?}");
+        second.commit().unwrap();
+        running.commit().unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"x");
+    }
+}

@@ -1,0 +1,55 @@
+//! Reads versioned JSON that an earlier run has stored, possibly under another release.
+
+use std::path::Path;
+
+use serde::Deserialize;
+
+use crate::{Error, Result, read};
+
+/// Reads a JSON state file whose format version is at most `max_version`.
+///
+/// # Errors
+/// Fails if the file cannot be read, is larger than `limit_bytes`, or has a newer version.
+pub fn read_versioned(path: &Path, limit_bytes: u64, max_version: u64) -> Result<Vec<u8>> {
+    let text = read(path, limit_bytes)?;
+    match unsupported_version(&text, max_version) {
+        Some(version) => Err(Error::UnsupportedVersion { path: path.to_owned(), version, max_version }),
+        None => Ok(text),
+    }
+}
+
+/// Returns the `version` field of a JSON text if it is greater than `max_version`. A text without that field
+/// counts as version 1.
+pub fn unsupported_version(text: &[u8], max_version: u64) -> Option<u64> {
+    #[derive(Deserialize)]
+    struct VersionHeader {
+        version: u64,
+    }
+    serde_json::from_slice(text)
+        .ok()
+        .map(|VersionHeader { version }| version)
+        .filter(|version| *version > max_version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejects_a_newer_version() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("state");
+        let read = |text: &str| {
+            std::fs::write(&path, text).unwrap();
+            read_versioned(&path, 100, 2).map_err(|error| error.to_string())
+        };
+        for text in [r#"{"rows":7}"#, r#"{"rows":7,"version":2}"#, "no JSON"] {
+            assert_eq!(read(text).as_deref(), Ok(text.as_bytes()));
+        }
+        let error = read(r#"{"rows":{"of":"another kind"},"version":3}"#).unwrap_err();
+        assert!(
+            error.ends_with("written by a newer release (version 3; this one supports up to 2)"),
+            "{error}"
+        );
+    }
+}
