@@ -67,12 +67,12 @@ pub fn remove(local: &Local) -> Result<()> {
     let address = format!("{}/{}", local.address, local.prefix);
     let mut command = Command::new("ip");
     command.args(["address", "delete", &address, "dev", &local.interface]);
-    let done = process::run(&mut command, &process::Limits::within(Duration::from_secs(5)))?;
-    if done.end.success() {
+    let done = process::run(&mut command, &process::RunOptions::with_timeout(Duration::from_secs(5)))?;
+    if done.exit.success() {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&done.stderr).trim().to_owned();
-    Err(Error::Refused(if said.is_empty() { format!("{:?}", done.end) } else { said }))
+    Err(Error::Refused(if said.is_empty() { format!("{:?}", done.exit) } else { said }))
 }
 
 fn of(entry: &InterfaceAddress) -> Option<Local> {

@@ -242,7 +242,7 @@ impl<F: Fn(&str)> Waits<F> {
 
     fn wait(&mut self, why: &str, asked: Option<Duration>) -> Result<(), Error> {
         self.tries += 1;
-        let pause = asked.unwrap_or_else(|| process::pause(PAUSES.0, PAUSES.1, self.tries));
+        let pause = asked.unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, self.tries));
         if self.since.elapsed() + pause > self.patience {
             return Err(Error::GaveUp(self.since.elapsed().as_secs(), why.to_owned()));
         }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use process::Stop;
+use process::StopSignal;
 use reqwest::Method;
 use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
@@ -42,7 +42,7 @@ pub struct Client {
     runtime: Arc<Runtime>,
     token: Option<Token>,
     headers: Vec<Header>,
-    stop: Option<Arc<Stop>>,
+    stop: Option<Arc<StopSignal>>,
 }
 
 impl Client {
@@ -84,7 +84,7 @@ impl Client {
 
     /// The same client, whose calls end with [`Error::Stopped`] once the end is asked for.
     #[must_use]
-    pub fn stopped_by(&self, stop: &Arc<Stop>) -> Self {
+    pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
         Self { stop: Some(Arc::clone(stop)), ..self.clone() }
     }
 
@@ -172,8 +172,8 @@ impl Client {
             }
             let mut until = deadline;
             if let Some(stop) = &self.stop {
-                if stop.requested() {
-                    return Err(Error::Stopped(stop.why()));
+                if stop.is_requested() {
+                    return Err(Error::Stopped(stop.reason()));
                 }
                 until = until.min(now + GLANCE);
             }

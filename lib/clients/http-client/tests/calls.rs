@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use fault::{Fault, FaultKind};
 use http_client::{Client, Error, Identity, Options, Request, Token, Trust};
-use process::Stop;
+use process::StopSignal;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -106,7 +106,8 @@ fn the_deadline_holds_before_the_answer_and_within_the_body() {
 fn a_call_ends_when_the_end_is_asked_for() {
     let address = server(|_, _| thread::sleep(Duration::from_hours(1)));
     let start = Instant::now();
-    let stop = Stop::on_signals().unwrap().at(Some(start + Duration::from_millis(200))).unwrap();
+    let stop =
+        StopSignal::on_signals().unwrap().with_deadline(Some(start + Duration::from_millis(200))).unwrap();
     let client = plain().stopped_by(&Arc::new(stop));
     let error = client.get(&format!("http://{address}/"), start + Duration::from_hours(1)).unwrap_err();
     assert_eq!((error.word(), error.kind()), ("interrupted", FaultKind::Unavailable), "{error:?}");

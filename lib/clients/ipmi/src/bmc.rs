@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fault::FaultKind;
-use process::Stop;
+use process::StopSignal;
 
 use crate::cipher::Cipher;
 use crate::error::code;
@@ -63,7 +63,7 @@ pub struct Access {
     /// When everything has to be over.
     pub deadline: Instant,
     /// Tells that the end was asked for.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 impl fmt::Debug for Access {
@@ -184,7 +184,7 @@ impl<'a> Bmc<'a> {
             match self.exchange(to, group, command, data)? {
                 (0, answer) => return Ok(answer),
                 (code::BUSY, _) if tried < self.access.tries => {
-                    self.access.stop.sleep(process::pause(PAUSES.0, PAUSES.1, tried));
+                    self.access.stop.sleep(process::backoff_delay(PAUSES.0, PAUSES.1, tried));
                 }
                 (code, _) => return Err(Error::of_code(code)),
             }

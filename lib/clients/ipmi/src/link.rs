@@ -143,8 +143,8 @@ impl<'a> Link<'a> {
 
 /// Fails once the time is over, or the end was asked for.
 pub(crate) fn still_wanted(access: &Access, now: Instant) -> Result<()> {
-    if access.stop.requested() {
-        return Err(Error::new("interrupted", FaultKind::Unavailable, access.stop.why()).the_end());
+    if access.stop.is_requested() {
+        return Err(Error::new("interrupted", FaultKind::Unavailable, access.stop.reason()).the_end());
     }
     if now >= access.deadline {
         return Err(Error::new("deadline", FaultKind::Unavailable, "not finished within --timeout").the_end());

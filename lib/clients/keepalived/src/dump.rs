@@ -56,9 +56,10 @@ fn directory(daemon: &Daemon) -> PathBuf {
 fn signal(daemon: &Daemon, name: &str, until: Instant) -> Result<Option<i32>> {
     let left = until.saturating_duration_since(Instant::now());
     let mut command = Command::new(daemon.proc("exe"));
-    let done = process::run(command.arg(format!("--signum={name}")), &process::Limits::within(left))?;
+    let done =
+        process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(left))?;
     let number = String::from_utf8_lossy(&done.stdout).trim().parse().ok();
-    Ok(number.filter(|_| done.end.success()))
+    Ok(number.filter(|_| done.exit.success()))
 }
 
 /// Its signals are real-time ones, which safe Rust has no name for: kill(1) sends them.
@@ -66,8 +67,8 @@ fn send(daemon: &Daemon, signal: i32, until: Instant) -> Result<()> {
     let left = until.saturating_duration_since(Instant::now());
     let mut command = Command::new("kill");
     command.args([format!("-{signal}"), daemon.pid().to_string()]);
-    let done = process::run(&mut command, &process::Limits::within(left))?;
-    if done.end.success() {
+    let done = process::run(&mut command, &process::RunOptions::with_timeout(left))?;
+    if done.exit.success() {
         return Ok(());
     }
     Err(std::io::Error::other(String::from_utf8_lossy(&done.stderr).trim().to_owned()).into())

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use http_client::{Request, Response, percent_encode};
-use process::Stop;
+use process::StopSignal;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -70,7 +70,7 @@ impl Client {
 
     /// The same client, whose calls end once the end is asked for.
     #[must_use]
-    pub fn stopped_by(&self, stop: &Arc<Stop>) -> Self {
+    pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
         Self { http: self.http.stopped_by(stop), server: self.server.clone() }
     }
 

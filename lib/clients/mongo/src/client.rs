@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use process::Stop;
+use process::StopSignal;
 use serde_json::Value;
 
 use crate::connection::Connection;
@@ -13,7 +13,7 @@ use crate::{Document, Error, Place, Result};
 pub struct Client {
     place: Place,
     password: Option<String>,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     connection: Option<Connection>,
 }
 
@@ -35,9 +35,9 @@ impl std::fmt::Debug for Client {
 }
 
 impl Client {
-    /// One that has not said anything yet. An answer is waited for until [`Stop`] is requested, or
+    /// One that has not said anything yet. An answer is waited for until [`StopSignal`] is requested, or
     /// for 30 seconds.
-    pub fn new(place: Place, password: Option<String>, stop: &Arc<Stop>) -> Self {
+    pub fn new(place: Place, password: Option<String>, stop: &Arc<StopSignal>) -> Self {
         Self { place, password, stop: Arc::clone(stop), connection: None }
     }
 
@@ -71,7 +71,7 @@ impl Client {
                 // It knows better.
                 Ok(Greeted::Others(others)) => left.splice(0..0, others).for_each(drop),
                 Err(error @ (Error::Auth(_) | Error::Tls(_))) => return Err(error),
-                Err(error) if self.stop.requested() => return Err(error),
+                Err(error) if self.stop.is_requested() => return Err(error),
                 Err(error) => last = error,
             }
             asked.push(next);
@@ -109,7 +109,7 @@ mod tests {
         let hosts = [0, 0].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
         let places = hosts.each_ref().map(|host| host.local_addr().unwrap().to_string());
         let place = format!("mongodb://{}/shop", places.join(",")).parse().unwrap();
-        let stop = Stop::on_signals().unwrap().at(Some(Instant::now())).unwrap();
+        let stop = StopSignal::on_signals().unwrap().with_deadline(Some(Instant::now())).unwrap();
         let mut client = Client::new(place, None, &Arc::new(stop));
         assert_eq!(client.run(&Document::new().int("ping", 1), None).unwrap_err().word(), "stalled");
         hosts[1].set_nonblocking(true).unwrap();

@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::Arc;
 
 use data_encoding::BASE64;
-use process::{Patient, Stop};
+use process::{InterruptibleSocket, StopSignal};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -33,8 +33,8 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// Shakes hands with a host.
-    pub(crate) fn open(place: &Place, (host, port): &(String, u16), stop: &Arc<Stop>) -> Result<Self> {
-        let mut stream = Patient::tcp(host, *port, stop)?;
+    pub(crate) fn open(place: &Place, (host, port): &(String, u16), stop: &Arc<StopSignal>) -> Result<Self> {
+        let mut stream = InterruptibleSocket::connect_tcp(host, *port, stop)?;
         let stream: Box<dyn Stream> = if place.tls {
             let name = ServerName::try_from(host.clone()).map_err(|error| Error::Tls(error.to_string()))?;
             let mut session = ClientConnection::new(Arc::new(config(place)?), name)

@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use http_client::{Client, Request};
-use process::Stop;
+use process::StopSignal;
 use serde_json::{Value, json};
 
 use crate::check::list;
@@ -89,7 +89,7 @@ impl Api {
 
     /// The same server, which is asked nothing more once the end is asked for.
     #[must_use]
-    pub fn stopped_by(&self, stop: &Arc<Stop>) -> Self {
+    pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
         Self { http: self.http.stopped_by(stop), base: self.base.clone(), deadline: self.deadline }
     }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response};
-use process::Stop;
+use process::StopSignal;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
@@ -54,7 +54,7 @@ pub struct Access {
     /// When everything has to be over.
     pub deadline: Instant,
     /// Tells that the end was asked for.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 /// A controller, and our session there.
@@ -231,7 +231,7 @@ impl<'a> Bmc<'a> {
                 "refused" => self.requests() > 1,
                 _ => false,
             };
-            let pause = process::pause(PAUSES.0, PAUSES.1, tried);
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
             let late = pause >= self.access.deadline.saturating_duration_since(Instant::now());
             if !again || tried >= self.access.tries || late || self.access.stop.sleep(pause) {
                 return Err(error);

@@ -40,7 +40,7 @@ impl Patience {
     /// The same for an error that another try can mend, whatever it says of itself.
     pub(crate) fn again(&mut self, error: Error) -> Result<(), Error> {
         self.tried += 1;
-        let pause = error.retry_after().unwrap_or_else(|| process::pause(FIRST, MOST, self.tried));
+        let pause = error.retry_after().unwrap_or_else(|| process::backoff_delay(FIRST, MOST, self.tried));
         if self.tried >= self.tries || pause >= self.deadline.saturating_duration_since(Instant::now()) {
             return Err(error);
         }

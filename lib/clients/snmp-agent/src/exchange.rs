@@ -111,8 +111,8 @@ impl Exchange {
     /// Whether something comes until then.
     fn waits(&self, until: Instant) -> Result<bool> {
         loop {
-            if self.access.stop.requested() {
-                return Err(Error::unavailable("interrupted", self.access.stop.why()));
+            if self.access.stop.is_requested() {
+                return Err(Error::unavailable("interrupted", self.access.stop.reason()));
             }
             let now = Instant::now();
             if now >= self.access.deadline {

@@ -16,7 +16,7 @@ pub use error::{Error, Result};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use process::Stop;
+use process::StopSignal;
 use snmp::UsmUser;
 
 /// Who asks, and how patiently.
@@ -33,7 +33,7 @@ pub struct Access {
     /// When all has to be over.
     pub deadline: Instant,
     /// Tells that the end was asked for.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 /// Who asks.

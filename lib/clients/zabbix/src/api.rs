@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request};
-use process::Stop;
+use process::StopSignal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -42,7 +42,7 @@ pub struct Patience {
     /// When all has to be over.
     pub deadline: Instant,
     /// Tells that the end was asked for.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 /// The API of one server. A session it had to begin ends with it.
@@ -124,7 +124,7 @@ impl Api {
                 answer => return answer,
             };
             tried += 1;
-            let pause = process::pause(PAUSES.0, PAUSES.1, tried);
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
             let late = pause >= self.patience.deadline.saturating_duration_since(Instant::now());
             if tried >= self.patience.tries || late || self.patience.stop.sleep(pause) {
                 return Err(error);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fault::{Fault, FaultKind};
 use openssl::ssl::SslConnector;
-use process::{Patient, Stop};
+use process::{InterruptibleSocket, StopSignal};
 
 use crate::{Counts, Error, Result, Tls, frame, tls};
 
@@ -18,7 +18,7 @@ pub struct Sender {
     psk: bool,
     compress: bool,
     patience: Duration,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
 }
 
 impl Sender {
@@ -31,7 +31,7 @@ impl Sender {
         tls: Option<&Tls>,
         compress: bool,
         patience: Duration,
-        stop: &Arc<Stop>,
+        stop: &Arc<StopSignal>,
     ) -> Result<Self> {
         let psk = matches!(tls, Some(Tls::Psk { .. }));
         let connector = tls.map(Tls::connector).transpose()?;
@@ -53,7 +53,7 @@ impl Sender {
                 }
                 Err(error) => failures.push((format!("{host}:{port}"), error)),
             }
-            if self.stop.requested() {
+            if self.stop.is_requested() {
                 break;
             }
         }
@@ -64,7 +64,8 @@ impl Sender {
 
     fn ask(&self, host: &str, port: u16, json: &[u8]) -> Result<Vec<u8>> {
         let frame = frame::write(json, self.compress)?;
-        let mut stream = Patient::tcp(host, port, &self.stop)?.within(self.patience);
+        let mut stream =
+            InterruptibleSocket::connect_tcp(host, port, &self.stop)?.with_timeout(self.patience);
         match &self.connector {
             Some(connector) => exchange(&mut tls::begin(connector, self.psk, host, stream)?, &frame),
             None => exchange(&mut stream, &frame),

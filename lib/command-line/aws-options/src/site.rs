@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use aws::{Api, Finder, Options, Refusal, Service};
 use cli::{Context, Error, Look, Result};
-use process::Stop;
+use process::StopSignal;
 use serde_json::Value;
 
 use crate::{Aws, of_file, set};
@@ -38,7 +38,7 @@ pub struct Site {
     api: Api,
     options: Options,
     service: Service,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     deadline: Instant,
 }
 
@@ -113,7 +113,7 @@ impl Site {
                 Ok(identity) => return identity["Account"].as_str().map(str::to_owned),
                 Err(refusal)
                     if refusal.why == aws::Why::Throttled
-                        && self.wait(process::pause(PAUSES.0, PAUSES.1, tried)) => {}
+                        && self.wait(process::backoff_delay(PAUSES.0, PAUSES.1, tried)) => {}
                 Err(refusal) => {
                     cli::note(format!("asking STS for the account: {refusal}"));
                     break;
@@ -190,7 +190,8 @@ impl Site {
                 continue;
             }
             tried += 1;
-            let pause = refusal.retry_after.unwrap_or_else(|| process::pause(PAUSES.0, PAUSES.1, tried));
+            let pause =
+                refusal.retry_after.unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, tried));
             if tried >= self.account.aws.tries || !may_again(&refusal) || !self.wait(pause) {
                 if refusal.status == 0 {
                     refusal.message = format!("{}: {}", self.service.server(), refusal.message);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use batch_spool::{Failure, Handover, Left, Pipeline, Settings};
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
-use process::Stop;
+use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
 
@@ -39,7 +39,7 @@ impl Into {
         state: &Path,
         lock: &files::Lock,
         source: &impl Serialize,
-        stop: &Arc<Stop>,
+        stop: &Arc<StopSignal>,
     ) -> Result<Option<Handover>> {
         let doing = "continuing from the state";
         if !self.is_asked() {
@@ -67,7 +67,7 @@ impl Into {
 /// # Errors
 /// Fails if a command did, with status 2 if trying again changes nothing, or if the end was asked for
 /// before all was taken.
-pub fn finish(handover: Handover, state: &impl Serialize, stop: &Stop, endless: bool) -> Result<()> {
+pub fn finish(handover: Handover, state: &impl Serialize, stop: &StopSignal, endless: bool) -> Result<()> {
     let Left { mut failures, batches, rows } = handover.finish(state).doing("handing over")?;
     // The status is that of one that another try could help.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
@@ -78,11 +78,11 @@ pub fn finish(handover: Handover, state: &impl Serialize, stop: &Stop, endless: 
     let left = format!("{} for the next run", waiting(batches, rows));
     let error = match last {
         None if batches == 0 => return Ok(()),
-        None if endless && !stop.is_over() => {
+        None if endless && !stop.is_timed_out() => {
             cli::warn(left);
             return Ok(());
         }
-        None => Error::unavailable("handing over", stop.why()),
+        None => Error::unavailable("handing over", stop.reason()),
         Some(Failure { command, error }) => {
             let doing = format!("handing over to {command}");
             match error.kind() {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use process::Stop;
+use process::StopSignal;
 
 use crate::{Error, Result};
 
@@ -16,14 +16,14 @@ const MOST: Duration = Duration::from_secs(5);
 /// Waits longer and longer, as long as nothing gets on.
 #[derive(Debug)]
 pub struct Backoff {
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     tried: u32,
     tries: u32,
 }
 
 impl Backoff {
     /// One that gives up after twelve tries, or when the end is asked for.
-    pub fn new(stop: &Arc<Stop>) -> Self {
+    pub fn new(stop: &Arc<StopSignal>) -> Self {
         Self { stop: Arc::clone(stop), tried: 0, tries: TRIES }
     }
 
@@ -44,7 +44,7 @@ impl Backoff {
     /// `word: why` once it gives up.
     pub fn wait(&mut self, doing: &str, word: &str, why: &str, asked: Option<Duration>) -> Result<()> {
         self.tried += 1;
-        let wait = asked.unwrap_or_else(|| process::pause(FIRST, MOST, self.tried));
+        let wait = asked.unwrap_or_else(|| process::backoff_delay(FIRST, MOST, self.tried));
         if self.tried > self.tries || wait > Duration::from_mins(1) {
             return Err(Error::unavailable(doing, format!("{word}: {why}")));
         }
@@ -57,6 +57,6 @@ impl Backoff {
     /// # Errors
     /// Says who asked for the end.
     pub fn stopped(&self, doing: &str) -> Result<()> {
-        if self.stop.requested() { Err(Error::unavailable(doing, self.stop.why())) } else { Ok(()) }
+        if self.stop.is_requested() { Err(Error::unavailable(doing, self.stop.reason())) } else { Ok(()) }
     }
 }

@@ -11,7 +11,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use fault::Fault;
-use process::{Awaited, Stop};
+use process::{InterruptibleReader, StopSignal};
 use serde::de::DeserializeOwned;
 use text_input::{Foreign, Intake};
 
@@ -124,8 +124,8 @@ impl Input {
     ///
     /// # Errors
     /// Fails if the file cannot be opened.
-    pub fn rows(&self, stop: &Arc<Stop>) -> Result<Intake<Awaited<File>>> {
-        Ok(Intake::rows(Awaited::new(self.open_rows()?, stop)))
+    pub fn rows(&self, stop: &Arc<StopSignal>) -> Result<Intake<InterruptibleReader<File>>> {
+        Ok(Intake::rows(InterruptibleReader::new(self.open_rows()?, stop)))
     }
 
     /// Opens it for what may hold no row at all, and says so of a file that is empty: an export

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::SystemTime;
 
 use ndjson::FieldNameChecker;
-use process::Piped;
+use process::InterruptibleWriter;
 use records::Finding;
 
 /// How this process speaks; set once by [`crate::main`].
@@ -81,7 +81,7 @@ fn say(level: &str, message: &str, hint: Option<&str>) {
         }
     }
     // Nobody is left to tell if standard error is gone.
-    let _ = Piped::new(std::io::stderr().lock()).write_all(lines.as_bytes());
+    let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
 }
 
 /// Text for a terminal, without what it would obey: it may quote anybody.

@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 use std::io::{self, BufWriter, ErrorKind, Stdout, Write};
 
-use process::Piped;
+use process::InterruptibleWriter;
 use records::Finding;
 use serde::Serialize;
 
@@ -17,7 +17,7 @@ use crate::{Answer, Error, Format, Result};
 /// A reader that hangs is not waited for once the end was asked for: that fails.
 #[derive(Debug)]
 pub struct Out {
-    sink: BufWriter<Piped<Stdout>>,
+    sink: BufWriter<InterruptibleWriter<Stdout>>,
     closed: bool,
     eyes: Option<Eyes>,
 }
@@ -26,7 +26,11 @@ impl Out {
     /// Standard output, for records of this format.
     pub fn new(format: Format) -> Self {
         let eyes = (format == Format::Text).then(Eyes::of_stdout);
-        Self { sink: BufWriter::with_capacity(64 << 10, Piped::new(io::stdout())), closed: false, eyes }
+        Self {
+            sink: BufWriter::with_capacity(64 << 10, InterruptibleWriter::new(io::stdout())),
+            closed: false,
+            eyes,
+        }
     }
 
     /// Prints one record: a line of JSON, or text for eyes.
@@ -108,7 +112,7 @@ impl Out {
     pub fn taken(&mut self) -> Result<bool> {
         self.flush()?;
         if !self.closed {
-            let drained = self.sink.get_ref().drained();
+            let drained = self.sink.get_ref().wait_until_drained();
             self.judge(drained)?;
         }
         Ok(!self.closed)

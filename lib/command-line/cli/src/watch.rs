@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration as Span, Instant, SystemTime, UNIX_EPOCH};
 
 use fault::FaultKind;
-use process::Stop;
+use process::StopSignal;
 
 use crate::{Answer, Context, Duration, Error, Metrics, Out, Result};
 
@@ -27,7 +27,7 @@ pub struct Look {
     /// When the look has to be over.
     pub deadline: Instant,
     /// Tells that the end was asked for.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 impl Look {
@@ -36,7 +36,7 @@ impl Look {
     /// # Errors
     /// Fails if signals cannot be caught.
     pub fn within(timeout: Span) -> Result<Self> {
-        let stop = Stop::on_signals().doing("catching signals")?;
+        let stop = StopSignal::on_signals().doing("catching signals")?;
         Ok(Self { deadline: Instant::now() + timeout, stop: Arc::new(stop) })
     }
 }
@@ -60,7 +60,7 @@ impl Watch {
     /// # Errors
     /// That of the only look, or of one that no other try can mend.
     pub fn run(&self, out: &mut Out, mut look: impl FnMut(&Look, &mut Out) -> Result) -> Result {
-        let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
         let mut counts = Counts::default();
         loop {
             let began = Instant::now();
@@ -70,7 +70,7 @@ impl Watch {
             self.tell(&counts)?;
             let Some(every) = self.every else { return answer };
             match answer {
-                _ if stop.requested() || out.is_closed() => return Ok(Answer::Yes),
+                _ if stop.is_requested() || out.is_closed() => return Ok(Answer::Yes),
                 Err(error) if error.kind() == FaultKind::Invalid => return Err(error),
                 Err(error) => crate::warn(error.to_string()),
                 Ok(_) => {}
@@ -113,7 +113,7 @@ impl Counts {
 /// What is left of the interval, a twentieth of it left to chance, so that a fleet of watchers
 /// does not ask all at once. A look that took longer is followed by the next at once.
 fn rest(every: Span, took: Span) -> Span {
-    let whole = every.mul_f64(0.9) + process::pause(every / 10, every / 10, 1);
+    let whole = every.mul_f64(0.9) + process::backoff_delay(every / 10, every / 10, 1);
     whole.saturating_sub(took)
 }
 

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response};
-use process::Stop;
+use process::StopSignal;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from
 #[derive(Clone, Debug)]
 pub struct Site {
     pub(crate) client: Client,
-    pub(crate) stop: Arc<Stop>,
+    pub(crate) stop: Arc<StopSignal>,
     pub(crate) url: String,
     pub(crate) attempt: Duration,
     pub(crate) tries: u32,
@@ -137,7 +137,8 @@ impl Site {
                 Err(error) => error,
             };
             tried += 1;
-            let pause = error.retry_after().unwrap_or_else(|| process::pause(PAUSES.0, PAUSES.1, tried));
+            let pause =
+                error.retry_after().unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, tried));
             let late = pause >= self.deadline.saturating_duration_since(Instant::now());
             if tried >= self.tries || late || error.kind() == FaultKind::Invalid || self.stop.sleep(pause) {
                 return Err::<T, _>(error).doing(format!("asking {}", request.url())).map_err(hinted);

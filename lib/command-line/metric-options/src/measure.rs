@@ -94,8 +94,8 @@ pub fn measure(
 
 fn one(job: &Job, target: &Target, look: &Look, read: impl Fn(&Target) -> Reading) -> Done {
     let began = Instant::now();
-    let mut reading = if look.stop.requested() {
-        let failure = FailureReason::unavailable("interrupted", look.stop.why());
+    let mut reading = if look.stop.is_requested() {
+        let failure = FailureReason::unavailable("interrupted", look.stop.reason());
         Reading { failure: Some(failure), ..Reading::default() }
     } else {
         read(target)

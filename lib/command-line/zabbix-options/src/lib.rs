@@ -5,14 +5,14 @@ use std::time::Instant;
 
 use cli::{Context, Error, Result};
 use http_options::Access;
-use process::Stop;
+use process::StopSignal;
 use zabbix::{Api, Login, Patience};
 
 /// The API of the front end at `url`, as whoever `access` says we are, until the deadline or a signal.
 ///
 /// # Errors
 /// Fails if nobody says who we are, nobody answers, or we are not let in.
-pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<Stop>) -> Result<Api> {
+pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>) -> Result<Api> {
     let doing = format!("asking {url}");
     let login = match (access.login()?, access.token()?) {
         (Some((user, password)), _) => Login::Password(user, password),

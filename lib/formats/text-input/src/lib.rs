@@ -29,7 +29,7 @@ use std::os::fd::AsFd;
 use std::time::Duration;
 
 use fault::{Fault, FaultKind, HintedError};
-use process::Awaited;
+use process::InterruptibleReader;
 
 pub use crate::foreign::Foreign;
 use crate::rows::{Layout, Rows};
@@ -199,7 +199,7 @@ impl<R: Read> Intake<R> {
     }
 }
 
-impl<R: Read + AsFd> Intake<Awaited<R>> {
+impl<R: Read + AsFd> Intake<InterruptibleReader<R>> {
     /// Whether reading would not wait.
     pub fn is_ready(&self) -> bool {
         self.holds() || self.text.input.is_ready()

@@ -5,7 +5,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use process::Stop;
+use process::StopSignal;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -100,7 +100,7 @@ impl Handover {
         lock: &files::Lock,
         source: Value,
         settings: Settings,
-        stop: Arc<Stop>,
+        stop: Arc<StopSignal>,
     ) -> Result<Self> {
         let ledger = Ledger::open(state, settings.commands.len())?;
         batch::sweep(state, &ledger.batches).doing(format!("looking for batches of {}", state.display()))?;
@@ -250,7 +250,7 @@ impl Shared {
         ledger.write(&self.state, &source)?;
         (board.source, board.ledger) = (source, ledger);
         self.changed.notify_all();
-        while board.ledger.batches.len() >= MOST && !board.is_stuck() && !self.shell.stop.requested() {
+        while board.ledger.batches.len() >= MOST && !board.is_stuck() && !self.shell.stop.is_requested() {
             board = self.pause(board);
         }
         Ok(())
@@ -262,7 +262,7 @@ impl Shared {
             let taken = self.give(which, command, &batch).and_then(|()| self.taken(which, batch.number));
             if let Err(error) = taken {
                 // What was told to end for us has not failed.
-                if !self.shell.stop.requested() {
+                if !self.shell.stop.is_requested() {
                     let failure = Failure { command: command.name().to_owned(), error };
                     self.board().failures.push((which, failure));
                 }
@@ -275,7 +275,7 @@ impl Shared {
     /// The first batch a command has not taken, once there is one.
     fn next(&self, which: usize) -> Option<Batch> {
         let mut board = self.board();
-        while !self.shell.stop.requested() {
+        while !self.shell.stop.is_requested() {
             let first = board.ledger.taken[which];
             if let Some(batch) = board.ledger.batches.iter().find(|batch| batch.number >= first) {
                 return Some(batch.clone());
@@ -351,7 +351,7 @@ mod tests {
                 variable: "BATCH",
             };
             let lock = files::Lock::acquire(&self.path("state.lock"))?;
-            let stop = Arc::new(Stop::on_signals().unwrap());
+            let stop = Arc::new(StopSignal::on_signals().unwrap());
             Handover::open(&self.path("state"), &lock, json!({"at": 0}), settings, stop)
         }
 

@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use process::Stop;
+use process::StopSignal;
 use rustix::process::{PidfdFlags, pidfd_open};
 
 use crate::error::Doing;
@@ -30,11 +30,11 @@ pub(crate) struct Shell {
     folder: PathBuf,
     /// The variable with the batch's name.
     variable: &'static str,
-    pub(crate) stop: Arc<Stop>,
+    pub(crate) stop: Arc<StopSignal>,
 }
 
 impl Shell {
-    pub(crate) fn find(folder: PathBuf, variable: &'static str, stop: Arc<Stop>) -> Result<Self> {
+    pub(crate) fn find(folder: PathBuf, variable: &'static str, stop: Arc<StopSignal>) -> Result<Self> {
         let knows = |program: &&str| {
             let mut command = Command::new(program);
             command.args(["-o", "pipefail", "-c", ":"]).stdin(Stdio::null()).stderr(Stdio::null());
@@ -97,7 +97,7 @@ impl Shell {
         let ended = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).doing(doing)?;
         let mut signals = [Signal::SIGTERM, Signal::SIGKILL].into_iter();
         loop {
-            let asked = self.stop.requested();
+            let asked = self.stop.is_requested();
             let mut wanted = [
                 PollFd::new(ended.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),

@@ -1,36 +1,40 @@
-//! Programs run with a deadline, and signals seen as values.
+//! Child processes with timeouts, signal handling and interruptible I/O.
 //!
-//! [`run`] starts a program in a process group of its own, feeds it, keeps at
-//! most so many bytes of what it prints, and ends the whole group when its
-//! time is up. [`Many`] does the same with many at once, in one thread.
-//! [`Stop`] tells a loop that somebody asked it to end, [`Awaited`] one that
-//! reads, [`Piped`] one that writes, and [`Patient`] one that talks to a server;
-//! [`pause`] says how long to wait before another try, [`Linger`] for more to come, [`Reload`] that files have changed.
+//! [`run`] starts a program in its own process group, writes its input, captures a limited amount of its
+//! output, and kills the whole group on a timeout. [`ProcessSet`] does the same for many programs at once, in
+//! one thread.
+//!
+//! [`StopSignal`] turns termination signals and deadlines into a flag that a loop can check, and
+//! [`ReloadSignal`] does so for SIGHUP. [`InterruptibleReader`], [`InterruptibleWriter`] and
+//! [`InterruptibleSocket`] stop blocking after a stop request.
+//!
+//! [`backoff_delay`] computes the delay before a retry, and [`Linger`] limits how long a partial batch waits
+//! for more input.
 //!
 //! ```
 //! use std::process::Command;
 //! use std::time::Duration;
-//! let done = process::run(Command::new("echo").arg("hi"), &process::Limits::within(Duration::from_secs(5))).unwrap();
-//! assert_eq!(done.stdout, b"hi\n");
-//! assert_eq!(done.end, process::End::Code(0));
+//! let output = process::run(Command::new("echo").arg("hi"), &process::RunOptions::with_timeout(Duration::from_secs(5))).unwrap();
+//! assert_eq!(output.stdout, b"hi\n");
+//! assert_eq!(output.exit, process::ProcessExit::Code(0));
 //! ```
 
-mod awaited;
+mod backoff;
 mod linger;
-mod many;
-mod patient;
-mod pause;
-mod piped;
+mod process_set;
+mod reader;
 mod reload;
 mod run;
+mod socket;
 mod stop;
+mod writer;
 
-pub use awaited::Awaited;
+pub use backoff::backoff_delay;
 pub use linger::Linger;
-pub use many::{Job, Kept, Many, Outcome, Sink};
-pub use patient::Patient;
-pub use pause::pause;
-pub use piped::Piped;
-pub use reload::Reload;
-pub use run::{End, Error, Finished, Limits, run};
-pub use stop::Stop;
+pub use process_set::{CapturedOutput, OutputSink, ProcessOutcome, ProcessSet, ProcessSpec};
+pub use reader::InterruptibleReader;
+pub use reload::ReloadSignal;
+pub use run::{Error, ProcessExit, RunOptions, RunOutput, run};
+pub use socket::InterruptibleSocket;
+pub use stop::StopSignal;
+pub use writer::InterruptibleWriter;

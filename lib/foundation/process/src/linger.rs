@@ -1,25 +1,25 @@
-//! What comes bit by bit goes on together.
+//! Delays a partial batch briefly, so that input that trickles in is sent together.
 
 use std::time::{Duration, Instant};
 
-/// So long what was read waits for more: a server takes a thousand rows almost as quickly as one.
-const LONGEST: Duration = Duration::from_millis(200);
+/// The longest time that a partial batch waits. A server accepts a thousand rows almost as quickly as one.
+const MAX_LINGER: Duration = Duration::from_millis(200);
 
-/// How long a batch that is not full waits for more.
+/// A timer that limits how long a partial batch waits for more input.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Linger {
-    since: Option<Instant>,
+    started_at: Option<Instant>,
 }
 
 impl Linger {
-    /// How much longer this batch may wait. The first who asks begins it.
-    pub fn left(&mut self) -> Duration {
-        LONGEST.saturating_sub(self.since.get_or_insert_with(Instant::now).elapsed())
+    /// Returns how much longer the batch may wait. The first call starts the timer.
+    pub fn remaining(&mut self) -> Duration {
+        MAX_LINGER.saturating_sub(self.started_at.get_or_insert_with(Instant::now).elapsed())
     }
 
-    /// The batch is on its way: the next one waits for itself.
-    pub fn end(&mut self) {
-        self.since = None;
+    /// Resets the timer for the next batch, after this one was sent.
+    pub fn reset(&mut self) {
+        self.started_at = None;
     }
 }
 
@@ -28,10 +28,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_batch_waits_for_itself() {
-        let mut linger = Linger { since: Instant::now().checked_sub(LONGEST) };
-        assert_eq!(linger.left(), Duration::ZERO);
-        linger.end();
-        assert!(linger.left() > Duration::ZERO);
+    fn reset_restarts_the_timer() {
+        let mut linger = Linger { started_at: Instant::now().checked_sub(MAX_LINGER) };
+        assert_eq!(linger.remaining(), Duration::ZERO);
+        linger.reset();
+        assert!(linger.remaining() > Duration::ZERO);
     }
 }

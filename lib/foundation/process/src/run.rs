@@ -1,4 +1,4 @@
-//! Running one program to its end or its deadline.
+//! Runs one program until it exits or times out.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
@@ -14,71 +14,71 @@ use nix::unistd::Pid;
 
 use crate::stop::are_signals_caught;
 
-/// So long a program that was killed is waited for: in the kernel, such as on
-/// a file server that is gone, it may hang on.
-const LAST_BREATH: Duration = Duration::from_secs(2);
+/// The time to wait for a killed program to exit. It may be stuck in the kernel, for example on an
+/// unreachable file server.
+const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a program may use.
+/// The timeout, output limit and input of a program.
 #[derive(Clone, Debug)]
-pub struct Limits {
-    /// How long it may run.
+pub struct RunOptions {
+    /// The time after which the program is killed.
     pub timeout: Duration,
-    /// How many bytes of each of its two streams are kept; the rest is read and dropped.
-    pub output_bytes: usize,
-    /// What it reads on its standard input.
+    /// The number of bytes captured from each of the two output streams; the rest is read and dropped.
+    pub max_output_bytes: usize,
+    /// The bytes to write to standard input.
     pub input: Vec<u8>,
-    /// Whether it hears nothing of a signal that ends this process: half of what
-    /// it does would be worse than all of it.
-    pub finishes: bool,
+    /// Whether termination signals to this process are withheld from the program, because interrupting it
+    /// would be worse than letting it finish.
+    pub must_finish: bool,
 }
 
-impl Limits {
-    /// A deadline, 1 MiB of output, no input.
-    pub fn within(timeout: Duration) -> Self {
-        Self { timeout, output_bytes: 1 << 20, input: Vec::new(), finishes: false }
+impl RunOptions {
+    /// Creates options with this timeout, 1 MiB of captured output and no input.
+    pub fn with_timeout(timeout: Duration) -> Self {
+        Self { timeout, max_output_bytes: 1 << 20, input: Vec::new(), must_finish: false }
     }
 }
 
-/// How a program ended.
+/// The way a program ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// It exited with this status.
+pub enum ProcessExit {
+    /// The program exited with this status.
     Code(i32),
-    /// This signal ended it.
+    /// This signal terminated the program.
     Signal(i32),
-    /// Its time was up; its process group was killed.
+    /// The program timed out, and its process group was killed.
     TimedOut,
 }
 
-impl End {
-    /// Whether it exited with status 0.
+impl ProcessExit {
+    /// Whether the program exited with status 0.
     pub fn success(self) -> bool {
         self == Self::Code(0)
     }
 }
 
-/// What a program left behind.
+/// The exit status and captured output of a finished program.
 #[derive(Clone, Debug)]
-pub struct Finished {
-    /// How it ended.
-    pub end: End,
-    /// What it printed, as far as kept.
+pub struct RunOutput {
+    /// The way the program ended.
+    pub exit: ProcessExit,
+    /// The captured standard output.
     pub stdout: Vec<u8>,
-    /// What it complained of, as far as kept.
+    /// The captured standard error.
     pub stderr: Vec<u8>,
-    /// Whether some of its output was dropped.
-    pub truncated: bool,
-    /// How long it ran.
+    /// Whether some output was dropped because of the size limit.
+    pub is_truncated: bool,
+    /// The run time.
     pub elapsed: Duration,
 }
 
-/// Why a program could not be run at all.
+/// An error in starting a program or waiting for it.
 #[derive(Debug, thiserror::Error)]
 #[error("{program}: {source}")]
 pub struct Error {
-    /// The program.
+    /// The name of the program.
     pub program: String,
-    /// What the system said.
+    /// The underlying error.
     pub source: io::Error,
 }
 
@@ -88,80 +88,85 @@ impl Fault for Error {
     }
 }
 
-/// Runs a program to its end or its deadline.
+/// Runs a program until it exits or times out.
 ///
-/// A signal that ends this process meanwhile is the program's first: this
-/// process ends after it. Where [`Stop`](crate::Stop) catches signals, the
-/// program knows nothing of them.
+/// A termination signal to this process is forwarded to the program, and takes effect here after the program
+/// has exited. If a [`StopSignal`](crate::StopSignal) catches signals, they are not forwarded.
 ///
 /// # Errors
-/// Fails if it cannot be started. A program that fails is no error: see [`Finished::end`].
-pub fn run(command: &mut Command, limits: &Limits) -> Result<Finished, Error> {
+/// Fails if the program cannot be started. A program that fails is not an error: see [`RunOutput::exit`].
+pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Error> {
     let program = command.get_program().to_string_lossy().into_owned();
-    let started = Instant::now();
+    let started_at = Instant::now();
     let mut child = command
         .process_group(0)
-        .stdin(if limits.input.is_empty() { Stdio::null() } else { Stdio::piped() })
+        .stdin(if options.input.is_empty() { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
         .map_err(|source| Error { program: program.clone(), source })?;
-    // After the start, or the program would not hear them either.
-    let mut held = Held::begin();
+    // Block signals only after the spawn, or the program would inherit the mask.
+    let mut blocked = BlockedSignals::block();
     if let Some(mut stdin) = child.stdin.take() {
-        let input = limits.input.clone();
-        // A program that does not read its input is its own affair.
+        let input = options.input.clone();
+        // A program is free not to read its input.
         thread::spawn(move || stdin.write_all(&input));
     }
-    let stdout = collect(child.stdout.take(), limits.output_bytes);
-    let stderr = collect(child.stderr.take(), limits.output_bytes);
-    let heard = held.as_mut().filter(|_| !limits.finishes);
-    let end = wait(&mut child, started, limits.timeout, heard);
-    drop(held);
-    let end = end.map_err(|source| Error { program, source })?;
+    let stdout = spawn_reader(child.stdout.take(), options.max_output_bytes);
+    let stderr = spawn_reader(child.stderr.take(), options.max_output_bytes);
+    let forwarder = blocked.as_mut().filter(|_| !options.must_finish);
+    let exit = wait(&mut child, started_at, options.timeout, forwarder);
+    drop(blocked);
+    let exit = exit.map_err(|source| Error { program, source })?;
     // A grandchild that left the group may hold the pipes open: do not wait for it.
-    let until = Instant::now() + Duration::from_millis(200);
-    let (stdout, cut_out) = kept(&stdout, limits.output_bytes, until);
-    let (stderr, cut_err) = kept(&stderr, limits.output_bytes, until);
-    Ok(Finished { end, stdout, stderr, truncated: cut_out || cut_err, elapsed: started.elapsed() })
+    let deadline = Instant::now() + Duration::from_millis(200);
+    let (stdout, is_stdout_truncated) = collect_output(&stdout, options.max_output_bytes, deadline);
+    let (stderr, is_stderr_truncated) = collect_output(&stderr, options.max_output_bytes, deadline);
+    Ok(RunOutput {
+        exit,
+        stdout,
+        stderr,
+        is_truncated: is_stdout_truncated || is_stderr_truncated,
+        elapsed: started_at.elapsed(),
+    })
 }
 
-/// Signals that end a process, held back in this thread while a program runs.
-struct Held {
+/// A guard that blocks termination signals in this thread while a program runs.
+struct BlockedSignals {
     signals: SignalFd,
-    before: SigSet,
-    came: Option<Signal>,
+    previous_mask: SigSet,
+    received: Option<Signal>,
 }
 
-impl Held {
-    /// None where somebody else looks after them.
-    fn begin() -> Option<Self> {
+impl BlockedSignals {
+    /// Blocks SIGINT, SIGTERM and SIGHUP. Returns `None` if a `StopSignal` already handles them.
+    fn block() -> Option<Self> {
         if are_signals_caught() {
             return None;
         }
-        let ours: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
-        let signals = SignalFd::with_flags(&ours, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC).ok()?;
-        let before = ours.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok()?;
-        Some(Self { signals, before, came: None })
+        let mask: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
+        let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC).ok()?;
+        let previous_mask = mask.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok()?;
+        Some(Self { signals, previous_mask, received: None })
     }
 
-    /// Hands what has come to the program's group, which a terminal leaves out.
-    fn pass_on(&mut self, child: &Child) {
-        while let Ok(Some(heard)) = self.signals.read_signal() {
-            let number = i32::try_from(heard.ssi_signo).unwrap_or_default();
+    /// Forwards pending signals to the program's process group, which the terminal does not signal.
+    fn forward(&mut self, child: &Child) {
+        while let Ok(Some(info)) = self.signals.read_signal() {
+            let number = i32::try_from(info.ssi_signo).unwrap_or_default();
             if let Ok(signal) = Signal::try_from(number) {
-                let _ = killpg(group(child), signal);
-                self.came = Some(signal);
+                let _ = killpg(process_group(child), signal);
+                self.received = Some(signal);
             }
         }
     }
 }
 
-/// What came is obeyed now: as a rule this is the end.
-impl Drop for Held {
+/// Unblocks the signals and raises the received one, which normally terminates this process.
+impl Drop for BlockedSignals {
     fn drop(&mut self) {
-        let _ = self.before.thread_set_mask();
-        if let Some(signal) = self.came {
+        let _ = self.previous_mask.thread_set_mask();
+        if let Some(signal) = self.received {
             let _ = raise(signal);
         }
     }
@@ -169,43 +174,43 @@ impl Drop for Held {
 
 fn wait(
     child: &mut Child,
-    started: Instant,
+    started_at: Instant,
     timeout: Duration,
-    mut held: Option<&mut Held>,
-) -> io::Result<End> {
-    let mut pause = Duration::from_micros(200);
+    mut forwarder: Option<&mut BlockedSignals>,
+) -> io::Result<ProcessExit> {
+    let mut delay = Duration::from_micros(200);
     loop {
         if let Some(status) = child.try_wait()? {
-            return Ok(ended(status));
+            return Ok(exit_from_status(status));
         }
-        if started.elapsed() >= timeout {
-            kill(child);
-            return Ok(End::TimedOut);
+        if started_at.elapsed() >= timeout {
+            kill_group(child);
+            return Ok(ProcessExit::TimedOut);
         }
-        if let Some(held) = &mut held {
-            held.pass_on(child);
+        if let Some(forwarder) = &mut forwarder {
+            forwarder.forward(child);
         }
-        thread::sleep(pause.min(timeout.saturating_sub(started.elapsed())));
-        pause = (pause * 2).min(Duration::from_millis(10));
+        thread::sleep(delay.min(timeout.saturating_sub(started_at.elapsed())));
+        delay = (delay * 2).min(Duration::from_millis(10));
     }
 }
 
-/// The process group of a program.
-pub(crate) fn group(child: &Child) -> Pid {
+/// Returns the process group ID of a child.
+pub(crate) fn process_group(child: &Child) -> Pid {
     Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX))
 }
 
 /// Kills a program with its process group.
-pub(crate) fn kill(child: &mut Child) {
-    let _ = killpg(group(child), Signal::SIGKILL);
-    is_gone(child, LAST_BREATH);
+pub(crate) fn kill_group(child: &mut Child) {
+    let _ = killpg(process_group(child), Signal::SIGKILL);
+    wait_for_exit(child, KILL_TIMEOUT);
 }
 
-/// Whether it ended before so much time was over.
-fn is_gone(child: &mut Child, within: Duration) -> bool {
-    let started = Instant::now();
+/// Waits up to `timeout` for the child to exit, and returns whether it did.
+fn wait_for_exit(child: &mut Child, timeout: Duration) -> bool {
+    let started_at = Instant::now();
     while matches!(child.try_wait(), Ok(None)) {
-        if started.elapsed() >= within {
+        if started_at.elapsed() >= timeout {
             return false;
         }
         thread::sleep(Duration::from_millis(1));
@@ -213,28 +218,28 @@ fn is_gone(child: &mut Child, within: Duration) -> bool {
     true
 }
 
-pub(crate) fn ended(status: ExitStatus) -> End {
+pub(crate) fn exit_from_status(status: ExitStatus) -> ProcessExit {
     match status.code() {
-        Some(code) => End::Code(code),
-        None => End::Signal(status.signal().unwrap_or_default()),
+        Some(code) => ProcessExit::Code(code),
+        None => ProcessExit::Signal(status.signal().unwrap_or_default()),
     }
 }
 
-/// Reads a stream to its end in a thread of its own. The first `keep` bytes come
-/// as they are read, and one more if there are more.
-fn collect(stream: Option<impl Read + Send + 'static>, keep: usize) -> Receiver<Vec<u8>> {
-    let (send, receive) = channel();
+/// Reads a stream to its end in a new thread. Sends the first `max_bytes` bytes as they arrive, and one more
+/// byte if the stream is longer.
+fn spawn_reader(stream: Option<impl Read + Send + 'static>, max_bytes: usize) -> Receiver<Vec<u8>> {
+    let (sender, receiver) = channel();
     thread::spawn(move || {
         let Some(mut stream) = stream else { return };
-        let mut room = keep.saturating_add(1);
+        let mut remaining = max_bytes.saturating_add(1);
         let mut buffer = vec![0; 64 << 10];
         loop {
             match stream.read(&mut buffer) {
                 Ok(count @ 1..) => {
-                    let wanted = count.min(room);
-                    room -= wanted;
-                    if wanted > 0 {
-                        let _ = send.send(buffer[..wanted].to_vec());
+                    let send_count = count.min(remaining);
+                    remaining -= send_count;
+                    if send_count > 0 {
+                        let _ = sender.send(buffer[..send_count].to_vec());
                     }
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -242,63 +247,64 @@ fn collect(stream: Option<impl Read + Send + 'static>, keep: usize) -> Receiver<
             }
         }
     });
-    receive
+    receiver
 }
 
-/// What has come of a stream at its end, or until then; and whether there was more.
-fn kept(pieces: &Receiver<Vec<u8>>, keep: usize, until: Instant) -> (Vec<u8>, bool) {
+/// Collects chunks until the stream ends or `deadline` passes, and returns them with whether they were
+/// truncated.
+fn collect_output(chunks: &Receiver<Vec<u8>>, max_bytes: usize, deadline: Instant) -> (Vec<u8>, bool) {
     let mut bytes = Vec::new();
-    while let Ok(piece) = pieces.recv_timeout(until.saturating_duration_since(Instant::now())) {
-        bytes.extend(piece);
+    while let Ok(chunk) = chunks.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+        bytes.extend(chunk);
     }
-    let truncated = bytes.len() > keep;
-    bytes.truncate(keep);
-    (bytes, truncated)
+    let is_truncated = bytes.len() > max_bytes;
+    bytes.truncate(max_bytes);
+    (bytes, is_truncated)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shell(script: &str, limits: &Limits) -> Finished {
-        run(Command::new("sh").args(["-c", script]), limits).unwrap()
+    fn shell(script: &str, options: &RunOptions) -> RunOutput {
+        run(Command::new("sh").args(["-c", script]), options).unwrap()
     }
 
     #[test]
-    fn a_program_that_hangs_is_ended_with_its_children() {
-        let done = shell("sleep 60 & sleep 60", &Limits::within(Duration::from_millis(100)));
-        assert_eq!(done.end, End::TimedOut);
+    fn kills_a_hung_program_with_its_children() {
+        let output = shell("sleep 60 & sleep 60", &RunOptions::with_timeout(Duration::from_millis(100)));
+        assert_eq!(output.exit, ProcessExit::TimedOut);
     }
 
     #[test]
-    fn one_that_does_not_die_is_not_waited_for_without_end() {
+    fn wait_for_exit_times_out_on_a_running_child() {
         let mut child = Command::new("sleep").arg("60").process_group(0).spawn().unwrap();
-        assert!(!is_gone(&mut child, Duration::from_millis(20)));
-        kill(&mut child);
-        assert!(is_gone(&mut child, Duration::ZERO));
+        assert!(!wait_for_exit(&mut child, Duration::from_millis(20)));
+        kill_group(&mut child);
+        assert!(wait_for_exit(&mut child, Duration::ZERO));
     }
 
     #[test]
-    fn output_beyond_the_bound_is_dropped_and_said_so() {
-        let done = shell(
+    fn truncates_and_flags_output_beyond_the_limit() {
+        let output = shell(
             "yes | head -c 100000",
-            &Limits { output_bytes: 10, ..Limits::within(Duration::from_secs(9)) },
+            &RunOptions { max_output_bytes: 10, ..RunOptions::with_timeout(Duration::from_secs(9)) },
         );
-        assert_eq!(done.stdout.len(), 10);
-        assert!(done.truncated);
+        assert_eq!(output.stdout.len(), 10);
+        assert!(output.is_truncated);
     }
 
     #[test]
-    fn what_it_printed_stays_although_a_grandchild_holds_the_pipe() {
-        let done = shell("echo early; setsid sleep 5 &", &Limits::within(Duration::from_secs(9)));
-        assert_eq!((done.end, done.stdout.as_slice()), (End::Code(0), &b"early\n"[..]));
-        assert!(done.elapsed < Duration::from_secs(4));
+    fn returns_output_although_a_grandchild_holds_the_pipe() {
+        let output = shell("echo early; setsid sleep 5 &", &RunOptions::with_timeout(Duration::from_secs(9)));
+        assert_eq!((output.exit, output.stdout.as_slice()), (ProcessExit::Code(0), &b"early\n"[..]));
+        assert!(output.elapsed < Duration::from_secs(4));
     }
 
     #[test]
-    fn input_reaches_it_and_its_status_comes_back() {
-        let limits = Limits { input: b"7".to_vec(), ..Limits::within(Duration::from_secs(9)) };
-        assert_eq!(shell("read x; exit $x", &limits).end, End::Code(7));
-        assert_eq!(shell("kill -9 $$", &limits).end, End::Signal(9));
+    fn passes_input_and_returns_the_exit_status() {
+        let options = RunOptions { input: b"7".to_vec(), ..RunOptions::with_timeout(Duration::from_secs(9)) };
+        assert_eq!(shell("read x; exit $x", &options).exit, ProcessExit::Code(7));
+        assert_eq!(shell("kill -9 $$", &options).exit, ProcessExit::Signal(9));
     }
 }

@@ -1,4 +1,5 @@
-//! SIGTERM, SIGINT and SIGHUP, or a time that is over, as a value a loop can look at and sleep on.
+//! Graceful shutdown: turns SIGTERM, SIGINT, SIGHUP or a deadline into a flag that a loop can check and wait
+//! on.
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
@@ -11,107 +12,108 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, SigmaskHow};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::Reload;
+use crate::ReloadSignal;
 
-/// Tells a loop that somebody asked it to end.
+/// Tells a loop that a signal or a deadline has requested it to stop.
 ///
-/// From the moment it is made the signals no longer end the process.
+/// Once a `StopSignal` exists, the signals that it catches no longer terminate the process.
 #[derive(Debug)]
-pub struct Stop {
+pub struct StopSignal {
     signal: Arc<AtomicUsize>,
-    wake: UnixStream,
-    ring: UnixStream,
+    wake_reader: UnixStream,
+    wake_writer: UnixStream,
 }
 
-/// What the first one sees. Once there is one, signals are values, and do not end the process.
-static FIRST: OnceLock<Arc<AtomicUsize>> = OnceLock::new();
+/// The signal flag of the first `StopSignal` in this process. It is set once signals are being caught.
+static PROCESS_SIGNAL: OnceLock<Arc<AtomicUsize>> = OnceLock::new();
 
 pub(crate) fn are_signals_caught() -> bool {
-    FIRST.get().is_some()
+    PROCESS_SIGNAL.get().is_some()
 }
 
-/// Why the end of this process was asked for, if it was.
-pub(crate) fn asked() -> Option<&'static str> {
-    let signal = FIRST.get()?.load(Ordering::SeqCst);
-    (signal != 0).then(|| why(signal))
+/// Returns the reason for the stop request of this process, if there was one.
+pub(crate) fn requested_reason() -> Option<&'static str> {
+    let signal = PROCESS_SIGNAL.get()?.load(Ordering::SeqCst);
+    (signal != 0).then(|| describe_signal(signal))
 }
 
-/// What is no signal: the time is over.
-const OVER: usize = usize::MAX;
+/// The value that the flag holds, instead of a signal number, after the deadline.
+const DEADLINE_REACHED: usize = usize::MAX;
 
-fn why(signal: usize) -> &'static str {
-    if signal == OVER { "deadline: --timeout reached" } else { "interrupted" }
+fn describe_signal(signal: usize) -> &'static str {
+    if signal == DEADLINE_REACHED { "deadline: --timeout reached" } else { "interrupted" }
 }
 
-impl Stop {
+impl StopSignal {
     /// Catches SIGTERM, SIGINT and SIGHUP.
     ///
     /// # Errors
-    /// Fails if the system has no descriptor or handler left.
+    /// Fails if a socket pair cannot be created or a handler cannot be installed.
     pub fn on_signals() -> io::Result<Self> {
-        Self::on(&[SIGTERM, SIGINT, SIGHUP])
+        Self::install(&[SIGTERM, SIGINT, SIGHUP])
     }
 
-    /// Catches SIGTERM and SIGINT; SIGHUP asks for the files to be read again.
+    /// Catches SIGTERM and SIGINT as stop requests, and SIGHUP as a reload request.
     ///
     /// # Errors
-    /// As [`Stop::on_signals`].
-    pub fn with_reload() -> io::Result<(Self, Reload)> {
-        Ok((Self::on(&[SIGTERM, SIGINT])?, Reload::on_signal()?))
+    /// As [`StopSignal::on_signals`].
+    pub fn with_reload() -> io::Result<(Self, ReloadSignal)> {
+        Ok((Self::install(&[SIGTERM, SIGINT])?, ReloadSignal::on_signal()?))
     }
 
-    /// A signal that comes while its handler is being installed would be lost, so it has to wait.
-    fn on(signals: &[i32]) -> io::Result<Self> {
-        let before = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        let stop = Self::catch(signals);
-        before.thread_set_mask()?;
+    /// Installs the handlers with all signals blocked: a signal that arrived during installation would be
+    /// lost.
+    fn install(signals: &[i32]) -> io::Result<Self> {
+        let previous_mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+        let stop = Self::register_handlers(signals);
+        previous_mask.thread_set_mask()?;
         stop
     }
 
-    fn catch(signals: &[i32]) -> io::Result<Self> {
+    fn register_handlers(signals: &[i32]) -> io::Result<Self> {
         let signal = Arc::new(AtomicUsize::new(0));
-        let (wake, ring) = UnixStream::pair()?;
-        let _ = FIRST.set(Arc::clone(&signal));
+        let (wake_reader, wake_writer) = UnixStream::pair()?;
+        let _ = PROCESS_SIGNAL.set(Arc::clone(&signal));
         for &number in signals {
             let value = usize::try_from(number).unwrap_or_default();
             signal_hook::flag::register_usize(number, Arc::clone(&signal), value)?;
-            signal_hook::low_level::pipe::register(number, ring.try_clone()?)?;
+            signal_hook::low_level::pipe::register(number, wake_writer.try_clone()?)?;
         }
-        Ok(Self { signal, wake, ring })
+        Ok(Self { signal, wake_reader, wake_writer })
     }
 
-    /// Asks for the end itself at this time, if nobody has before.
+    /// Also requests a stop at `deadline`, unless a signal arrives first.
     ///
     /// # Errors
-    /// Fails if the system has no descriptor or thread left.
-    pub fn at(self, deadline: Option<Instant>) -> io::Result<Self> {
+    /// Fails if the timer thread or its descriptor cannot be created.
+    pub fn with_deadline(self, deadline: Option<Instant>) -> io::Result<Self> {
         if let Some(deadline) = deadline {
-            let (signal, mut ring) = (Arc::clone(&self.signal), self.ring.try_clone()?);
+            let (signal, mut wake_writer) = (Arc::clone(&self.signal), self.wake_writer.try_clone()?);
             std::thread::Builder::new().name("deadline".to_owned()).spawn(move || {
                 std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
-                let _ = signal.compare_exchange(0, OVER, Ordering::SeqCst, Ordering::SeqCst);
-                let _ = ring.write_all(b"!");
+                let _ = signal.compare_exchange(0, DEADLINE_REACHED, Ordering::SeqCst, Ordering::SeqCst);
+                let _ = wake_writer.write_all(b"!");
             })?;
         }
         Ok(self)
     }
 
-    /// Whether the time is over, and nobody had asked for the end before.
-    pub fn is_over(&self) -> bool {
-        self.signal.load(Ordering::SeqCst) == OVER
+    /// Whether the deadline caused the stop request, rather than a signal.
+    pub fn is_timed_out(&self) -> bool {
+        self.signal.load(Ordering::SeqCst) == DEADLINE_REACHED
     }
 
-    /// Why the end was asked for, in the words of messages.
-    pub fn why(&self) -> &'static str {
-        why(self.signal.load(Ordering::SeqCst))
+    /// Returns the reason for the stop request, as text for messages.
+    pub fn reason(&self) -> &'static str {
+        describe_signal(self.signal.load(Ordering::SeqCst))
     }
 
-    /// Whether a signal has come, or the time is over.
-    pub fn requested(&self) -> bool {
+    /// Whether a signal has arrived or the deadline has passed.
+    pub fn is_requested(&self) -> bool {
         self.signal.load(Ordering::SeqCst) != 0
     }
 
-    /// The signal that came; `None` if none has.
+    /// Returns the number of the received signal; `None` if there was none.
     pub fn signal(&self) -> Option<i32> {
         match self.signal.load(Ordering::SeqCst) {
             0 => None,
@@ -119,25 +121,25 @@ impl Stop {
         }
     }
 
-    /// Sleeps, unless the end is asked for or was; true if so.
-    pub fn sleep(&self, time: Duration) -> bool {
-        let end = Instant::now() + time;
+    /// Sleeps for `duration` or until a stop is requested, and returns whether a stop was requested.
+    pub fn sleep(&self, duration: Duration) -> bool {
+        let wake_at = Instant::now() + duration;
         loop {
-            let left = end.saturating_duration_since(Instant::now());
-            if self.requested() || left.is_zero() {
-                return self.requested();
+            let remaining = wake_at.saturating_duration_since(Instant::now());
+            if self.is_requested() || remaining.is_zero() {
+                return self.is_requested();
             }
-            // Rounded up, or the last millisecond would be spun through.
-            let left = PollTimeout::try_from(left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
-            let _ = poll(&mut [PollFd::new(self.wake.as_fd(), PollFlags::POLLIN)], left);
+            // Round up, or the last millisecond would be a busy loop.
+            let remaining = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+            let _ = poll(&mut [PollFd::new(self.wake_reader.as_fd(), PollFlags::POLLIN)], remaining);
         }
     }
 }
 
-/// Readable once the end was asked for, for loops that poll several things.
-impl AsFd for Stop {
+/// The descriptor becomes readable on a stop request, for loops that poll several descriptors.
+impl AsFd for StopSignal {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.wake.as_fd()
+        self.wake_reader.as_fd()
     }
 }
 
@@ -146,12 +148,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_that_is_over_ends_a_sleep_and_is_no_signal() {
-        let soon = Instant::now() + Duration::from_millis(20);
-        let stop = Stop::on_signals().unwrap().at(Some(soon)).unwrap();
-        assert!(!stop.requested());
+    fn deadline_interrupts_sleep_and_is_not_a_signal() {
+        let deadline = Instant::now() + Duration::from_millis(20);
+        let stop = StopSignal::on_signals().unwrap().with_deadline(Some(deadline)).unwrap();
+        assert!(!stop.is_requested());
         assert!(stop.sleep(Duration::from_mins(5)));
-        assert!(stop.is_over() && stop.signal().is_none());
-        assert_eq!(stop.why(), "deadline: --timeout reached");
+        assert!(stop.is_timed_out() && stop.signal().is_none());
+        assert_eq!(stop.reason(), "deadline: --timeout reached");
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fault::{Fault, FaultKind};
-use process::{End, Job, Many, Outcome, Sink, Stop};
+use process::{OutputSink, ProcessExit, ProcessOutcome, ProcessSet, ProcessSpec, StopSignal};
 
 /// So much of what it prints is kept, of each stream.
 const OUTPUT_BYTES: usize = 1 << 20;
@@ -126,23 +126,23 @@ impl Call {
     /// Says how it failed, without its secrets.
     pub fn run(&self) -> Result<String, Failure> {
         let program = self.program.display().to_string();
-        let stop = Stop::on_signals().map_err(|source| process::Error { program, source })?;
+        let stop = StopSignal::on_signals().map_err(|source| process::Error { program, source })?;
         let mut command = Command::new(&self.program);
         command.args(&self.words);
-        let mut many = Many::default();
+        let mut many = ProcessSet::default();
         many.start(
             (),
-            Job {
+            ProcessSpec {
                 command,
                 input: Arc::new(self.document.clone().into_bytes()),
                 timeout: self.timeout,
-                stdout: Sink::Keep(OUTPUT_BYTES),
-                stderr: Sink::Keep(OUTPUT_BYTES),
+                stdout: OutputSink::Capture(OUTPUT_BYTES),
+                stderr: OutputSink::Capture(OUTPUT_BYTES),
             },
         )?;
         let ended = many.wait(&stop, None).pop();
-        let Some(((), Outcome { end: Some(end), stdout, stderr, .. })) = ended else {
-            many.end(GRACE);
+        let Some(((), ProcessOutcome { exit: Some(end), stdout, stderr, .. })) = ended else {
+            many.terminate_all(GRACE);
             return Err(Failure::GaveUp(vec!["interrupted".into()]));
         };
         let (stdout, stderr) = (stdout.into_bytes(), stderr.into_bytes());
@@ -155,20 +155,20 @@ impl Call {
     /// kubeadm exits with 1 whatever went wrong (app/util/errors); older ones
     /// had 2 for its checks and 3 for the document. So its checks are known by
     /// their words, and what it says no to by coming before any phase.
-    fn failure(&self, end: End, stdout: &[u8], stderr: &[u8]) -> Failure {
+    fn failure(&self, end: ProcessExit, stdout: &[u8], stderr: &[u8]) -> Failure {
         let said = format!("{}\n{}", self.without_secrets(stdout), self.without_secrets(stderr));
         let lines = complaints(&said);
         let checked = said.lines().any(|line| line.trim().starts_with(CHECK));
         let has_phases = matches!(self.words.first().map(String::as_str), Some("init" | "join"));
         let before_all = has_phases && said.contains(KNOWN) && !said.contains(PHASE);
         match end {
-            End::TimedOut => {
+            ProcessExit::TimedOut => {
                 Failure::Late { timeout: self.timeout, last: lines.last().cloned().unwrap_or_default() }
             }
-            End::Code(code) if checked || code == 2 => Failure::Preflight(lines),
-            End::Code(code) if before_all || code == 3 => Failure::Document(lines),
-            End::Code(_) => Failure::GaveUp(lines),
-            End::Signal(signal) => Failure::GaveUp(vec![format!("ended by signal {signal}")]),
+            ProcessExit::Code(code) if checked || code == 2 => Failure::Preflight(lines),
+            ProcessExit::Code(code) if before_all || code == 3 => Failure::Document(lines),
+            ProcessExit::Code(_) => Failure::GaveUp(lines),
+            ProcessExit::Signal(signal) => Failure::GaveUp(vec![format!("ended by signal {signal}")]),
         }
     }
 

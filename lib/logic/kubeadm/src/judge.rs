@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use nix::ifaddrs::getifaddrs;
 use platform::{Host, Platform};
-use process::Limits;
+use process::RunOptions;
 use records::{Finding, Severity, Status};
 
 use crate::document::address;
@@ -234,10 +234,10 @@ fn own_addresses() -> Vec<(String, IpAddr)> {
 
 /// `v1.36.3` or `Kubernetes v1.36.3`, without what stands around.
 pub(crate) fn version(program: &Path, words: &[&str]) -> Option<String> {
-    let done = process::run(Command::new(program).args(words), &Limits::within(VERSION)).ok()?;
+    let done = process::run(Command::new(program).args(words), &RunOptions::with_timeout(VERSION)).ok()?;
     let said = String::from_utf8_lossy(&done.stdout).into_owned();
     let word = said.split_whitespace().find_map(|word| word.strip_prefix('v'))?;
-    done.end.success().then(|| word.to_owned())
+    done.exit.success().then(|| word.to_owned())
 }
 
 fn minor(version: &str) -> Option<(&str, &str)> {

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use fault::{Fault, FaultKind};
 use file_transaction::{Live, Refused};
-use process::{End, Limits};
+use process::{ProcessExit, RunOptions};
 
 use crate::firewall::{nft, runs};
 use crate::machine::UNITS;
@@ -110,7 +110,7 @@ fn ufw(machine: &Machine) -> Result<(), Refused> {
     let off = text.lines().any(|line| line.trim() == "ENABLED=no");
     let verb = if off { "force-stop" } else { "force-reload" };
     // It goes rule by rule: half of them may let nobody in.
-    let limits = Limits { finishes: true, ..Limits::within(QUICK) };
+    let limits = RunOptions { must_finish: true, ..RunOptions::with_timeout(QUICK) };
     run_within(Command::new("/usr/lib/ufw/ufw-init").arg(verb), &limits)
 }
 
@@ -140,18 +140,18 @@ fn load(module: &str) -> Result<(), Refused> {
 }
 
 fn run(command: &mut Command, time: Duration) -> Result<(), Refused> {
-    run_within(command, &Limits::within(time))
+    run_within(command, &RunOptions::with_timeout(time))
 }
 
-fn run_within(command: &mut Command, limits: &Limits) -> Result<(), Refused> {
+fn run_within(command: &mut Command, limits: &RunOptions) -> Result<(), Refused> {
     let words: Vec<_> = std::iter::once(command.get_program()).chain(command.get_args()).collect();
     let said = words.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     let done = process::run(command, limits).map_err(|error| refused(&error))?;
-    let why = match done.end {
-        End::Code(0) => return Ok(()),
-        End::TimedOut => format!("no end within {} s", limits.timeout.as_secs()),
-        End::Code(code) => format!("status {code}"),
-        End::Signal(signal) => format!("ended by signal {signal}"),
+    let why = match done.exit {
+        ProcessExit::Code(0) => return Ok(()),
+        ProcessExit::TimedOut => format!("no end within {} s", limits.timeout.as_secs()),
+        ProcessExit::Code(code) => format!("status {code}"),
+        ProcessExit::Signal(signal) => format!("ended by signal {signal}"),
     };
     let stderr = String::from_utf8_lossy(&done.stderr);
     let why = stderr.lines().next_back().map_or(why, str::to_owned);

@@ -12,7 +12,7 @@ use std::time::Duration;
 use fault::{Fault, FaultKind};
 use file_transaction::{Live, Refused};
 use node::Kernel;
-use process::{End, Limits};
+use process::{ProcessExit, RunOptions};
 
 /// A tree, and the kernel below it if it runs.
 #[derive(Debug)]
@@ -91,9 +91,9 @@ fn reload_sshd() -> Result<(), Refused> {
 
 fn run(command: &mut Command) -> Result<(), Refused> {
     let name = command.get_program().to_string_lossy().into_owned();
-    let done = process::run(command, &Limits::within(Duration::from_mins(1)));
+    let done = process::run(command, &RunOptions::with_timeout(Duration::from_mins(1)));
     let done = done.map_err(|error| refused(FaultKind::Unavailable, &error))?;
-    if done.end == End::Code(0) {
+    if done.exit == ProcessExit::Code(0) {
         return Ok(());
     }
     let said = String::from_utf8_lossy(&done.stderr);

@@ -35,7 +35,7 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
                 return out.findings([RULE.unknown(name, "it waits for its schedule and has not run yet")]);
             }
             looks += 1;
-            if store.site.wait(process::pause(PAUSES.0, PAUSES.1, looks)) {
+            if store.site.wait(process::backoff_delay(PAUSES.0, PAUSES.1, looks)) {
                 continue;
             }
         }

@@ -237,7 +237,7 @@ impl Store {
     }
 
     fn pause(&self, number: u32) -> bool {
-        self.site.wait(process::pause(Duration::from_millis(200), Duration::from_secs(3), number))
+        self.site.wait(process::backoff_delay(Duration::from_millis(200), Duration::from_secs(3), number))
     }
 
     /// How many machines fit targets, and how many of them are connected; none if nobody can tell.

@@ -254,7 +254,7 @@ impl Store {
 
 impl Store {
     fn pause(&self, number: u32) -> bool {
-        self.site.wait(process::pause(Duration::from_millis(100), Duration::from_secs(2), number))
+        self.site.wait(process::backoff_delay(Duration::from_millis(100), Duration::from_secs(2), number))
     }
 
     /// Adds its tags to a parameter if they can matter: they cost a request each.

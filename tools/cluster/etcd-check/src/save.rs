@@ -10,7 +10,7 @@ use cli::{Answer, Context, Error, Steps};
 use etcd::bolt::Origin;
 use etcd::{Snapshot, Trailer};
 use nix::sys::statvfs::fstatvfs;
-use process::Stop;
+use process::StopSignal;
 
 use crate::part::Part;
 use crate::reach::Reach;
@@ -54,7 +54,7 @@ pub(crate) fn save(
     let client = clients.first().ok_or_else(|| Error::invalid(asking(), "no endpoint"))?;
     let mut snapshot = client.snapshot(deadline).doing(asking())?;
     // Not before: until the member begins to answer, a signal ends the run, which has left nothing yet.
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let part = Part::beside(target)?;
     let mut trailer = Trailer::default();
     let mut room = None;
@@ -94,9 +94,13 @@ fn is_of_another_cluster(target: &Path, new: &File) -> bool {
 }
 
 /// The next piece, unless a signal comes or time is up; else why not.
-fn next(snapshot: &mut Snapshot, deadline: Instant, stop: &Stop) -> Result<Option<etcd::Piece>, String> {
+fn next(
+    snapshot: &mut Snapshot,
+    deadline: Instant,
+    stop: &StopSignal,
+) -> Result<Option<etcd::Piece>, String> {
     loop {
-        if stop.requested() {
+        if stop.is_requested() {
             return Err("interrupted".to_owned());
         }
         let until = deadline.min(Instant::now() + PATIENCE);

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out};
-use process::{End, Finished, Limits};
+use process::{ProcessExit, RunOptions, RunOutput};
 use records::{Action, Change, Rule, Severity};
 
 use crate::{Job, Looked, Upgrade};
@@ -48,7 +48,7 @@ pub(crate) fn apply(job: &Job, looked: &Looked, out: &mut Out) -> cli::Result {
     if pending.is_empty() {
         return Ok(Answer::Yes);
     }
-    if let Some(package) = manager.pulls_in(&pending, &held, &Limits::within(*job.timeout))? {
+    if let Some(package) = manager.pulls_in(&pending, &held, &RunOptions::with_timeout(*job.timeout))? {
         let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HELD).fix(UPGRADE_NODE);
         return out.findings([rule
             .pass_if(&looked.host, false)
@@ -85,7 +85,7 @@ fn refresh(time: Duration) {
     if let Ok(Manager::Apt) = Manager::find() {
         let mut command = Command::new("apt-get");
         command.env("LC_ALL", "C").args(["-q", "update"]);
-        if let Err(error) = done(&mut command, &Limits::within(time)) {
+        if let Err(error) = done(&mut command, &RunOptions::with_timeout(time)) {
             cli::warn(error.to_string());
         }
     }
@@ -97,7 +97,7 @@ fn transaction(job: &Job, looked: &Looked) -> cli::Result<Option<Transaction>> {
         return Ok(None);
     }
     let manager = Manager::find()?;
-    let limits = Limits::within(*job.timeout);
+    let limits = RunOptions::with_timeout(*job.timeout);
     let mut pending = Vec::new();
     if !looked.packages.is_empty() {
         pending.extend(manager.would_install(&looked.packages, &limits)?);
@@ -152,7 +152,7 @@ impl Manager {
         }
     }
 
-    fn would_install(self, packages: &[&str], limits: &Limits) -> cli::Result<Vec<Pending>> {
+    fn would_install(self, packages: &[&str], limits: &RunOptions) -> cli::Result<Vec<Pending>> {
         match self {
             Self::Apt => Ok(simulated(&text(&done(&mut apt(&["-s", "install"], packages), limits)?), false)),
             // dnf has no simulation to read: the names are what will come.
@@ -163,7 +163,7 @@ impl Manager {
         }
     }
 
-    fn would_upgrade(self, security: bool, limits: &Limits) -> cli::Result<Vec<Pending>> {
+    fn would_upgrade(self, security: bool, limits: &RunOptions) -> cli::Result<Vec<Pending>> {
         match self {
             Self::Apt => {
                 Ok(simulated(&text(&done(&mut apt(&["-s", "dist-upgrade"], &[]), limits)?), security))
@@ -172,9 +172,9 @@ impl Manager {
                 let mut command = Command::new("dnf");
                 command.args(["-q", "check-update"]).args(security.then_some("--security"));
                 let ran = ran(&mut command, limits)?;
-                match ran.end {
-                    End::Code(0) => Ok(Vec::new()),
-                    End::Code(UPDATES) => Ok(updates(&text(&ran))),
+                match ran.exit {
+                    ProcessExit::Code(0) => Ok(Vec::new()),
+                    ProcessExit::Code(UPDATES) => Ok(updates(&text(&ran))),
                     _ => Err(failure(&command, &ran)),
                 }
             }
@@ -182,7 +182,12 @@ impl Manager {
     }
 
     /// Returns a held package that apt would upgrade as a dependency. dnf is told to exclude them.
-    fn pulls_in(self, pending: &[Pending], held: &[Pending], limits: &Limits) -> cli::Result<Option<String>> {
+    fn pulls_in(
+        self,
+        pending: &[Pending],
+        held: &[Pending],
+        limits: &RunOptions,
+    ) -> cli::Result<Option<String>> {
         if held.is_empty() || matches!(self, Self::Dnf) {
             return Ok(None);
         }
@@ -204,7 +209,7 @@ impl Manager {
             }
         };
         // Half a package bars every later change.
-        done(&mut command, &Limits { finishes: true, ..Limits::within(time) }).map(drop)
+        done(&mut command, &RunOptions { must_finish: true, ..RunOptions::with_timeout(time) }).map(drop)
     }
 }
 
@@ -226,22 +231,22 @@ fn apt(verb: &[&str], packages: &[&str]) -> Command {
     command
 }
 
-fn ran(command: &mut Command, limits: &Limits) -> cli::Result<Finished> {
+fn ran(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
     let program = command.get_program().to_string_lossy().into_owned();
     process::run(command, limits).doing(format!("running {program}"))
 }
 
-fn done(command: &mut Command, limits: &Limits) -> cli::Result<Finished> {
+fn done(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
     let ran = ran(command, limits)?;
-    if ran.end.success() { Ok(ran) } else { Err(failure(command, &ran)) }
+    if ran.exit.success() { Ok(ran) } else { Err(failure(command, &ran)) }
 }
 
-fn failure(command: &Command, ran: &Finished) -> Error {
+fn failure(command: &Command, ran: &RunOutput) -> Error {
     let program = command.get_program().to_string_lossy();
     let stderr = String::from_utf8_lossy(&ran.stderr);
     let said = stderr.lines().find(|line| line.starts_with("E:") || line.starts_with("Error"));
-    let why = match (ran.end, said.or(stderr.lines().next_back())) {
-        (End::TimedOut, _) => "its time is up".to_owned(),
+    let why = match (ran.exit, said.or(stderr.lines().next_back())) {
+        (ProcessExit::TimedOut, _) => "its time is up".to_owned(),
         (_, Some(line)) => line.to_owned(),
         (end, None) => format!("{end:?}"),
     };
@@ -251,7 +256,7 @@ fn failure(command: &Command, ran: &Finished) -> Error {
     if unknown { error.hint("`apt-get update` fetches the lists of packages") } else { error }
 }
 
-fn text(ran: &Finished) -> String {
+fn text(ran: &RunOutput) -> String {
     String::from_utf8_lossy(&ran.stdout).into_owned()
 }
 
@@ -314,8 +319,13 @@ mod tests {
     fn who_has_no_lists_of_packages_is_told_how_to_get_them() {
         let hint = |stderr: &str| {
             let (stdout, stderr) = (Vec::new(), stderr.into());
-            let ran =
-                Finished { end: End::Code(100), stdout, stderr, truncated: false, elapsed: Duration::ZERO };
+            let ran = RunOutput {
+                exit: ProcessExit::Code(100),
+                stdout,
+                stderr,
+                is_truncated: false,
+                elapsed: Duration::ZERO,
+            };
             failure(&apt(&["-s", "install"], &["socat"]), &ran).known_hint().map(str::to_owned)
         };
         let unknown = "E: Unable to locate package socat\n";

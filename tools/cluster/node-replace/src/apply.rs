@@ -6,7 +6,7 @@ use cli::{Answer, Context, Error, Out, Steps};
 use etcd::Code;
 use fault::{Fault, FaultKind};
 use kubernetes::{Node, Pod};
-use process::Stop;
+use process::StopSignal;
 use records::{Action, Change};
 use serde_json::json;
 
@@ -97,13 +97,13 @@ pub(crate) fn apply(
     }
     steps.done("guard")?;
     folder.store(&journal)?;
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let mut work = Work { job, reach, steps, stop, deadline };
     for step in Step::ALL {
         if journal.has_ended(step) {
             continue;
         }
-        if work.stop.requested() {
+        if work.stop.is_requested() {
             return Err(interrupted());
         }
         folder.begin(&mut journal, step)?;
@@ -307,7 +307,7 @@ struct Work<'a> {
     job: &'a Job,
     reach: &'a Reach<'a>,
     steps: Steps<'a>,
-    stop: Stop,
+    stop: StopSignal,
     deadline: Instant,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use cli::{Context, Error};
 use node::Machine;
 use platform::Platform;
-use process::Limits;
+use process::RunOptions;
 
 /// A version of containerd, as far as its configuration goes by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,13 +85,13 @@ pub(crate) fn of(machine: &Machine, live: bool, platform: &Platform) -> cli::Res
 
 /// What `containerd --version` says; none if there is no such program.
 pub(crate) fn running() -> cli::Result<Option<Release>> {
-    let limits = Limits::within(Duration::from_secs(10));
+    let limits = RunOptions::with_timeout(Duration::from_secs(10));
     let Ok(done) = process::run(Command::new("containerd").arg("--version"), &limits) else {
         return Ok(None);
     };
     let said = String::from_utf8_lossy(&done.stdout);
     match said.split_whitespace().nth(2).map(str::parse) {
-        Some(Ok(release)) if done.end.success() => Ok(Some(release)),
+        Some(Ok(release)) if done.exit.success() => Ok(Some(release)),
         _ => Err(Error::unavailable(
             "asking containerd for its version",
             format!("it answered {:?}", said.trim()),

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use cli::{Answer, Context, Out, Steps};
 use nix::time::{ClockId, clock_gettime};
-use process::Limits;
+use process::RunOptions;
 
 pub(crate) const OUTDATED: &str = "containerd runs with the old configuration";
 
@@ -37,7 +37,7 @@ fn started_before(changed: SystemTime, ask: impl FnOnce() -> Option<String>) -> 
 fn property(name: &str) -> Option<String> {
     let mut command = Command::new("systemctl");
     command.args(["show", &format!("--property={name}"), "--value", "containerd"]);
-    let done = process::run(&mut command, &Limits::within(Duration::from_secs(10))).ok()?;
+    let done = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(10))).ok()?;
     Some(String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
@@ -51,9 +51,9 @@ pub(crate) fn restart(out: &mut Out) -> cli::Result {
     let mut steps = Steps::new(out);
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);
-    let done = process::run(&mut command, &Limits::within(Duration::from_secs(90)))
+    let done = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))
         .doing("restarting containerd")?;
-    if done.end.success() {
+    if done.exit.success() {
         steps.done("restart")?;
         return Ok(Answer::Yes);
     }

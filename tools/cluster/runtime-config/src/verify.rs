@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cli::{Context, Error};
 use platform::Host;
-use process::Limits;
+use process::RunOptions;
 use records::Status;
 
 use crate::judge::{self, Judgement, Want};
@@ -32,10 +32,10 @@ pub(crate) fn verify(judgement: &mut Judgement, live: bool, host: &Host, want: &
     std::fs::write(&file, judgement.text.as_str()).unavailable("verifying")?;
     let mut command = Command::new("containerd");
     command.arg("-c").arg(&file).args(["config", "dump"]);
-    let limits = Limits::within(Duration::from_secs(20));
+    let limits = RunOptions::with_timeout(Duration::from_secs(20));
     let done = process::run(&mut command, &limits).doing("verifying")?;
     let report = &mut judgement.report;
-    if !done.end.success() {
+    if !done.exit.success() {
         let said = String::from_utf8_lossy(&done.stderr);
         let said = said.lines().last().unwrap_or_default().trim_start_matches("containerd: ").to_owned();
         report.fails("verified", "containerd refuses it").file(judge::FILE).current(said);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Out, Progress};
 use cluster_records::{SshError, SshResult};
 use host_records::HostEntry;
-use process::{Many, Outcome, Stop};
+use process::{ProcessOutcome, ProcessSet, StopSignal};
 
 use crate::judge;
 use crate::options::Pace;
@@ -41,7 +41,7 @@ pub(crate) struct Fan<'a, E> {
     sessions: Sessions<'a>,
     errand: E,
     out: &'a mut Out,
-    many: Many<Turn>,
+    many: ProcessSet<Turn>,
     /// Those that get another try, when, and how the last one went.
     later: Vec<(Instant, Turn, SshResult)>,
     /// Results that wait for those before them.
@@ -82,7 +82,7 @@ impl<'a, E: Errand> Fan<'a, E> {
             sessions,
             errand,
             out,
-            many: Many::default(),
+            many: ProcessSet::default(),
             later: Vec::new(),
             held,
             told: 0,
@@ -95,7 +95,7 @@ impl<'a, E: Errand> Fan<'a, E> {
     }
 
     /// Visits all hosts.
-    pub(crate) fn run(mut self, stop: &Stop) -> cli::Result<Tally> {
+    pub(crate) fn run(mut self, stop: &StopSignal) -> cli::Result<Tally> {
         let batch = self.pace.serial.map_or(self.hosts.len(), |share| share.of(self.hosts.len())).max(1);
         let most = self.pace.max_fail.map(|share| share.of(self.hosts.len()));
         let mut waiting: VecDeque<usize> = (0..self.hosts.len()).collect();
@@ -124,8 +124,8 @@ impl<'a, E: Errand> Fan<'a, E> {
         Ok(self.tally)
     }
 
-    fn is_over(&self, stop: &Stop) -> bool {
-        stop.requested()
+    fn is_over(&self, stop: &StopSignal) -> bool {
+        stop.is_requested()
             || self.out.is_closed()
             || self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
@@ -142,7 +142,7 @@ impl<'a, E: Errand> Fan<'a, E> {
     }
 
     /// Waits for some to end or to come back, and goes on with them.
-    fn gather(&mut self, stop: &Stop) -> cli::Result<()> {
+    fn gather(&mut self, stop: &StopSignal) -> cli::Result<()> {
         let next = self.later.iter().map(|(at, ..)| *at).min();
         if let Some(next) = next
             && self.many.is_empty()
@@ -161,15 +161,15 @@ impl<'a, E: Errand> Fan<'a, E> {
                 self.later.push((at, turn, result));
             }
         }
-        let ended = if stop.requested() || self.out.is_closed() {
-            ended.into_iter().chain(self.many.end(Duration::from_secs(2))).collect()
+        let ended = if stop.is_requested() || self.out.is_closed() {
+            ended.into_iter().chain(self.many.terminate_all(Duration::from_secs(2))).collect()
         } else {
             ended
         };
         ended.into_iter().try_for_each(|(turn, outcome)| self.end(turn, outcome, stop))
     }
 
-    fn end(&mut self, turn: Turn, outcome: Outcome, stop: &Stop) -> cli::Result<()> {
+    fn end(&mut self, turn: Turn, outcome: ProcessOutcome, stop: &StopSignal) -> cli::Result<()> {
         let host = &self.hosts[turn.number];
         let spent = turn.spent + outcome.elapsed;
         let mut result = self.sessions.result(turn.number, host, outcome);

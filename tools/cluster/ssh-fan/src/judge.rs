@@ -1,7 +1,7 @@
 //! What ssh's own words mean.
 
 use cluster_records::SshError;
-use process::Kept;
+use process::CapturedOutput;
 
 /// What went wrong before or instead of the command, by ssh's log.
 ///
@@ -52,7 +52,7 @@ pub(crate) fn failure(log: &str) -> Option<SshError> {
 /// Whether ssh's last word is that the connection was cut. It says that of a
 /// session without a terminal on standard error, not in its log, and ends the
 /// line as a terminal in raw mode needs it.
-pub(crate) fn was_cut(stderr: &Kept) -> bool {
+pub(crate) fn was_cut(stderr: &CapturedOutput) -> bool {
     let end = b" closed by remote host.\r\n";
     stderr.head.iter().chain(&stderr.tail).rev().take(end.len()).eq(end.iter().rev())
 }
@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_command_that_only_speaks_of_a_cut_was_not_cut() {
-        let said = |text: &str| Kept { head: text.into(), ..Kept::default() };
+        let said = |text: &str| CapturedOutput { head: text.into(), ..CapturedOutput::default() };
         assert!(was_cut(&said("x\nConnection to cp1 closed by remote host.\r\n")));
         assert!(!was_cut(&said("Connection to cp1 closed by remote host.\n")));
     }

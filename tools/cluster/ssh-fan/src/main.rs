@@ -94,7 +94,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use host_records::HostEntry;
-use process::Stop;
+use process::StopSignal;
 
 use crate::command::Command;
 use crate::copy::Copy;
@@ -223,7 +223,7 @@ fn visit(
     whole: bool,
     out: &mut Out,
 ) -> cli::Result {
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let reach = &common.reach;
     for directory in [&reach.control_path, &reach.output_dir].into_iter().flatten() {
         fs::create_dir_all(directory).doing(format!("making {}", directory.display()))?;

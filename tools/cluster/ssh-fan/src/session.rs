@@ -10,7 +10,7 @@ use std::time::Duration;
 use cluster_records::{SshError, SshResult};
 use data_encoding::BASE64;
 use host_records::HostEntry;
-use process::{End, Job, Kept, Outcome, Sink};
+use process::{CapturedOutput, OutputSink, ProcessExit, ProcessOutcome, ProcessSpec};
 
 use crate::judge;
 use crate::options::Reach;
@@ -43,7 +43,7 @@ impl Sessions<'_> {
         host: &HostEntry,
         task: &Task,
         timeout: Duration,
-    ) -> io::Result<Job> {
+    ) -> io::Result<ProcessSpec> {
         let mut command = Command::new(&self.reach.ssh);
         command.args(self.reach.arguments());
         command.arg("-E").arg(self.log(number));
@@ -60,11 +60,11 @@ impl Sessions<'_> {
         command.arg(remote::line(&task.command, self.reach.become_root, limit_s));
         let sink = |ending: &str| match &self.reach.output_dir {
             Some(directory) => {
-                File::create(directory.join(format!(".{}.{ending}.part", host.name))).map(Sink::File)
+                File::create(directory.join(format!(".{}.{ending}.part", host.name))).map(OutputSink::File)
             }
-            None => Ok(Sink::Keep(self.limit_output)),
+            None => Ok(OutputSink::Capture(self.limit_output)),
         };
-        Ok(Job {
+        Ok(ProcessSpec {
             command,
             input: Arc::clone(&task.input),
             timeout,
@@ -74,26 +74,26 @@ impl Sessions<'_> {
     }
 
     /// What came of it.
-    pub(crate) fn result(&self, number: usize, host: &HostEntry, outcome: Outcome) -> SshResult {
+    pub(crate) fn result(&self, number: usize, host: &HostEntry, outcome: ProcessOutcome) -> SshResult {
         let log = fs::read_to_string(self.log(number)).unwrap_or_default();
-        let rc = match outcome.end {
-            Some(End::Code(code)) => Some(code),
+        let rc = match outcome.exit {
+            Some(ProcessExit::Code(code)) => Some(code),
             _ => None,
         };
-        let error = match outcome.end {
-            _ if outcome.failure.is_some() => Some(SshError::Output),
+        let error = match outcome.exit {
+            _ if outcome.write_error.is_some() => Some(SshError::Output),
             None => Some(SshError::Skipped),
-            Some(End::TimedOut) => Some(SshError::Timeout),
-            Some(End::Signal(_)) => Some(SshError::Ssh),
-            Some(End::Code(255)) if judge::was_cut(&outcome.stderr) => Some(SshError::Dropped),
-            Some(End::Code(255)) => Some(judge::failure(&log).unwrap_or(SshError::HostFailed)),
-            Some(End::Code(0)) => None,
-            Some(End::Code(_)) => Some(SshError::HostFailed),
+            Some(ProcessExit::TimedOut) => Some(SshError::Timeout),
+            Some(ProcessExit::Signal(_)) => Some(SshError::Ssh),
+            Some(ProcessExit::Code(255)) if judge::was_cut(&outcome.stderr) => Some(SshError::Dropped),
+            Some(ProcessExit::Code(255)) => Some(judge::failure(&log).unwrap_or(SshError::HostFailed)),
+            Some(ProcessExit::Code(0)) => None,
+            Some(ProcessExit::Code(_)) => Some(SshError::HostFailed),
         };
         let ran = error.is_none_or(|error| !judge::is_before_the_command(error));
         // 255 with a word from ssh is ssh's own.
         let rc = rc.filter(|_| matches!(error, None | Some(SshError::HostFailed)));
-        let truncated = outcome.stdout.left_out_bytes + outcome.stderr.left_out_bytes > 0;
+        let truncated = outcome.stdout.omitted_bytes + outcome.stderr.omitted_bytes > 0;
         let (stdout, stdout_base64) = text(outcome.stdout);
         let kept = ran && self.reach.output_dir.is_none();
         SshResult {
@@ -110,7 +110,7 @@ impl Sessions<'_> {
             stdout_base64: stdout_base64.filter(|_| kept),
             stderr: kept.then(|| String::from_utf8_lossy(&outcome.stderr.into_bytes()).into_owned()),
             truncated,
-            reason: reason(&log, error).or_else(|| outcome.failure.map(|failure| failure.to_string())),
+            reason: reason(&log, error).or_else(|| outcome.write_error.map(|failure| failure.to_string())),
             cluster: Some(host.cluster.clone()),
         }
     }
@@ -127,7 +127,7 @@ pub(crate) fn address(host: &HostEntry) -> String {
 }
 
 /// Output as text, or in base64 where it is none.
-fn text(kept: Kept) -> (Option<String>, Option<String>) {
+fn text(kept: CapturedOutput) -> (Option<String>, Option<String>) {
     match String::from_utf8(kept.into_bytes()) {
         Ok(text) => (Some(text), None),
         Err(binary) => (None, Some(BASE64.encode(binary.as_bytes()))),

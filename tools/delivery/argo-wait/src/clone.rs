@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cli::{Error, Result};
-use process::Limits;
+use process::RunOptions;
 
 use crate::application::Files;
 
@@ -96,8 +96,8 @@ impl Clone {
         git.arg("-C").arg(&self.folder).args(words).env("GIT_TERMINAL_PROMPT", "0");
         // A hook that starts us means its own repository.
         git.env_remove("GIT_DIR").env_remove("GIT_WORK_TREE").env_remove("GIT_INDEX_FILE");
-        match process::run(&mut git, &Limits::within(PATIENCE)).ok()?.end {
-            process::End::Code(status) => Some(status),
+        match process::run(&mut git, &RunOptions::with_timeout(PATIENCE)).ok()?.exit {
+            process::ProcessExit::Code(status) => Some(status),
             _ => None,
         }
     }
@@ -114,8 +114,8 @@ mod tests {
         let git = |words: &[&str]| {
             let mut git = Command::new("git");
             git.current_dir(folder.path()).args(["-c", "user.name=a", "-c", "user.email=a@b.lan"]);
-            let done = process::run(git.args(words), &Limits::within(PATIENCE)).unwrap();
-            assert!(done.end.success(), "{words:?}: {}", String::from_utf8_lossy(&done.stderr));
+            let done = process::run(git.args(words), &RunOptions::with_timeout(PATIENCE)).unwrap();
+            assert!(done.exit.success(), "{words:?}: {}", String::from_utf8_lossy(&done.stderr));
             String::from_utf8(done.stdout).unwrap().trim().to_owned()
         };
         git(&["init", "--quiet"]);

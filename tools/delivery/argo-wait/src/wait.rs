@@ -68,7 +68,7 @@ impl<'a> Wait<'a> {
             }
             // Changes that end at once are asked for less and less often.
             idle = if asked.elapsed() < PAUSES.1 { idle + 1 } else { 0 };
-            let pause = process::pause(PAUSES.0, PAUSES.1, idle.max(1));
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, idle.max(1));
             self.look.stop.sleep(pause.min(self.until().saturating_duration_since(Instant::now())));
         }
         self.late(out)
@@ -166,7 +166,7 @@ impl<'a> Wait<'a> {
     }
 
     fn is_over(&self) -> bool {
-        self.look.stop.requested() || Instant::now() >= self.look.deadline
+        self.look.stop.is_requested() || Instant::now() >= self.look.deadline
     }
 
     fn nobody(mut self, out: &mut Out) -> Result {
@@ -179,8 +179,8 @@ impl<'a> Wait<'a> {
 
     fn late(mut self, out: &mut Out) -> Result {
         let doing = format!("waiting for {}", self.target);
-        if self.look.stop.requested() {
-            return Err(Error::unavailable(doing, self.look.stop.why()));
+        if self.look.stop.is_requested() {
+            return Err(Error::unavailable(doing, self.look.stop.reason()));
         }
         if let Some(told) = self.told.clone() {
             self.tell(App { error: Some("timeout".to_owned()), ..told }, out)?;

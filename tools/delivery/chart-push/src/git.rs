@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cli::Look;
 use fault::{FailureReason, Fault, SecretRef};
-use process::{End, Job, Many, Outcome, Sink};
+use process::{OutputSink, ProcessExit, ProcessOutcome, ProcessSet, ProcessSpec};
 
 use crate::said::{self, Pushed};
 use crate::server::Server;
@@ -163,7 +163,7 @@ impl Git<'_> {
         let target = format!("HEAD:refs/heads/{branch}");
         let done = self.run(self.remote(&["push", "--porcelain", "--", &self.address, &target])?, b"")?;
         let (success, stdout, stderr) =
-            (done.end == Some(End::Code(0)), text(done.stdout), text(done.stderr));
+            (done.exit == Some(ProcessExit::Code(0)), text(done.stdout), text(done.stderr));
         said::pushed(success, &stdout, &stderr)
     }
 
@@ -179,8 +179,8 @@ impl Git<'_> {
 
     fn given(&self, words: &[&str], input: &[u8]) -> Result<Vec<u8>, FailureReason> {
         let done = self.run(self.git(words), input)?;
-        match done.end {
-            Some(End::Code(0)) => Ok(done.stdout.into_bytes()),
+        match done.exit {
+            Some(ProcessExit::Code(0)) => Ok(done.stdout.into_bytes()),
             _ => Err(FailureReason::invalid("git", said::trouble(&text(done.stderr)).message)),
         }
     }
@@ -188,7 +188,7 @@ impl Git<'_> {
     /// Asks the server.
     fn there(&self, words: &[&str]) -> Result<String, FailureReason> {
         let done = self.run(self.remote(words)?, b"")?;
-        if done.end == Some(End::Code(0)) {
+        if done.exit == Some(ProcessExit::Code(0)) {
             Ok(text(done.stdout))
         } else {
             Err(said::trouble(&text(done.stderr)))
@@ -236,28 +236,28 @@ impl Git<'_> {
     }
 
     /// Runs it until it ends, a signal comes, or the time is over.
-    pub(crate) fn run(&self, command: Command, input: &[u8]) -> Result<Outcome, FailureReason> {
+    pub(crate) fn run(&self, command: Command, input: &[u8]) -> Result<ProcessOutcome, FailureReason> {
         let name = command.get_program().to_string_lossy().into_owned();
-        let mut running = Many::default();
-        let job = Job {
+        let mut running = ProcessSet::default();
+        let job = ProcessSpec {
             command,
             input: Arc::new(input.to_vec()),
             timeout: self.look.deadline.saturating_duration_since(Instant::now()),
-            stdout: Sink::Keep(OUTPUT_BYTES),
-            stderr: Sink::Keep(OUTPUT_BYTES),
+            stdout: OutputSink::Capture(OUTPUT_BYTES),
+            stderr: OutputSink::Capture(OUTPUT_BYTES),
         };
         running
             .start((), job)
             .map_err(|error| FailureReason::new("missing", error.kind(), cli::plain(&error.to_string())))?;
         match running.wait(&self.look.stop, None).pop() {
-            Some(((), done)) if done.end != Some(End::TimedOut) => Ok(done),
+            Some(((), done)) if done.exit != Some(ProcessExit::TimedOut) => Ok(done),
             Some(_) => Err(FailureReason::unavailable(
                 "timeout",
                 format!("{name} did not end within the time limit"),
             )),
             None => {
-                running.end(GRACE);
-                Err(FailureReason::unavailable("interrupted", self.look.stop.why()))
+                running.terminate_all(GRACE);
+                Err(FailureReason::unavailable("interrupted", self.look.stop.reason()))
             }
         }
     }
@@ -267,6 +267,6 @@ fn secret(place: &SecretRef) -> Result<String, FailureReason> {
     cli::secret(place).map_err(|error| FailureReason::new("secret", error.kind(), error.to_string()))
 }
 
-pub(crate) fn text(kept: process::Kept) -> String {
+pub(crate) fn text(kept: process::CapturedOutput) -> String {
     String::from_utf8_lossy(&kept.into_bytes()).into_owned()
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Answer, Error, Look, Out};
 use delivery_records::ChartPush;
 use fault::{FailureReason, FaultKind};
-use process::End;
+use process::ProcessExit;
 
 use crate::Args;
 use crate::clone::Clone;
@@ -125,7 +125,7 @@ impl Push<'_> {
                     let why = format!("other writers were faster {lost} times ({why})");
                     (FailureReason::unavailable("race_lost", why), after_race(began.elapsed(), lost))
                 }
-                Err(Missed::Trouble(reason)) => (reason, process::pause(PAUSES.0, PAUSES.1, tries)),
+                Err(Missed::Trouble(reason)) => (reason, process::backoff_delay(PAUSES.0, PAUSES.1, tries)),
             };
             let is_last = tries == self.args.tries
                 || reason.kind == FaultKind::Invalid
@@ -253,10 +253,10 @@ impl Push<'_> {
             done => done?,
         };
         self.complaints = done.stderr.into_bytes();
-        let status = match done.end {
-            Some(End::Code(0)) => return Ok(Ok(done.stdout.into_bytes())),
-            Some(End::Code(status)) => status,
-            Some(End::Signal(signal)) => 128 + signal,
+        let status = match done.exit {
+            Some(ProcessExit::Code(0)) => return Ok(Ok(done.stdout.into_bytes())),
+            Some(ProcessExit::Code(status)) => status,
+            Some(ProcessExit::Signal(signal)) => 128 + signal,
             _ => 1,
         };
         Ok(Err(u8::try_from(status).unwrap_or(1)))
@@ -386,7 +386,7 @@ impl Push<'_> {
 /// leaves the others alone; by chance they come one after the other.
 fn after_race(cycle: Duration, lost: u32) -> Duration {
     let most = cycle * if lost == 1 { 2 } else { 16 };
-    process::pause(2 * most, 2 * most, 1).saturating_sub(most)
+    process::backoff_delay(2 * most, 2 * most, 1).saturating_sub(most)
 }
 
 #[cfg(test)]

@@ -84,7 +84,7 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Duration, Error, Out};
 use delivery_records::HookState;
 use fault::SecretRef;
-use process::Stop;
+use process::StopSignal;
 use tokio::runtime::Builder;
 use units::Size;
 
@@ -195,7 +195,7 @@ fn replay(args: &Args, ids: &[u64], out: &mut Out) -> cli::Result {
 }
 
 fn listen(args: &Args) -> cli::Result {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let door = Door::new(&args.tokens)?;
     let tls = args.tls.config()?.map(Into::into);
     let spool = Spool::open(&args.spool)?;

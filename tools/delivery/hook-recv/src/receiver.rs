@@ -17,7 +17,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::GracefulShutdown;
-use process::Stop;
+use process::StopSignal;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, oneshot};
@@ -112,7 +112,7 @@ impl Receiver {
         listener: std::net::TcpListener,
         tls: Option<TlsAcceptor>,
         connections: usize,
-        stop: &Stop,
+        stop: &StopSignal,
     ) -> cli::Result<()> {
         let listener = TcpListener::from_std(listener).doing("listening")?;
         let (receiver, seats) = (Arc::new(self), Arc::new(Semaphore::new(connections)));
@@ -261,9 +261,9 @@ impl Receiver {
 }
 
 /// Work that is not waited for once the end is asked for.
-async fn until<T>(stop: &Stop, work: impl Future<Output = T>) -> Option<T> {
+async fn until<T>(stop: &StopSignal, work: impl Future<Output = T>) -> Option<T> {
     let mut work = std::pin::pin!(work);
-    while !stop.requested() {
+    while !stop.is_requested() {
         if let Ok(done) = timeout(TICK, work.as_mut()).await {
             return Some(done);
         }

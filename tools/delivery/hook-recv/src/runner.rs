@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cli::{Answer, Context};
 use delivery_records::{HookEvent, HookState};
-use process::{End, Job, Many, Sink, Stop};
+use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, StopSignal};
 
 use crate::Start;
 use crate::spool::{Ended, Spool, Work, beside};
@@ -21,7 +21,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(10), Duration::from_mi
 const GRACE: Duration = Duration::from_secs(8);
 
 pub(crate) fn run(start: &Start, spool: &std::path::Path, id: u64) -> cli::Result {
-    let stop = Stop::on_signals().doing("catching signals")?;
+    let stop = StopSignal::on_signals().doing("catching signals")?;
     let doing = format!("event {id}");
     let Some((slot, _held)) = slot(spool, start.parallel)? else { return Ok(Answer::No) };
     let mut spool = Spool::open(spool)?;
@@ -69,16 +69,17 @@ fn slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u32, file
     Ok(None)
 }
 
-fn job(start: &Start, event: &HookEvent) -> cli::Result<Job> {
+fn job(start: &Start, event: &HookEvent) -> cli::Result<ProcessSpec> {
     let doing = "starting the command";
     let mut input = serde_json::to_vec(event).invalid(doing)?;
     input.push(b'\n');
     // What it prints belongs to our messages: standard output is for records.
-    let messages =
-        || -> io::Result<Sink> { Ok(Sink::File(File::from(io::stderr().as_fd().try_clone_to_owned()?))) };
+    let messages = || -> io::Result<OutputSink> {
+        Ok(OutputSink::File(File::from(io::stderr().as_fd().try_clone_to_owned()?)))
+    };
     let mut command = Command::new(&start.command[0]);
     command.args(&start.command[1..]);
-    Ok(Job {
+    Ok(ProcessSpec {
         command,
         input: Arc::new(input),
         timeout: *start.timeout,
@@ -88,29 +89,29 @@ fn job(start: &Start, event: &HookEvent) -> cli::Result<Job> {
 }
 
 /// How it ended; none if it was asked to, because we were.
-fn end(job: Job, stop: &Stop) -> Result<Option<End>, process::Error> {
-    let mut many = Many::default();
+fn end(job: ProcessSpec, stop: &StopSignal) -> Result<Option<ProcessExit>, process::Error> {
+    let mut many = ProcessSet::default();
     many.start((), job)?;
     let mut ended = many.wait(stop, None);
     if ended.is_empty() {
-        ended = many.end(GRACE);
+        ended = many.terminate_all(GRACE);
     }
-    Ok(ended.pop().and_then(|((), outcome)| outcome.end))
+    Ok(ended.pop().and_then(|((), outcome)| outcome.exit))
 }
 
 /// What the end of a command means.
-fn judge(end: Option<End>, tries: u32, most: u32) -> Ended {
+fn judge(end: Option<ProcessExit>, tries: u32, most: u32) -> Ended {
     let ended = |state, why, exit_status| Ended { state, why, exit_status, pause: Duration::ZERO };
     match end {
         None => ended(HookState::CutOff, Some("interrupted"), None),
-        Some(End::Code(0)) => ended(HookState::Done, None, Some(0)),
-        Some(End::Code(3)) if tries < most => Ended {
-            pause: process::pause(PAUSES.0, PAUSES.1, tries),
+        Some(ProcessExit::Code(0)) => ended(HookState::Done, None, Some(0)),
+        Some(ProcessExit::Code(3)) if tries < most => Ended {
+            pause: process::backoff_delay(PAUSES.0, PAUSES.1, tries),
             ..ended(HookState::Pending, Some("unavailable"), Some(3))
         },
-        Some(End::Code(status)) => ended(HookState::Failed, None, Some(status)),
-        Some(End::Signal(_)) => ended(HookState::Failed, Some("signal"), None),
-        Some(End::TimedOut) => ended(HookState::Failed, Some("timeout"), None),
+        Some(ProcessExit::Code(status)) => ended(HookState::Failed, None, Some(status)),
+        Some(ProcessExit::Signal(_)) => ended(HookState::Failed, Some("signal"), None),
+        Some(ProcessExit::TimedOut) => ended(HookState::Failed, Some("timeout"), None),
     }
 }
 
@@ -142,9 +143,14 @@ mod tests {
 
     #[test]
     fn only_what_is_unavailable_is_tried_again_and_not_for_ever() {
-        assert_eq!(judge(Some(End::Code(3)), 1, 2).state, HookState::Pending);
-        assert!(judge(Some(End::Code(3)), 1, 2).pause >= PAUSES.0 / 2);
-        for (end, tries) in [(End::Code(3), 2), (End::Code(1), 1), (End::Code(2), 1), (End::TimedOut, 1)] {
+        assert_eq!(judge(Some(ProcessExit::Code(3)), 1, 2).state, HookState::Pending);
+        assert!(judge(Some(ProcessExit::Code(3)), 1, 2).pause >= PAUSES.0 / 2);
+        for (end, tries) in [
+            (ProcessExit::Code(3), 2),
+            (ProcessExit::Code(1), 1),
+            (ProcessExit::Code(2), 1),
+            (ProcessExit::TimedOut, 1),
+        ] {
             assert_eq!(judge(Some(end), tries, 2).state, HookState::Failed, "{end:?}");
         }
         assert_eq!(judge(None, 1, 2).state, HookState::CutOff);

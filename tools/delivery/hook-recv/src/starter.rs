@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::Context;
 use fault::SecretRef;
-use process::Stop;
+use process::StopSignal;
 
 use crate::receiver::Counts;
 use crate::spool::{Spool, beside};
@@ -68,8 +68,13 @@ impl<'a> Starter<'a> {
     }
 
     /// Starts what waits, until the end is asked for.
-    pub(crate) fn run(mut self, wakes: &Receiver<Wake>, counts: &Counts, stop: &Stop) -> cli::Result<()> {
-        while !stop.requested() {
+    pub(crate) fn run(
+        mut self,
+        wakes: &Receiver<Wake>,
+        counts: &Counts,
+        stop: &StopSignal,
+    ) -> cli::Result<()> {
+        while !stop.is_requested() {
             if let Err(error) = self.turn(counts) {
                 // Deliveries are taken all the same.
                 cli::warn(error.to_string());

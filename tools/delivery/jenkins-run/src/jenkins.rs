@@ -8,7 +8,7 @@ use cli::{Context, Error, Result};
 use delivery_records::BuildResult;
 use fault::FaultKind;
 use http_options::{Request, Site, percent_encode};
-use process::Stop;
+use process::StopSignal;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -19,7 +19,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_sec
 /// A job of a server.
 pub(crate) struct Jenkins<'a> {
     pub(crate) site: Site,
-    pub(crate) stop: &'a Stop,
+    pub(crate) stop: &'a StopSignal,
     /// Nobody may be silent for longer.
     pub(crate) patience: Duration,
     /// The job's place: `/job/shop/job/api`.
@@ -195,8 +195,8 @@ impl Jenkins<'_> {
                 answer => return answer,
             };
             tries += 1;
-            let pause = process::pause(PAUSES.0, PAUSES.1, tries);
-            if since.elapsed() + pause > self.patience || self.stop.requested() {
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tries);
+            if since.elapsed() + pause > self.patience || self.stop.is_requested() {
                 return Err(error);
             }
             // What is over in a moment is nobody's business.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Look, Out, Result};
 use delivery_records::{Build, BuildResult};
 use fault::FaultKind;
-use process::{Piped, Stop};
+use process::{InterruptibleWriter, StopSignal};
 
 use crate::Args;
 use crate::jenkins::{self, Asked, Jenkins, Job, Place};
@@ -19,7 +19,9 @@ const GRACE: Duration = Duration::from_secs(8);
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let deadline = Instant::now() + *args.timeout;
-    let stop = Stop::on_signals().and_then(|stop| stop.at(Some(deadline))).doing("catching signals")?;
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(Some(deadline)))
+        .doing("catching signals")?;
     let look = Look { deadline, stop: Arc::new(stop) };
     let jenkins = reach(args, &look)?;
     let once = once(args)?;
@@ -27,7 +29,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     check(args, &job)?;
     let mut log: Box<dyn Write> = match &args.out {
         Some(path) => Box::new(File::create(path).doing(format!("writing {}", path.display()))?),
-        None => Box::new(Piped::new(io::stderr())),
+        None => Box::new(InterruptibleWriter::new(io::stderr())),
     };
 
     let (place, attached) = begin(&jenkins, args, once, !job.parameters().is_empty())?;
@@ -155,7 +157,7 @@ fn begin(
 /// Until the next look.
 fn pause(jenkins: &Jenkins, args: &Args) -> Result<()> {
     if jenkins.stop.sleep(*args.every) {
-        return Err(Error::unavailable(format!("following {}", args.job), jenkins.stop.why()));
+        return Err(Error::unavailable(format!("following {}", args.job), jenkins.stop.reason()));
     }
     Ok(())
 }

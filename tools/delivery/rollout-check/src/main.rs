@@ -67,7 +67,7 @@ use fault::FaultKind;
 use kube_options::Cluster;
 use kubernetes::Client;
 use oci::{Digest, Reference};
-use process::Stop;
+use process::StopSignal;
 use registry_options::Registries;
 
 use crate::family::Family;
@@ -169,7 +169,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         links.judge(&mut family, &mut rollout)?;
     }
     if rollout.error.is_none() {
-        let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
         let client = args.cluster.client()?.stopped_by(&stop);
         let Judged { images, unjudged, error, why } = args.judged(&client, deadline, &stop, &mut family)?;
         images.iter().try_for_each(|image| out.emit(image))?;
@@ -224,7 +224,7 @@ impl Args {
         &self,
         client: &Client,
         deadline: Instant,
-        stop: &Stop,
+        stop: &StopSignal,
         family: &mut Family,
     ) -> cli::Result<Judged> {
         let patient = deadline.min(Instant::now() + *self.wait);
@@ -249,7 +249,12 @@ impl Args {
     }
 
     /// Looks until the rollout is finished, will not be, or the time is up.
-    fn settled(&self, client: &Client, deadline: Instant, stop: &Stop) -> cli::Result<(Seen, Standing)> {
+    fn settled(
+        &self,
+        client: &Client,
+        deadline: Instant,
+        stop: &StopSignal,
+    ) -> cli::Result<(Seen, Standing)> {
         let look = || {
             let soon = deadline.min(Instant::now() + PATIENCE);
             Seen::of(client, self.what.named(), &self.namespace, soon)
@@ -262,7 +267,10 @@ impl Args {
                 return Ok((seen, standing));
             }
             if stop.sleep(PAUSE) {
-                return Err(Error::unavailable(format!("waiting for {}", self.what.named().1), stop.why()));
+                return Err(Error::unavailable(
+                    format!("waiting for {}", self.what.named().1),
+                    stop.reason(),
+                ));
             }
             match look() {
                 Ok(now) => seen = now,

@@ -175,11 +175,11 @@ fn ended(site: &Site, id: &str, look: &Look) -> cli::Result<Task> {
             return Ok(task);
         }
         looked += 1;
-        let pause = process::pause(PAUSES.0, PAUSES.1, looked);
+        let pause = process::backoff_delay(PAUSES.0, PAUSES.1, looked);
         let left = look.deadline.saturating_duration_since(Instant::now());
         if look.stop.sleep(pause.min(left)) || pause >= left {
-            let why = if look.stop.requested() {
-                look.stop.why().to_owned()
+            let why = if look.stop.is_requested() {
+                look.stop.reason().to_owned()
             } else {
                 format!("it is still {}", task.status)
             };

@@ -10,7 +10,7 @@ use cli::{Context, Error, Result};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
-use process::Stop;
+use process::StopSignal;
 
 /// What one attempt is given.
 pub(crate) struct Attempt<'a> {
@@ -37,7 +37,7 @@ const LAST_BREATH: Duration = Duration::from_secs(2);
 
 impl Attempt<'_> {
     /// Runs it; gives its outcome and what it printed, unless that was passed on.
-    pub(crate) fn run(&self, stop: &Stop) -> Result<(Outcome, Option<File>)> {
+    pub(crate) fn run(&self, stop: &StopSignal) -> Result<(Outcome, Option<File>)> {
         let output = if self.stream {
             None
         } else {
@@ -72,7 +72,7 @@ impl Attempt<'_> {
         Ok((outcome, output))
     }
 
-    fn wait(&self, mut child: Child, stop: &Stop) -> Result<Outcome> {
+    fn wait(&self, mut child: Child, stop: &StopSignal) -> Result<Outcome> {
         let group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
         let mut limit = self.limit;
         let mut timed_out = false;

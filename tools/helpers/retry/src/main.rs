@@ -35,7 +35,7 @@ use std::time::Instant;
 use attempt::{Attempt, Outcome};
 use clap::Parser;
 use cli::{Answer, Context};
-use process::{Awaited, Stop};
+use process::{InterruptibleReader, StopSignal};
 
 #[derive(Parser)]
 struct Args {
@@ -73,7 +73,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let end = Instant::now() + *args.timeout;
     let program = &args.command[0];
     let mut input = if args.stdin { Some(spool(&io::stdin(), end)?) } else { None };
@@ -86,9 +86,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             Attempt { command: &args.command, input: input.as_ref(), stream: args.stream, limit }
                 .run(&stop)?;
         let status = attempt.status();
-        let pause = process::pause(*args.delay, *args.max_delay, number);
+        let pause = process::backoff_delay(*args.delay, *args.max_delay, number);
         let over = Instant::now() + pause >= end;
-        let again = args.on.contains(&status) && !stop.requested();
+        let again = args.on.contains(&status) && !stop.is_requested();
         if again && number < args.attempts && !over {
             cli::note(format!("running {program}: {attempt}, next attempt in {} ms", pause.as_millis()));
             if !stop.sleep(pause) {
@@ -111,10 +111,12 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
 /// Standard input in an unnamed temporary file; not waited for beyond `end` or a signal.
 fn spool(from: &impl AsFd, end: Instant) -> cli::Result<File> {
     let doing = "keeping standard input";
-    let stop = Stop::on_signals().and_then(|stop| stop.at(Some(end))).unavailable("catching signals")?;
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(Some(end)))
+        .unavailable("catching signals")?;
     let from = File::from(from.as_fd().try_clone_to_owned().unavailable(doing)?);
     let mut file = tempfile::tempfile().unavailable("making a temporary file")?;
-    io::copy(&mut Awaited::new(from, &Arc::new(stop)), &mut file).unavailable(doing)?;
+    io::copy(&mut InterruptibleReader::new(from, &Arc::new(stop)), &mut file).unavailable(doing)?;
     Ok(file)
 }
 

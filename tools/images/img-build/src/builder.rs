@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use oci::{Digest, Manifest, Place, Reference, Source};
-use process::{End, Job, Limits, Many, Sink, Stop};
+use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, RunOptions, StopSignal};
 use tempfile::TempDir;
 
 use crate::base::{self, Base};
@@ -26,7 +26,7 @@ const GRACE: Duration = Duration::from_secs(8);
 /// Runs the programs of a build, one after the other, in a folder of their own.
 pub(crate) struct Builder<'a> {
     recipe: &'a Recipe<'a>,
-    stop: Stop,
+    stop: StopSignal,
     deadline: Instant,
     folder: TempDir,
     built: u32,
@@ -34,7 +34,7 @@ pub(crate) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     /// Makes the folder beside the output, where there has to be room for the image.
-    pub(crate) fn new(recipe: &'a Recipe<'a>, stop: Stop, deadline: Instant) -> cli::Result<Self> {
+    pub(crate) fn new(recipe: &'a Recipe<'a>, stop: StopSignal, deadline: Instant) -> cli::Result<Self> {
         let (Place::Layout { folder: output, .. } | Place::Archive { file: output, .. }) =
             &recipe.args.output
         else {
@@ -89,10 +89,10 @@ impl<'a> Builder<'a> {
         let mut words = words.into_iter();
         let program = words.next().unwrap_or_default();
         let name = program.to_string_lossy();
-        let log = || io::stderr().as_fd().try_clone_to_owned().map(|log| Sink::File(File::from(log)));
+        let log = || io::stderr().as_fd().try_clone_to_owned().map(|log| OutputSink::File(File::from(log)));
         let mut command = Command::new(&program);
         command.args(words);
-        let job = Job {
+        let job = ProcessSpec {
             command,
             input: Arc::default(),
             // Ours is the deadline, and it is kinder.
@@ -100,23 +100,24 @@ impl<'a> Builder<'a> {
             stdout: log().doing("opening the log")?,
             stderr: log().doing("opening the log")?,
         };
-        let mut many = Many::default();
+        let mut many = ProcessSet::default();
         let started = many.start((), job);
         let is_missing = started.as_ref().is_err_and(|error| error.source.kind() == io::ErrorKind::NotFound);
         started.unavailable("building").map_err(|error| {
             if is_missing { error.hint(format!("install {name}, or choose another --driver")) } else { error }
         })?;
         let Some(((), outcome)) = many.wait(&self.stop, Some(self.deadline)).into_iter().next() else {
-            many.end(GRACE);
-            let why = if self.stop.requested() { self.stop.why() } else { "deadline: --timeout reached" };
+            many.terminate_all(GRACE);
+            let why =
+                if self.stop.is_requested() { self.stop.reason() } else { "deadline: --timeout reached" };
             return Err(Error::unavailable(format!("waiting for {name}"), why));
         };
-        match outcome.end {
-            Some(End::Code(0)) => Ok(()),
-            Some(End::Code(_)) if !self.is_served() => {
+        match outcome.exit {
+            Some(ProcessExit::Code(0)) => Ok(()),
+            Some(ProcessExit::Code(_)) if !self.is_served() => {
                 Err(Error::unavailable("building", format!("the service of {name} does not answer")))
             }
-            Some(End::Code(status)) => {
+            Some(ProcessExit::Code(status)) => {
                 Err(Error::invalid("building", format!("{name} answered {status}: the log above says why")))
             }
             _ => Err(Error::unavailable("building", format!("{name} was killed"))),
@@ -145,9 +146,11 @@ impl<'a> Builder<'a> {
             }
             Driver::Buildkit => return None,
         };
-        let asked =
-            process::run(Command::new(program).args(question).arg(name.to_string()), &Limits::within(GRACE));
-        let said = asked.ok().filter(|answer| answer.end.success())?.stdout;
+        let asked = process::run(
+            Command::new(program).args(question).arg(name.to_string()),
+            &RunOptions::with_timeout(GRACE),
+        );
+        let said = asked.ok().filter(|answer| answer.exit.success())?.stdout;
         let said = String::from_utf8_lossy(&said);
         said.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok())
     }
@@ -159,8 +162,8 @@ impl<'a> Builder<'a> {
             Driver::Docker => ("docker", &["version"]),
             Driver::Buildkit => ("buildctl", &["debug", "workers"]),
         };
-        let asked = process::run(Command::new(program).args(question), &Limits::within(GRACE));
-        asked.is_ok_and(|answer| answer.end.success())
+        let asked = process::run(Command::new(program).args(question), &RunOptions::with_timeout(GRACE));
+        asked.is_ok_and(|answer| answer.exit.success())
     }
 }
 

@@ -53,7 +53,7 @@ use std::time::{Instant, SystemTime};
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use oci::Place;
-use process::Stop;
+use process::StopSignal;
 
 use crate::builder::Builder;
 use crate::recipe::{Driver, Pair, Recipe, Secret};
@@ -135,7 +135,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let hint = "--source-date-epoch \"$(git log -1 --format=%ct)\"";
         return Err(Error::invalid("reading --verify-reproducible", why).hint(hint));
     }
-    let stop = Stop::on_signals().unavailable("waiting for signals")?;
+    let stop = StopSignal::on_signals().unavailable("waiting for signals")?;
     let recipe = Recipe::new(args, epoch)?;
     if let Some(output) = recipe.last_output() {
         let why = "the previous image is inside the build folder: `COPY .` copies it into the new one";

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use probe::Target;
-use process::{End, Limits, Stop};
+use process::{ProcessExit, RunOptions, StopSignal};
 
 use crate::holder::{Node, holders};
 
@@ -32,14 +32,14 @@ pub(crate) struct Health {
 /// The end of everything: a signal, or the time for it all is up.
 #[derive(Debug)]
 pub(crate) struct Curfew {
-    pub(crate) stop: Stop,
+    pub(crate) stop: StopSignal,
     pub(crate) at: Instant,
 }
 
 impl Curfew {
     /// Whether it has come.
     pub(crate) fn reached(&self) -> bool {
-        self.stop.requested() || Instant::now() >= self.at
+        self.stop.is_requested() || Instant::now() >= self.at
     }
 
     /// Sleeps until then, or until the curfew; true if that came.
@@ -115,13 +115,13 @@ impl Health {
 /// Says which, how it ended and what it complained of, unless it ended with 0.
 pub(crate) fn command(words: &[String]) -> Result<(), String> {
     let Some((program, rest)) = words.split_first() else { return Ok(()) };
-    let done = process::run(Command::new(program).args(rest), &Limits::within(COMMAND))
+    let done = process::run(Command::new(program).args(rest), &RunOptions::with_timeout(COMMAND))
         .map_err(|error| error.to_string())?;
-    let how = match done.end {
-        End::Code(0) => return Ok(()),
-        End::Code(status) => format!("status {status}"),
-        End::Signal(number) => format!("signal {number}"),
-        End::TimedOut => format!("still running after {} s", COMMAND.as_secs()),
+    let how = match done.exit {
+        ProcessExit::Code(0) => return Ok(()),
+        ProcessExit::Code(status) => format!("status {status}"),
+        ProcessExit::Signal(number) => format!("signal {number}"),
+        ProcessExit::TimedOut => format!("still running after {} s", COMMAND.as_secs()),
     };
     let complaint = String::from_utf8_lossy(&done.stderr);
     let last = complaint.lines().rfind(|line| !line.trim().is_empty());

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use process::Limits;
+use process::RunOptions;
 use serde::Deserialize;
 
 /// How long a node may take to say what addresses it has.
@@ -41,8 +41,8 @@ fn carries(addresses: &[u8], vip: IpAddr) -> Option<bool> {
 /// Whether a node holds the address; `None` if it does not say.
 fn holds(node: &Node, vip: IpAddr) -> Option<bool> {
     let (program, words) = node.ask.split_first()?;
-    let done = process::run(Command::new(program).args(words), &Limits::within(ASK)).ok()?;
-    if done.end.success() { carries(&done.stdout, vip) } else { None }
+    let done = process::run(Command::new(program).args(words), &RunOptions::with_timeout(ASK)).ok()?;
+    if done.exit.success() { carries(&done.stdout, vip) } else { None }
 }
 
 /// The nodes that hold the address, in order; `Err` names the first that does not say.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Input, Metrics, Result};
 use load_balancing_records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
 use probe::{Pace, Target, Trust};
-use process::Stop;
+use process::StopSignal;
 
 use crate::health::{Curfew, Health};
 use crate::holder::Node;
@@ -151,7 +151,7 @@ impl Options {
             ready: lab.ready.clone(),
         };
         let curfew = Curfew {
-            stop: Stop::on_signals().unavailable("watching for signals")?,
+            stop: StopSignal::on_signals().unavailable("watching for signals")?,
             at: Instant::now() + *self.timeout,
         };
         Ok(Drill {

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use load_balancing_records::{VrrpEvent, VrrpState};
-use process::{End, Limits};
+use process::{ProcessExit, RunOptions};
 
 /// A command and the state it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,16 +43,18 @@ impl Hook {
         let [program, arguments @ ..] = &self.words[..] else { return Ok(()) };
         let done = process::run(
             Command::new(program).args(arguments).envs(environment(event)),
-            &Limits { output_bytes: 4096, ..Limits::within(timeout) },
+            &RunOptions { max_output_bytes: 4096, ..RunOptions::with_timeout(timeout) },
         );
         let done = done.map_err(|error| error.to_string())?;
         let said = String::from_utf8_lossy(&done.stderr);
         let said = said.lines().next().map(|line| format!(": {line}")).unwrap_or_default();
-        match done.end {
-            End::Code(0) => Ok(()),
-            End::Code(code) => Err(format!("{program}: status {code}{said}")),
-            End::Signal(signal) => Err(format!("{program}: ended by signal {signal}{said}")),
-            End::TimedOut => Err(format!("{program}: still running after {} ms{said}", timeout.as_millis())),
+        match done.exit {
+            ProcessExit::Code(0) => Ok(()),
+            ProcessExit::Code(code) => Err(format!("{program}: status {code}{said}")),
+            ProcessExit::Signal(signal) => Err(format!("{program}: ended by signal {signal}{said}")),
+            ProcessExit::TimedOut => {
+                Err(format!("{program}: still running after {} ms{said}", timeout.as_millis()))
+            }
         }
     }
 }

@@ -12,7 +12,7 @@ use fault::FaultKind;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg, OFlag};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 
 /// keepalived writes no longer lines: what is longer is cut here.
 const LINE_BYTES: usize = 64 << 10;
@@ -87,7 +87,7 @@ impl Lines {
     }
 
     /// The next line. Without a deadline a signal ends the waiting as well.
-    pub(crate) fn next(&mut self, stop: &Stop, deadline: Option<Instant>) -> io::Result<Next> {
+    pub(crate) fn next(&mut self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<Next> {
         loop {
             if let Some(line) = cut(&mut self.read, self.ended) {
                 return Ok(Next::Line(line));
@@ -111,7 +111,7 @@ impl Lines {
     /// Waits until there is something to read; false if a signal or the deadline came first.
     ///
     /// A FIFO that had no writer yet has not ended: only poll(2) tells the two apart.
-    fn wait(&self, stop: &Stop, deadline: Option<Instant>) -> io::Result<bool> {
+    fn wait(&self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<bool> {
         loop {
             let mut ready = vec![PollFd::new(self.source.file().as_fd(), PollFlags::POLLIN)];
             let mut time = PollTimeout::NONE;
@@ -132,7 +132,7 @@ impl Lines {
             if ready[0].any() == Some(true) {
                 return Ok(true);
             }
-            if deadline.is_none() && stop.requested() {
+            if deadline.is_none() && stop.is_requested() {
                 return Ok(false);
             }
         }
@@ -177,7 +177,7 @@ mod tests {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&b"a line\n".repeat(1000)).unwrap();
         let mut lines = Lines::of(Source::Stdin(OwnedFd::from(reader).into()));
-        let (stop, soon) = (Stop::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
+        let (stop, soon) = (StopSignal::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
         for number in 0..1000 {
             let next = lines.next(&stop, Some(soon)).unwrap();
             assert_eq!(next, Next::Line(b"a line".to_vec()), "{number}");

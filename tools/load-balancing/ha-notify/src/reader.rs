@@ -9,7 +9,7 @@ use cli::{Context, Error, Metrics, Out, Result};
 use files::{Attributes, Durability, Lock};
 use keepalived::Event;
 use load_balancing_records::{VrrpEvent, VrrpScope, VrrpState, VrrpStates};
-use process::Stop;
+use process::StopSignal;
 
 use crate::Args;
 use crate::hook::Hook;
@@ -82,14 +82,14 @@ impl Reader {
 
     /// Reads to the end of the input, or to the STOP lines after a signal.
     pub(crate) fn read(&mut self, args: &Args, out: &mut Out) -> Result<()> {
-        let stop = Stop::on_signals().unavailable("catching signals")?;
+        let stop = StopSignal::on_signals().unavailable("catching signals")?;
         let (mut lines, name) = match &args.fifo {
             Some(path) => (Lines::fifo(path, args.timeout)?, path.display().to_string()),
             None => (Lines::stdin()?, "standard input".to_owned()),
         };
         let mut deadline = None;
         loop {
-            if stop.requested() && deadline.is_none() {
+            if stop.is_requested() && deadline.is_none() {
                 deadline = Some(Instant::now() + STOP_LINES);
                 self.hooks_until = Some(Instant::now() + LAST_HOOKS);
             }

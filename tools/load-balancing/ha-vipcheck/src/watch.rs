@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Answer, Context};
 use load_balancing_records::{Check, VipCheck};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 
 use crate::asked::{Asked, check, failed};
 use crate::pids::Processes;
@@ -58,7 +58,7 @@ pub(crate) fn run(args: &Args, round: Round, file: &Path, out: &mut cli::Out) ->
     if args.interval.is_zero() {
         return Err(cli::Error::invalid("reading arguments", "--interval must be longer than 0"));
     }
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let (wake, ring) = UnixStream::pair().unavailable("making a pipe")?;
     for end in [&wake, &ring] {
         end.set_nonblocking(true).unavailable("making a pipe")?;
@@ -92,7 +92,7 @@ pub(crate) fn run(args: &Args, round: Round, file: &Path, out: &mut cli::Out) ->
 impl Watch<'_> {
     fn until_stopped(
         &mut self,
-        stop: &Stop,
+        stop: &StopSignal,
         mut wake: &UnixStream,
         results: &Receiver<cli::Result<Asked>>,
         out: &mut cli::Out,
@@ -102,7 +102,7 @@ impl Watch<'_> {
         let mut again: Option<Instant> = None;
         // ... or halfway to the next turn, while an answer is still out.
         let mut halfway: Option<Instant> = None;
-        while !stop.requested() {
+        while !stop.is_requested() {
             let ended = self.sleep(stop, wake, again.into_iter().chain(halfway).fold(next, Instant::min));
             let now = Instant::now();
             if ended || now >= self.refreshed + REFRESH || self.is_dead() {
@@ -135,7 +135,7 @@ impl Watch<'_> {
     }
 
     /// Sleeps until then, or until something happens; true if a process has ended.
-    fn sleep(&self, stop: &Stop, wake: &UnixStream, until: Instant) -> bool {
+    fn sleep(&self, stop: &StopSignal, wake: &UnixStream, until: Instant) -> bool {
         let mut fds =
             vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN), PollFd::new(wake.as_fd(), PollFlags::POLLIN)];
         let held = self.processes.iter().flat_map(Processes::fds);

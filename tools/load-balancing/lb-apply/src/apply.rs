@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use cli::{Answer, Context, Error, Out};
 use file_transaction::{Plan, Taken};
 use files::Attributes;
-use process::Stop;
+use process::StopSignal;
 
 use crate::input::Set;
 use crate::job::Job;
 use crate::validate::{self, Daemon, Refusal};
 use crate::{Apply, guard, input, rendered};
 
-pub(crate) fn run(args: &Apply, stop: &Stop, out: &mut Out) -> cli::Result {
+pub(crate) fn run(args: &Apply, stop: &StopSignal, out: &mut Out) -> cli::Result {
     let mut set = input::read(&args.what.input, args.what.node.as_deref())?;
     let tree = args.place.tree(&set.node)?;
     let mut job = Job::open(tree, &args.place, &args.service, stop, out)?;
@@ -62,7 +62,7 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Tak
         return job.serve(&paths).map(Answer::from);
     }
     check(job, plan)?;
-    if job.stop.requested() {
+    if job.stop.is_requested() {
         return Err(Error::unavailable("applying", "stopped by a signal; nothing was changed"));
     }
     let id = job.writer.begin(plan).doing("writing the journal")?;

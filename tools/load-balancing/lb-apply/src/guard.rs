@@ -10,9 +10,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use file_transaction::{State, Tree, Writer};
 use cli::{Answer, Context, Error, Out, Steps};
-use process::Stop;
+use file_transaction::{State, Tree, Writer};
+use process::StopSignal;
 
 use crate::job::{self, Job};
 use crate::pending::PendingReload;
@@ -64,7 +64,7 @@ pub(crate) fn watch(
     time: Duration,
     place: &Place,
     service: &Service,
-    stop: &Stop,
+    stop: &StopSignal,
     out: &mut Out,
 ) -> cli::Result {
     // Fails only for the leader of a group, which is in nobody's way either.
@@ -80,18 +80,18 @@ pub(crate) fn watch(
     let writer = loop {
         stop.sleep(PAUSE);
         let Some(state) = open()? else { return Ok(Answer::Yes) };
-        if !stop.requested() && !respite.is_over(state, Instant::now()) {
+        if !stop.is_requested() && !respite.is_over(state, Instant::now()) {
             continue;
         }
         // An apply reloads and verifies, and perhaps does both again to go back.
         let writer = wait_for_lock(&tree, place, LOCK + 4 * service.patience())?;
         // It may have verified just now: then the time only begins.
         let Some(state) = open()? else { return Ok(Answer::Yes) };
-        if stop.requested() || respite.is_over(state, Instant::now()) {
+        if stop.is_requested() || respite.is_over(state, Instant::now()) {
             break writer;
         }
     };
-    if stop.requested() {
+    if stop.is_requested() {
         cli::warn(format!("stopped by a signal before change {id} was confirmed"));
     } else {
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(time)));

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use file_transaction::{Taken, Tree, Writer};
 use cli::{Answer, Context, Error, Out, Steps};
-use process::Stop;
+use file_transaction::{Taken, Tree, Writer};
+use process::StopSignal;
 
 use crate::Place;
 use crate::patience::Patience;
@@ -16,7 +16,7 @@ pub(crate) struct Job<'a> {
     pub(crate) tree: Tree,
     pub(crate) writer: Writer,
     pub(crate) service: &'a Service,
-    pub(crate) stop: &'a Stop,
+    pub(crate) stop: &'a StopSignal,
     pub(crate) steps: Steps<'a>,
     pub(crate) pending: PendingReload,
 }
@@ -36,7 +36,7 @@ impl<'a> Job<'a> {
         tree: Tree,
         place: &Place,
         service: &'a Service,
-        stop: &'a Stop,
+        stop: &'a StopSignal,
         out: &'a mut Out,
     ) -> cli::Result<Self> {
         let mut steps = Steps::new(out);

@@ -109,10 +109,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use file_transaction::{Tree, Writer};
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Input};
-use process::Stop;
+use file_transaction::{Tree, Writer};
+use process::StopSignal;
 
 #[derive(Parser)]
 struct Command {
@@ -239,7 +239,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Command, out: &mut cli::Out) -> cli::Result {
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     match &args.verb {
         Verb::Plan { what, place } => plan(what, place, out),
         Verb::Apply(args) => apply::run(args, &stop, out),

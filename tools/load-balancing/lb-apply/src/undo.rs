@@ -1,8 +1,8 @@
 //! Putting back what an apply replaced.
 
-use file_transaction::Error;
 use cli::{Answer, Context, Out};
-use process::Stop;
+use file_transaction::Error;
+use process::StopSignal;
 
 use crate::Place;
 use crate::job::Job;
@@ -13,7 +13,7 @@ pub(crate) fn run(
     node: Option<&str>,
     place: &Place,
     service: &Service,
-    stop: &Stop,
+    stop: &StopSignal,
     out: &mut Out,
 ) -> cli::Result {
     let tree = place.tree(node.unwrap_or("localhost"))?;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use process::{End, Finished, Limits};
+use process::{ProcessExit, RunOptions, RunOutput};
 
 /// A daemon whose configuration this is, told by the file's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,9 +71,9 @@ pub(crate) fn check(daemon: Daemon, path: &Path) -> Result<(), Refusal> {
             command.arg("-t").arg("-f").arg(path)
         }
     };
-    let done = process::run(&mut command, &Limits::within(TIMEOUT)).map_err(Refusal::Mute)?;
+    let done = process::run(&mut command, &RunOptions::with_timeout(TIMEOUT)).map_err(Refusal::Mute)?;
     // A warning makes 5 of it: only 0 counts.
-    if done.end.success() { Ok(()) } else { Err(Refusal::Says(reasons(&done))) }
+    if done.exit.success() { Ok(()) } else { Err(Refusal::Says(reasons(&done))) }
 }
 
 /// Whether a keepalived.conf has the word `enable_script_security` where it counts.
@@ -85,7 +85,7 @@ fn has_script_security(text: &[u8]) -> bool {
 }
 
 /// What a daemon complained of, without its decoration, at most ten lines.
-fn reasons(done: &Finished) -> Vec<String> {
+fn reasons(done: &RunOutput) -> Vec<String> {
     let mut lines: Vec<String> = [&done.stderr, &done.stdout]
         .into_iter()
         .flat_map(|stream| String::from_utf8_lossy(stream).lines().filter_map(plain).collect::<Vec<_>>())
@@ -93,10 +93,10 @@ fn reasons(done: &Finished) -> Vec<String> {
     lines.dedup();
     lines.truncate(10);
     if lines.is_empty() {
-        lines.push(match done.end {
-            End::Code(code) => format!("status {code}"),
-            End::Signal(signal) => format!("ended by signal {signal}"),
-            End::TimedOut => format!("no answer within {} s", TIMEOUT.as_secs()),
+        lines.push(match done.exit {
+            ProcessExit::Code(code) => format!("status {code}"),
+            ProcessExit::Signal(signal) => format!("ended by signal {signal}"),
+            ProcessExit::TimedOut => format!("no answer within {} s", TIMEOUT.as_secs()),
         });
     }
     lines

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error};
 use haproxy::{LbServer, ServerStatus, State};
-use process::Stop;
+use process::StopSignal;
 use records::{Action, Change, Rule, Severity};
 
 use crate::{Haproxy, Switch};
@@ -78,7 +78,7 @@ pub(crate) fn to(haproxy: &Haproxy, state: State, switch: &Switch, out: &mut cli
 }
 
 fn wait(haproxy: &Haproxy, name: &Name, few: u64) -> cli::Result {
-    let stop = Stop::on_signals().unavailable("catching signals")?;
+    let stop = StopSignal::on_signals().unavailable("catching signals")?;
     loop {
         let sessions = look(haproxy, name)?.sessions;
         if sessions <= few {

@@ -16,7 +16,7 @@ const WORD: Duration = Duration::from_secs(30);
 /// a signal ends it or the reader leaves. The answer is that of the last look:
 /// there is always one.
 pub(crate) fn run(question: &Question, mut keepalived: Keepalived, out: &mut Out) -> Result {
-    let stop = process::Stop::on_signals().unavailable("catching signals")?;
+    let stop = process::StopSignal::on_signals().unavailable("catching signals")?;
     let mut shown: Vec<Vip> = Vec::new();
     let mut asked = Instant::now();
     let (mut looks, mut changes, mut blind) = (0.0, 0.0, 0.0);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use elastic::{Bulk, Delivered, Index};
-use process::Stop;
+use process::StopSignal;
 
 /// Once the end was asked for, what is on its way may take so long.
 const PATIENCE: Duration = Duration::from_secs(7);
@@ -23,12 +23,12 @@ pub(crate) struct Crew {
     done: Receiver<Done>,
     most: usize,
     busy: usize,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
 }
 
 impl Crew {
     /// One for each index that is given: they are the same, behind connections of their own.
-    pub(crate) fn new(indexes: Vec<Index>, stop: &Arc<Stop>) -> Self {
+    pub(crate) fn new(indexes: Vec<Index>, stop: &Arc<StopSignal>) -> Self {
         let ((work, bulks), (results, done)) = (channel::<Bulk>(), channel());
         let (bulks, most) = (Arc::new(Mutex::new(bulks)), indexes.len());
         let told_of = Arc::new(AtomicBool::new(false));
@@ -78,8 +78,8 @@ impl Crew {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(error) => return Err(error).unavailable("sending events"),
             }
-            if self.stop.requested() && asked.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
-                return Err(Error::unavailable("sending events", self.stop.why()));
+            if self.stop.is_requested() && asked.get_or_insert_with(Instant::now).elapsed() >= PATIENCE {
+                return Err(Error::unavailable("sending events", self.stop.reason()));
             }
         }
         Ok(None)

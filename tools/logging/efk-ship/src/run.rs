@@ -8,7 +8,7 @@ use cli::{Batch, Context, Error, Rejects};
 use elastic::{Bulk, Index, Refused};
 use http_client::Client;
 use ndjson::{Line, LineReader};
-use process::{Linger, Stop};
+use process::{Linger, StopSignal};
 use records::{Reject, RowError};
 
 use crate::Args;
@@ -32,7 +32,7 @@ struct Counts {
 
 /// Puts all events there.
 pub(crate) fn run(args: &Args) -> cli::Result {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let options = args.way.options()?;
     let index = |_| {
         let client = Client::new(&options).doing(format!("asking {}", args.url))?;
@@ -76,7 +76,7 @@ struct Run {
 }
 
 impl Run {
-    fn all(&mut self, args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
+    fn all(&mut self, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
         let doing = format!("reading {}", args.events);
         let mut lines = LineReader::new(args.events.rows(stop)?, LINE_BYTES);
         let mut went = Ok(true);
@@ -88,7 +88,7 @@ impl Run {
                 }
             }
             // What comes slowly is sent soon, as soon as somebody is free.
-            if !lines.input().is_ready_within(self.linger.left()) {
+            if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.send()?;
             }
             went = lines.fill().doing(&doing);
@@ -137,7 +137,7 @@ impl Run {
 
     /// Sends what was read, as soon as somebody is free.
     fn send(&mut self) -> cli::Result<()> {
-        self.linger.end();
+        self.linger.reset();
         if self.bulk.documents().is_empty() {
             return Ok(());
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use batch_spool::{Handover, Pipeline, Settings};
 use cli::{Answer, Context, Error};
 use ndjson::LineReader;
-use process::Stop;
+use process::StopSignal;
 use serde_json::json;
 
 use crate::Args;
@@ -22,7 +22,7 @@ const SPOOLING: &str = "keeping events in the spool";
 
 /// Keeps events beside `path`, and runs this command without `--spool` for each batch of them.
 pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the spool")?;
     let state = json!({"version": 1});
     let settings =
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         spool.mark(&state).doing(SPOOLING)?;
     }
     let handed = batch_options::finish(spool, &state, &stop, true);
-    if stop.requested() { handed } else { went.and(handed) }.map(|()| Answer::Yes)
+    if stop.is_requested() { handed } else { went.and(handed) }.map(|()| Answer::Yes)
 }
 
 /// This very command, as the shell starts it.

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out};
-use process::Stop;
+use process::StopSignal;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Args;
@@ -27,7 +27,7 @@ const GRACE: Duration = Duration::from_secs(1);
 const COUNT: Duration = Duration::from_secs(15);
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     // Each connection is an open file; the usual limit is near what is allowed here.
     let most = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
@@ -58,12 +58,12 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn take(
     parcels: &Receiver<Parcel>,
     sink: &mut Sink,
-    stop: &Stop,
+    stop: &StopSignal,
     count: &impl Fn(&Sink) -> cli::Result<()>,
 ) -> cli::Result<()> {
     let (mut counted, mut asked) = (Instant::now(), None::<Instant>);
     while sink.is_open() {
-        if stop.requested() && asked.get_or_insert_with(Instant::now).elapsed() >= GRACE {
+        if stop.is_requested() && asked.get_or_insert_with(Instant::now).elapsed() >= GRACE {
             break;
         }
         if counted.elapsed() >= COUNT {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cli::Context;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 
 use crate::connection::{Connection, Parcel, Shared, Trouble};
 use crate::room::{Part, Room};
@@ -27,7 +27,7 @@ pub(crate) struct Server {
     udp: Option<UdpSocket>,
     shared: Arc<Shared>,
     seats: Arc<Room>,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// Connections that were ended because of what came, or not begun.
     pub(crate) refused: Arc<AtomicU64>,
 }
@@ -37,7 +37,7 @@ impl Server {
         address: SocketAddr,
         shared: Shared,
         connections: u32,
-        stop: &Arc<Stop>,
+        stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
         let doing = format!("listening on {address}");
         let tcp = TcpListener::bind(address).doing(&doing)?;
@@ -62,7 +62,7 @@ impl Server {
     /// Listens until the end is asked for.
     pub(crate) fn run(&self, parcels: &SyncSender<Parcel>) {
         let udp = self.udp.as_ref().map_or(self.tcp.as_fd(), AsFd::as_fd);
-        while !self.stop.requested() {
+        while !self.stop.is_requested() {
             let wanted = [self.stop.as_fd(), self.tcp.as_fd(), udp];
             let _ = poll(&mut wanted.map(|socket| PollFd::new(socket, PollFlags::POLLIN)), PollTimeout::NONE);
             self.answer_heartbeats();
@@ -98,7 +98,7 @@ impl Server {
         let parcels = parcels.clone();
         let serve = move || {
             if let Err(Trouble { why, hint }) = serve(&shared, stream, from, &stop, &parcels, seat)
-                && !stop.requested()
+                && !stop.is_requested()
             {
                 refused.fetch_add(1, Ordering::Relaxed);
                 match hint {
@@ -117,7 +117,7 @@ fn serve(
     shared: &Shared,
     stream: TcpStream,
     from: SocketAddr,
-    stop: &Arc<Stop>,
+    stop: &Arc<StopSignal>,
     parcels: &SyncSender<Parcel>,
     _seat: Part,
 ) -> Result<(), Trouble> {

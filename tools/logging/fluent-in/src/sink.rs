@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use batch_spool::Handover;
 use cli::{Context, Error, Out};
-use process::Stop;
+use process::StopSignal;
 use serde::{Deserialize, Serialize};
 
 use crate::Args;
@@ -53,7 +53,7 @@ pub(crate) struct Sink<'a> {
 }
 
 impl<'a> Sink<'a> {
-    pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let (mut known, mut into, mut held) = (Known::default(), None, None);
         if let Some(path) = &args.state {
             let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the state")?;
@@ -125,7 +125,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Nothing more comes.
-    pub(crate) fn finish(&mut self, stop: &Stop) -> cli::Result<()> {
+    pub(crate) fn finish(&mut self, stop: &StopSignal) -> cli::Result<()> {
         let state = State::of(&self.known);
         self.into.take().map_or(Ok(()), |into| batch_options::finish(into, &state, stop, true))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{setsockopt, sockopt};
-use process::Stop;
+use process::StopSignal;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
 /// How long somebody may take who is in the middle of something.
@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub(crate) struct Socket {
     stream: TcpStream,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// Whether the sender may take as long as it likes.
     pub(crate) is_idle: bool,
     /// Whether it said anything.
@@ -27,7 +27,7 @@ pub(crate) struct Socket {
 }
 
 impl Socket {
-    pub(crate) fn new(stream: TcpStream, stop: &Arc<Stop>) -> io::Result<Self> {
+    pub(crate) fn new(stream: TcpStream, stop: &Arc<StopSignal>) -> io::Result<Self> {
         stream.set_nonblocking(false)?;
         stream.set_nodelay(true)?;
         stream.set_write_timeout(Some(PATIENCE))?;
@@ -48,7 +48,7 @@ impl Read for Socket {
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
             match poll(&mut wanted, patience) {
-                _ if self.stop.requested() => return Err(io::Error::other(self.stop.why())),
+                _ if self.stop.is_requested() => return Err(io::Error::other(self.stop.reason())),
                 Ok(0) => return Err(io::Error::new(ErrorKind::TimedOut, "nothing received for a minute")),
                 Ok(_) => {
                     let read = self.stream.read(room)?;

@@ -9,7 +9,7 @@ use cli::{Context, Error, HostPort, secret};
 use data_encoding::HEXLOWER;
 use fluent::{Answer, Extent, Login, Ping};
 use http_client::{Identity, Trust};
-use process::{Patient, Stop};
+use process::{InterruptibleSocket, StopSignal};
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
@@ -82,12 +82,13 @@ impl Host {
         place: &HostPort,
         papers: &Papers,
         attempt: Duration,
-        stop: &Arc<Stop>,
+        stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
         let doing = format!("asking {place}");
         let reach = |patience| {
-            let socket = Patient::tcp(&place.host, place.port, stop).unavailable(&doing)?;
-            Ok(socket.within(patience).lingering(GRACE))
+            let socket =
+                InterruptibleSocket::connect_tcp(&place.host, place.port, stop).unavailable(&doing)?;
+            Ok(socket.with_timeout(patience).with_stop_grace(GRACE))
         };
         // Who has a key to show waits for the question first, and not as long as for an acknowledgement.
         let asks = papers.key.is_some() || papers.login.is_some();
@@ -192,11 +193,11 @@ impl Host {
 }
 
 fn secured(
-    mut socket: Patient<TcpStream>,
+    mut socket: InterruptibleSocket<TcpStream>,
     name: &str,
     config: &Arc<ClientConfig>,
     doing: &str,
-) -> cli::Result<StreamOwned<ClientConnection, Patient<TcpStream>>> {
+) -> cli::Result<StreamOwned<ClientConnection, InterruptibleSocket<TcpStream>>> {
     let name = ServerName::try_from(name.to_owned()).invalid(doing)?;
     let mut session = ClientConnection::new(Arc::clone(config), name).invalid(doing)?;
     while session.is_handshaking() {

@@ -8,7 +8,7 @@ use cli::{Batch, Context, Error, Rejects};
 use data_encoding::BASE64;
 use fluent::{Chunk, Reader, Time};
 use ndjson::{Line, LineReader};
-use process::{Linger, Stop};
+use process::{Linger, StopSignal};
 use records::{Reject, RowError};
 use sha2::{Digest, Sha256};
 
@@ -24,7 +24,7 @@ const SENDING: &str = "sending events";
 
 /// Forwards all events.
 pub(crate) fn run(args: &Args) -> cli::Result {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let batch = Batch::current()?;
     let names = match &batch {
         // The same again has the same names.
@@ -67,7 +67,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn all(&mut self, stop: &Arc<Stop>, is_batch: bool) -> cli::Result<()> {
+    fn all(&mut self, stop: &Arc<StopSignal>, is_batch: bool) -> cli::Result<()> {
         let doing = format!("reading {}", self.args.events);
         let mut lines = LineReader::new(self.args.events.rows(stop)?, LINE_BYTES);
         let mut went = Ok(true);
@@ -79,8 +79,8 @@ impl Run<'_> {
                 self.line(&line, now)?;
             }
             // What comes slowly is sent soon. A batch is cut at the same places whenever it comes.
-            if !is_batch && !lines.input().is_ready_within(self.linger.left()) {
-                self.linger.end();
+            if !is_batch && !lines.input().is_ready_within(self.linger.remaining()) {
+                self.linger.reset();
                 self.send_all()?;
                 self.way.settle(0)?;
             }

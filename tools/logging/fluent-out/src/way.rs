@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Error, HostPort};
 use fault::FaultKind;
-use process::Stop;
+use process::StopSignal;
 
 use crate::Args;
 use crate::host::{Host, Papers};
@@ -33,7 +33,7 @@ pub(crate) struct Sent {
 pub(crate) struct Way<'a> {
     args: &'a Args,
     papers: Papers,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// Who takes them now, and its number.
     host: Option<Host>,
     at: usize,
@@ -50,7 +50,7 @@ pub(crate) struct Way<'a> {
 }
 
 impl<'a> Way<'a> {
-    pub(crate) fn new(args: &'a Args, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn new(args: &'a Args, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         Ok(Self {
             args,
             papers: Papers::new(&args.who)?,
@@ -137,7 +137,9 @@ impl<'a> Way<'a> {
         self.at = (self.at + 1) % hosts;
         self.failed += 1;
         self.refused = if error.kind() == FaultKind::Invalid { self.refused + 1 } else { 0 };
-        if self.refused >= hosts || self.since.elapsed() >= *self.args.retry_timeout || self.stop.requested()
+        if self.refused >= hosts
+            || self.since.elapsed() >= *self.args.retry_timeout
+            || self.stop.is_requested()
         {
             return Err(error);
         }
@@ -153,7 +155,7 @@ impl<'a> Way<'a> {
         if self.failed.is_multiple_of(hosts) {
             let round = u32::try_from(self.failed / hosts).unwrap_or(u32::MAX);
             let left = self.args.retry_timeout.saturating_sub(self.since.elapsed());
-            self.stop.sleep(process::pause(FIRST, MOST, round).min(left));
+            self.stop.sleep(process::backoff_delay(FIRST, MOST, round).min(left));
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error};
-use process::Stop;
+use process::StopSignal;
 
 use crate::entry::Entry;
 use crate::event::Event;
@@ -32,7 +32,7 @@ pub(crate) struct Run<'a> {
     told: BTreeSet<String>,
     /// Whether journalctl worked once.
     was_read: bool,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     _lock: Option<files::Lock>,
 }
 
@@ -47,7 +47,7 @@ struct Counts {
 
 impl<'a> Run<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
-        let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().doing("locked: locking the state")?;
         let place: Place = args.state.load(VERSION)?.unwrap_or_default();
@@ -104,7 +104,7 @@ impl<'a> Run<'a> {
                 self.count()?;
                 counted = Some(Instant::now());
             }
-            if self.args.until == Some(Until::End) || self.stop.requested() || !self.sink.is_open() {
+            if self.args.until == Some(Until::End) || self.stop.is_requested() || !self.sink.is_open() {
                 return Ok(());
             }
             self.sink.rest(&self.place)?;
@@ -175,7 +175,7 @@ impl<'a> Run<'a> {
                 rows.clear();
                 events = 0;
             }
-            is_whole = !self.stop.requested() && self.sink.is_open();
+            is_whole = !self.stop.is_requested() && self.sink.is_open();
         }
         if self.counts.read > before {
             self.sink.give(&rows, events, &self.place)?;

@@ -40,7 +40,7 @@ use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out, State};
 use kube_options::Cluster;
 use ndjson::{Line, LineReader};
-use process::Stop;
+use process::StopSignal;
 
 use crate::pods::Pods;
 
@@ -85,7 +85,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// All events there are. What `rows` holds at the end is still to be written.
 fn through(args: &Args, pods: &mut Pods, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {

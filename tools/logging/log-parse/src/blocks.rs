@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{ErrorKind, Read};
 
 use cli::{Context, Error};
-use text_input::Intake;
 use logging_records::LogLines;
-use process::Awaited;
+use process::InterruptibleReader;
+use text_input::Intake;
 
 /// How a record before lines begins.
 const RECORD: &[u8] = b"{\"record\":\"log-lines\",";
@@ -32,7 +32,7 @@ pub(crate) struct Blocks<R> {
     given: u64,
 }
 
-impl Blocks<Intake<Awaited<File>>> {
+impl Blocks<Intake<InterruptibleReader<File>>> {
     /// Whether the next lines are yet to come.
     pub(crate) fn is_waiting(&self) -> bool {
         memchr::memchr(b'\n', &self.room[self.start..self.end]).is_none() && !self.input.is_ready()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
 use log_lines::{Counts, Events, Rules};
 use logging_records::{LogLines, LogMatch};
-use process::{Awaited, Stop};
+use process::{InterruptibleReader, StopSignal};
 use text_input::Intake;
 
 use crate::Args;
@@ -90,14 +90,14 @@ fn events(args: &Args) -> Events {
     Events::new(rules, &cli::rfc3339(args.at.time()).to_string())
 }
 
-fn blocks(lines: &Input) -> cli::Result<Blocks<Intake<Awaited<File>>>> {
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+fn blocks(lines: &Input) -> cli::Result<Blocks<Intake<InterruptibleReader<File>>>> {
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let input = lines.open().doing(format!("reading {lines}"))?;
     let path = match lines {
         Input::Stdin => String::new(),
         Input::File(path) => path.display().to_string(),
     };
-    Ok(Blocks::new(Intake::text(Awaited::new(input, &stop)), lines.to_string(), path))
+    Ok(Blocks::new(Intake::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
 }
 
 /// What has one more than before.

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::io::Errno;
 
@@ -48,7 +48,7 @@ impl Alarm {
     }
 
     /// Waits until something happens, for so long at most; true if it did.
-    pub(crate) fn wait(&self, stop: &Stop, most: Duration) -> bool {
+    pub(crate) fn wait(&self, stop: &StopSignal, most: Duration) -> bool {
         let most = if self.refused.is_some() { most.min(TICK) } else { most };
         let mut wanted = [self.events.as_fd(), stop.as_fd()].map(|of| PollFd::new(of, PollFlags::POLLIN));
         // Whatever ends the wait, the next look is the same.

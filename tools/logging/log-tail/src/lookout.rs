@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use std::{io, thread};
 
-use process::Stop;
+use process::StopSignal;
 
 use crate::alarm::Alarm;
 use crate::names::{self, Age};
@@ -36,12 +36,12 @@ pub(crate) struct Lookout {
 
 impl Lookout {
     /// Looks until the end is asked for.
-    pub(crate) fn start(patterns: Vec<String>, stop: &Arc<Stop>) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(patterns: Vec<String>, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
         let (this, stop) = (Arc::new(Self::default()), Arc::clone(stop));
         let (mut alarm, look) = (Alarm::of_names()?, Arc::clone(&this));
         thread::Builder::new().name("lookout".to_owned()).spawn(move || {
             let mut known = HashSet::new();
-            while !stop.requested() {
+            while !stop.is_requested() {
                 look.look(&patterns, &mut known, &mut alarm);
                 if alarm.wait(&stop, LOOK) {
                     look.changed.store(true, Ordering::Release);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context};
 use logging_records::LogLines;
-use process::Stop;
+use process::StopSignal;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::alarm::Alarm;
@@ -36,14 +36,14 @@ pub(crate) struct Run<'a> {
     told: BTreeSet<String>,
     alarm: Alarm,
     lookout: Arc<Lookout>,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// What is there at the first look is passed over.
     from_end: bool,
 }
 
 impl<'a> Run<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
-        let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
         let (state, kept) = args.state.as_deref().map(State::open).transpose()?.unzip();
         let kept = kept.flatten();
         let from_end = args.from == From::End && kept.is_none();
@@ -118,7 +118,7 @@ impl<'a> Run<'a> {
                 self.count()?;
                 counted = Instant::now();
             }
-            if self.stop.requested() || !self.sink.is_open() {
+            if self.stop.is_requested() || !self.sink.is_open() {
                 return Ok(());
             }
             if until_end && !more && self.sink.has_room() {

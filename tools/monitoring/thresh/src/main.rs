@@ -55,7 +55,7 @@ use cli::{Answer, Context, Input, Moment, Out, State};
 use judge::Memory;
 use limits::Limits;
 use monitoring_records::Metric;
-use process::Stop;
+use process::StopSignal;
 use records::Finding;
 use serde::Deserialize;
 
@@ -100,7 +100,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         );
     }
     let mut memory: Memory = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let stop = Arc::new(Stop::on_signals().doing("catching signals")?);
+    let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let doing = format!("reading {}", args.metrics);
     let mut rows = BufReader::with_capacity(64 << 10, args.metrics.rows(&stop)?);
     let mut run = Run {

@@ -10,7 +10,7 @@ use cli::{Context, Result};
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt};
-use process::{Reload, Stop};
+use process::{ReloadSignal, StopSignal};
 
 /// What the system keeps for us while we write, bytes: a storm of traps is short.
 const ROOM: usize = 8 << 20;
@@ -68,7 +68,12 @@ impl Listeners {
     }
 
     /// What has come; waits for it, a signal or the time.
-    pub(crate) fn wait(&mut self, stop: &Stop, reload: &Reload, time: Duration) -> io::Result<Vec<Datagram>> {
+    pub(crate) fn wait(
+        &mut self,
+        stop: &StopSignal,
+        reload: &ReloadSignal,
+        time: Duration,
+    ) -> io::Result<Vec<Datagram>> {
         let signals = [stop.as_fd(), reload.as_fd()];
         let all = signals.into_iter().chain(self.sockets.iter().map(AsFd::as_fd));
         let mut wanted: Vec<_> = all.map(|one| PollFd::new(one, PollFlags::POLLIN)).collect();

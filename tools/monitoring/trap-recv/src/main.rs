@@ -111,13 +111,13 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (stop, reload) = process::Stop::with_reload().doing("catching signals")?;
+    let (stop, reload) = process::StopSignal::with_reload().doing("catching signals")?;
     let mut receiver = Receiver::new(users(args)?);
     let mut listeners = Listeners::open(&args.listen)?;
     let mut sources = Sources::new(args.rate);
     let mut outlets = Outlets::open(args.zabbix_file.as_deref(), args.reject.as_deref(), out)?;
     let mut counted = Instant::now();
-    while !stop.requested() && !outlets.is_closed() {
+    while !stop.is_requested() && !outlets.is_closed() {
         let datagrams = listeners.wait(&stop, &reload, TICK).doing("listening")?;
         if reload.take() {
             match users(args) {

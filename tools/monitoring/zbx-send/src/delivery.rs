@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
-use process::Stop;
+use process::StopSignal;
 use serde::Serialize;
 use zabbix::{Counts, Sender, Value};
 
@@ -20,7 +20,7 @@ const ROUNDS: usize = 5;
 pub(crate) struct Delivery {
     pub(crate) sender: Sender,
     pub(crate) tries: u32,
-    pub(crate) stop: Arc<Stop>,
+    pub(crate) stop: Arc<StopSignal>,
     /// Items that Zabbix is known not to have.
     unknown: BTreeSet<(String, String)>,
 }
@@ -44,7 +44,7 @@ struct Reason<'a> {
 }
 
 impl Delivery {
-    pub(crate) fn new(sender: Sender, tries: u32, stop: &Arc<Stop>) -> Self {
+    pub(crate) fn new(sender: Sender, tries: u32, stop: &Arc<StopSignal>) -> Self {
         Self { sender, tries, stop: Arc::clone(stop), unknown: BTreeSet::new() }
     }
 
@@ -111,11 +111,11 @@ impl Delivery {
             let Some((server, error)) = failures.pop() else {
                 return Err(Error::invalid("sending", "no server given"));
             };
-            let pause = process::pause(PAUSES.0, PAUSES.1, tried);
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
             if error.kind() == FaultKind::Invalid || tried >= self.tries || self.stop.sleep(pause) {
                 failures.iter().for_each(|(server, error)| cli::warn(format!("asking {server}: {error}")));
-                if self.stop.requested() {
-                    return Err(Error::unavailable(format!("asking {server}"), self.stop.why()));
+                if self.stop.is_requested() {
+                    return Err(Error::unavailable(format!("asking {server}"), self.stop.reason()));
                 }
                 return Err(error).doing(format!("asking {server}"));
             }

@@ -64,7 +64,7 @@ use clap::Parser;
 use cli::{Context, Duration, Error, HostPort, Input, Out, secret};
 use fault::SecretRef;
 use http_options::Access;
-use process::Stop;
+use process::StopSignal;
 use zabbix::{Key, Pattern, Sender, Tls};
 
 use crate::post::Post;
@@ -141,7 +141,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limit = args.timeout.map(|limit| Instant::now() + *limit);
-    let stop = Arc::new(Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?);
+    let stop = Arc::new(
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+    );
     let servers = args.server.iter().map(|Server(place)| (place.host.clone(), place.port)).collect();
     let tls = tls(args)?;
     let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.request_timeout, &stop)

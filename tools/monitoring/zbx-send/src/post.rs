@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Input, Out, Rejects, Result};
 use monitoring_records::ZabbixItem;
 use ndjson::{Line, LineReader};
-use process::{Linger, Stop};
+use process::{Linger, StopSignal};
 use records::RowError;
 use zabbix::{Sender, Value};
 
@@ -54,7 +54,7 @@ pub(crate) struct Post<'a> {
     delivery: Delivery,
     spool: Option<Spool>,
     rejects: Option<Rejects>,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     batch: Vec<Value>,
     batch_bytes: usize,
     linger: Linger,
@@ -72,7 +72,7 @@ pub(crate) struct Post<'a> {
 }
 
 impl<'a> Post<'a> {
-    pub(crate) fn open(args: &'a Args, sender: Sender, stop: &Arc<Stop>) -> Result<Self> {
+    pub(crate) fn open(args: &'a Args, sender: Sender, stop: &Arc<StopSignal>) -> Result<Self> {
         Ok(Self {
             args,
             reading: Reading::new(&args.key, &args.host),
@@ -103,7 +103,7 @@ impl<'a> Post<'a> {
                 self.line(&line, &doing)?;
             }
             // What comes slowly is sent soon.
-            if !lines.input().is_ready_within(self.linger.left()) {
+            if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.flush()?;
             }
             if !lines.fill().doing(&doing)? {
@@ -176,7 +176,7 @@ impl<'a> Post<'a> {
 
     fn flush(&mut self) -> Result<()> {
         self.batch_bytes = 0;
-        self.linger.end();
+        self.linger.reset();
         if self.batch.is_empty() {
             return Ok(());
         }
@@ -212,7 +212,7 @@ impl<'a> Post<'a> {
             }
             Err(error) => {
                 self.counts.unsent += count;
-                Err(if error.known_hint().is_some() || self.stop.requested() {
+                Err(if error.known_hint().is_some() || self.stop.is_requested() {
                     error
                 } else {
                     error.hint("--spool DIR keeps values for the next run")
@@ -240,7 +240,7 @@ impl<'a> Post<'a> {
     /// Waits for items that Zabbix does not have yet, and tells of those it never had.
     pub(crate) fn finish(&mut self, out: &mut Out) -> Result {
         self.await_items();
-        self.has_awaited_items |= !self.stop.requested();
+        self.has_awaited_items |= !self.stop.is_requested();
         let mut well = self.tell(out)? && !self.has_unreadable_spool_file;
         if self.log_entries > 0 {
             let message =
@@ -299,7 +299,7 @@ impl<'a> Post<'a> {
         let mut tried = 0;
         while !self.refused.is_empty() && self.unheard.is_none() {
             tried += 1;
-            let pause = process::pause(PAUSES.0, PAUSES.1, tried);
+            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
             if Instant::now() + pause > end || self.stop.sleep(pause) {
                 break;
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error, Result};
 use http_options::{Access, Url};
 use monitoring_records::ZabbixItem;
-use process::Stop;
+use process::StopSignal;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
@@ -55,14 +55,14 @@ fn parse_result<T: DeserializeOwned>(method: &str, result: Json, doing: &str) ->
 pub(crate) struct Support {
     url: String,
     access: Access,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// By host and key, with the newest time.
     given: BTreeMap<String, BTreeMap<String, i64>>,
     unusable: BTreeMap<(String, String), ZabbixItem>,
 }
 
 impl Support {
-    pub(crate) fn new(url: &Url, access: &Access, stop: &Arc<Stop>) -> Self {
+    pub(crate) fn new(url: &Url, access: &Access, stop: &Arc<StopSignal>) -> Self {
         let (given, unusable) = (BTreeMap::new(), BTreeMap::new());
         Self { url: url.to_string(), access: access.clone(), stop: Arc::clone(stop), given, unusable }
     }
@@ -148,7 +148,7 @@ mod tests {
             access: Access,
         }
         let access = <Args as clap::Parser>::parse_from(["t"]).access;
-        let stop = Arc::new(Stop::on_signals().unwrap());
+        let stop = Arc::new(StopSignal::on_signals().unwrap());
         let mut support = Support::new(&"http://127.0.0.1:1".parse().unwrap(), &access, &stop);
         let value = |key: &str, state| Value {
             host: "h".into(),

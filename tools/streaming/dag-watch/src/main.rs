@@ -52,7 +52,7 @@ use std::time::{Instant, SystemTime};
 use clap::Parser;
 use cli::{Context, Error, Out};
 use http_client::{Token, Trust};
-use process::Stop;
+use process::StopSignal;
 use serde_json::Value;
 
 use crate::api::Api;
@@ -126,7 +126,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let http = http_client::Client::new(&options).doing("using the certificates")?;
     let end = Instant::now() + *args.timeout;
-    let stop = Arc::new(Stop::on_signals().unavailable("waiting for signals")?);
+    let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
     let (http, base) = (http.stopped_by(&stop), format!("{base}/api/v2"));
     let api = Api { http, base, dag: args.dag.clone(), attempt: *args.request_timeout, end };
     let place = args.state.as_deref().map(Place::open).transpose()?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Out};
-use process::Stop;
+use process::StopSignal;
 use streaming_records::{DagRun, DagState};
 
 use crate::api::{Api, Asked, Task, Times, final_word, may_be_done};
@@ -17,7 +17,7 @@ pub(crate) struct Watch<'a> {
     api: &'a Api,
     kept: Kept,
     place: Option<Place>,
-    stop: &'a Stop,
+    stop: &'a StopSignal,
     since: Instant,
     args: &'a Args,
     state: Option<String>,
@@ -52,7 +52,7 @@ impl<'a> Watch<'a> {
         api: &'a Api,
         kept: Kept,
         place: Option<Place>,
-        stop: &'a Stop,
+        stop: &'a StopSignal,
         args: &'a Args,
     ) -> Self {
         Self {
@@ -191,7 +191,11 @@ impl<'a> Watch<'a> {
     }
 
     /// Asks until there is an answer, or no reason to expect one.
-    fn ask<T>(&mut self, question: impl Fn(&Self) -> http_client::Result<T>, about_run: bool) -> Result<T, Ended> {
+    fn ask<T>(
+        &mut self,
+        question: impl Fn(&Self) -> http_client::Result<T>,
+        about_run: bool,
+    ) -> Result<T, Ended> {
         let mut pause = Duration::from_millis(500);
         loop {
             self.polls += 1;
@@ -287,7 +291,7 @@ mod tests {
 
     use super::*;
 
-    fn api(airflow: &TcpListener, stop: &Arc<Stop>) -> Api {
+    fn api(airflow: &TcpListener, stop: &Arc<StopSignal>) -> Api {
         Api {
             http: http_client::Client::new(&http_client::Options::default()).unwrap().stopped_by(stop),
             base: format!("http://{}", airflow.local_addr().unwrap()),
@@ -310,7 +314,8 @@ mod tests {
         // It takes the call, and never says a word.
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let begun = Instant::now();
-        let stop = Stop::on_signals().unwrap().at(Some(begun + Duration::from_millis(50))).unwrap();
+        let stop =
+            StopSignal::on_signals().unwrap().with_deadline(Some(begun + Duration::from_millis(50))).unwrap();
         let stop = Arc::new(stop);
         let (api, args) = (api(&silent, &stop), args(&["--run", "r"]));
         let mut watch = Watch::new(&api, kept(), None, &stop, &args);
@@ -324,7 +329,7 @@ mod tests {
         const KNOWN: &[u8] = b"HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
         for (answers, attached) in [(vec![KNOWN], true), (vec![&KNOWN[..0], KNOWN], false)] {
             let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
-            let stop = Arc::new(Stop::on_signals().unwrap());
+            let stop = Arc::new(StopSignal::on_signals().unwrap());
             let (api, args) = (api(&airflow, &stop), args(&["--trigger"]));
             let answering = std::thread::spawn(move || {
                 for answer in answers {
@@ -343,7 +348,7 @@ mod tests {
     #[test]
     fn a_run_that_waits_for_a_paused_dag_says_so_and_what_to_do() {
         let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
-        let stop = Arc::new(Stop::on_signals().unwrap());
+        let stop = Arc::new(StopSignal::on_signals().unwrap());
         let api = api(&airflow, &stop);
         let answering = std::thread::spawn(move || {
             let (mut call, _) = airflow.accept().unwrap();

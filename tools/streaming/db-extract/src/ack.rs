@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 
 use cli::{Context, Error};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 
 /// Standard input: on each line, how many rows the reader keeps.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ impl Acks {
 
     /// What came so far; waits for more if asked to, until the reader or a
     /// signal says something. None once the reader has left.
-    pub(crate) fn read(&mut self, stop: &Stop, wait: bool) -> cli::Result<Option<u64>> {
+    pub(crate) fn read(&mut self, stop: &StopSignal, wait: bool) -> cli::Result<Option<u64>> {
         let doing = "reading acknowledgements";
         let input = io::stdin();
         let mut wait = wait;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use batch_spool::Handover;
 use cli::{Answer, Context, Error, Kept, Out};
 use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
-use process::Stop;
+use process::StopSignal;
 use streaming_records::{Checkpoint, LogPosition};
 
 use crate::ack::Acks;
@@ -47,7 +47,9 @@ impl Counts {
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result {
     let began = Instant::now();
     let deadline = args.timeout.and_then(|limit| began.checked_add(limit.into()));
-    let stop = Arc::new(Stop::on_signals().and_then(|stop| stop.at(deadline)).doing("catching signals")?);
+    let stop = Arc::new(
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).doing("catching signals")?,
+    );
     let (state, kept) = match &args.state {
         Some(path) => {
             let (state, kept) = State::open(path)?;
@@ -128,7 +130,7 @@ struct Run<'a> {
     counts: &'a mut Counts,
     /// How many rows were given since the state was kept.
     late: u64,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     began: Instant,
 }
 
@@ -199,8 +201,8 @@ impl Run<'_> {
                 return self.wait();
             }
             self.pace();
-            if self.stop.requested() {
-                return Err(Error::unavailable(doing, self.stop.why()));
+            if self.stop.is_requested() {
+                return Err(Error::unavailable(doing, self.stop.reason()));
             }
         }
     }
@@ -272,7 +274,7 @@ impl Run<'_> {
                 Got::More => self.pace(),
                 Got::Idle => drop(self.stop.sleep(IDLE)),
             }
-            if self.stop.requested() {
+            if self.stop.is_requested() {
                 return self.stopped();
             }
         }
@@ -282,16 +284,16 @@ impl Run<'_> {
     /// transaction is cut off or given again.
     fn stopped(&self) -> cli::Result {
         let begun = self.checkpoint.log.as_ref().is_some_and(|place| place.at.is_some());
-        if begun && self.args.until.is_none() && !self.stop.is_over() {
+        if begun && self.args.until.is_none() && !self.stop.is_timed_out() {
             return Ok(Answer::Yes);
         }
-        Err(Error::unavailable(&self.doing, self.stop.why()))
+        Err(Error::unavailable(&self.doing, self.stop.reason()))
     }
 
     /// The database is waited for until a signal comes or time is up.
     fn patience(&self) -> Patience {
         let stop = Arc::clone(&self.stop);
-        Patience::until(move || match (stop.requested(), stop.is_over()) {
+        Patience::until(move || match (stop.is_requested(), stop.is_timed_out()) {
             (false, _) => None,
             (true, false) => Some("interrupted"),
             (true, true) => Some("deadline"),
@@ -370,10 +372,10 @@ impl Run<'_> {
         while let Some(rows) = state.waits_for() {
             let acked = acks.read(&self.stop, true)?;
             state.acknowledged(acked.unwrap_or_default())?;
-            let (left, stopped) = (acks.ended(), self.stop.requested());
+            let (left, stopped) = (acks.ended(), self.stop.is_requested());
             if state.waits_for().is_some() && (left || stopped) {
                 let acked = acked.unwrap_or_default();
-                let why = if left { "partial: the reader left" } else { self.stop.why() };
+                let why = if left { "partial: the reader left" } else { self.stop.reason() };
                 return Err(Error::unavailable(
                     doing,
                     format!("{why}; {acked} of {rows} rows are confirmed"),

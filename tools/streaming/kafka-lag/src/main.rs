@@ -65,7 +65,7 @@ use cli::{Answer, Context, Error, Input, Out, Steps};
 use kafka::Connection;
 use kafka_options::Brokers;
 use pipeline::{Engine, Pipeline};
-use process::Stop;
+use process::StopSignal;
 
 use crate::ask::Question;
 use crate::judge::Limits;
@@ -126,10 +126,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let lasting = lasting.or(of_document.then_some(watch.lag_for.into())).unwrap_or_default();
     let groups = groups(args, document.as_ref())?;
     let question = Question { groups, topics: args.topics.clone(), newest: limits.freshness.is_some() };
-    let stop = Stop::on_signals().and_then(|stop| stop.at(args.brokers.deadline()));
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
     let ended = Arc::clone(&stop);
-    let connection = connection.with_stop_check(move || ended.requested());
+    let connection = connection.with_stop_check(move || ended.is_requested());
     let looks = Looks { question, limits, lasting, every: args.watch.map(Duration::from), stop };
     looks.run(&connection, out)
 }
@@ -162,7 +162,7 @@ struct Looks {
     limits: Limits,
     lasting: Duration,
     every: Option<Duration>,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
 }
 
 impl Looks {
@@ -209,8 +209,8 @@ impl Looks {
     /// A signal ends a watch; whether something lasts is not known then.
     fn ended(&self) -> cli::Result {
         match self.every {
-            Some(_) if !self.stop.is_over() => Ok(Answer::Yes),
-            _ => Err(Error::unavailable("watching", self.stop.why())),
+            Some(_) if !self.stop.is_timed_out() => Ok(Answer::Yes),
+            _ => Err(Error::unavailable("watching", self.stop.reason())),
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cli::{Batch, Context, Error};
 use ndjson::{FieldNameChecker, Line, LineReader};
-use process::{Awaited, Stop};
+use process::{InterruptibleReader, StopSignal};
 use text_input::Intake;
 
 use crate::form::{self, Bad, Form};
@@ -18,9 +18,9 @@ use crate::target::Target;
 const DOING: &str = "reading standard input";
 
 /// Relays all there is.
-pub(crate) fn relay(job: &Job, stop: &Arc<Stop>, progress: &mut Progress) -> Result<()> {
+pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
     let Place::Topic(topic) = &job.to else { return Ok(()) };
-    let stdin = Awaited::new(cli::Input::Stdin.open().doing(DOING)?, stop);
+    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().doing(DOING)?, stop);
     // A value that is a line of its own may be anything.
     let input = if job.form == Form::Raw { Intake::text(stdin) } else { Intake::rows(stdin) };
     let mut target = Target::open(job, topic)?;
@@ -110,7 +110,7 @@ fn partial(job: &Job, ended: Ended) -> Ended {
 
 struct Run<'a> {
     job: &'a Job,
-    stop: &'a Stop,
+    stop: &'a StopSignal,
     target: &'a mut Target,
     rejects: &'a mut Rejects,
     pace: Pace,
@@ -118,7 +118,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn through(&mut self, mut lines: LineReader<Intake<Awaited<File>>>) -> Result<()> {
+    fn through(&mut self, mut lines: LineReader<Intake<InterruptibleReader<File>>>) -> Result<()> {
         loop {
             while let Some(line) = lines.next_line() {
                 let length = line.bytes.len();
@@ -126,7 +126,7 @@ impl Run<'_> {
                 self.pace.spend(length);
                 while let Some(wait) = self.pace.hold() {
                     if self.stop.sleep(wait) {
-                        return Err(Error::unavailable(DOING, self.stop.why()).into());
+                        return Err(Error::unavailable(DOING, self.stop.reason()).into());
                     }
                 }
             }

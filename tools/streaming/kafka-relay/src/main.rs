@@ -103,7 +103,7 @@ use std::sync::Arc;
 use clap::Parser;
 use cli::{Answer, Context, Out};
 use pipeline::{Size, Span};
-use process::Stop;
+use process::StopSignal;
 
 use crate::print::Print;
 use crate::progress::Ended;
@@ -191,7 +191,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut job = job::Job::of(args)?;
-    let stop = Stop::on_signals().and_then(|stop| stop.at(job.deadline)).doing("catching signals")?;
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(job.deadline))
+        .doing("catching signals")?;
     let stop = Arc::new(stop);
     let state = args.state.as_deref().map(State::open).transpose()?;
     if let (Some(state), job::Place::Topic(topic)) = (&state, &job.from) {
@@ -202,7 +204,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None => None,
     };
     let asked = Arc::clone(&stop);
-    job.connection = job.connection.with_stop_check(move || asked.requested());
+    job.connection = job.connection.with_stop_check(move || asked.is_requested());
     let mut progress = progress::Progress::default();
     let ended = match &job.from {
         job::Place::Pipe => lines::relay(&job, &stop, &mut progress),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use batch_spool::Handover;
 use cli::{Context, Out};
 use kafka::TopicPartition;
-use process::Stop;
+use process::StopSignal;
 
 use crate::progress::Result;
 use crate::state::State;
@@ -71,7 +71,7 @@ impl Print<'_> {
     }
 
     /// Nothing more comes.
-    pub(crate) fn finish(&mut self, stop: &Stop, endless: bool) -> Result<()> {
+    pub(crate) fn finish(&mut self, stop: &StopSignal, endless: bool) -> Result<()> {
         match (self.into.take(), &self.state) {
             (Some(into), Some(state)) => Ok(batch_options::finish(into, &state.kept, stop, endless)?),
             _ => Ok(()),

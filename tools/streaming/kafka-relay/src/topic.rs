@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kafka::{Cluster, Consumer, Isolation};
-use process::Stop;
+use process::StopSignal;
 
 use self::lifecycle::{Assignment, CommitTimer, Interval, Pending};
 use self::partition::Partition;
@@ -37,7 +37,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 pub(crate) fn relay(
     job: &Job,
     topic: &str,
-    stop: &Stop,
+    stop: &StopSignal,
     progress: &mut Progress,
     print: &mut Print,
 ) -> Result<()> {
@@ -111,7 +111,7 @@ struct Relay<'a, 'o> {
     job: &'a Job,
     /// The context that prefixes error messages: `reading topic NAME`.
     doing: String,
-    stop: &'a Stop,
+    stop: &'a StopSignal,
     cluster: Cluster,
     consumer: Consumer,
     /// All partitions of the topic, indexed by partition number.
@@ -208,10 +208,10 @@ impl Relay<'_, '_> {
 
     /// Fails if a signal has arrived or the deadline has passed.
     fn check_interrupted(&self) -> Result<()> {
-        match (self.stop.requested(), self.stop.is_over()) {
+        match (self.stop.is_requested(), self.stop.is_timed_out()) {
             (false, _) => Ok(()),
             (true, false) => Err(Ended::Stopped(None)),
-            (true, true) => Err(Ended::Stopped(Some(self.stop.why().to_owned()))),
+            (true, true) => Err(Ended::Stopped(Some(self.stop.reason().to_owned()))),
         }
     }
 

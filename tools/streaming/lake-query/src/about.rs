@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
 use lake::{Topic, Type};
-use process::Stop;
+use process::StopSignal;
 use serde_json::{Value, json};
 use streaming_records::{LakeColumn, LakeTable};
 use values::time;
@@ -38,7 +38,7 @@ pub(crate) struct DataSet {
 }
 
 impl Known {
-    fn topics(&self, stop: &Arc<Stop>) -> cli::Result<(String, Vec<Topic>)> {
+    fn topics(&self, stop: &Arc<StopSignal>) -> cli::Result<(String, Vec<Topic>)> {
         let url = self.place.url()?;
         let (_, mut topics) = self.place.open(&url, stop)?;
         let shared = topics.len() > 1;
@@ -72,7 +72,7 @@ impl Known {
 }
 
 /// Prints a record a table.
-pub(crate) fn tables(place: &Place, stop: &Arc<Stop>, out: &mut Out) -> cli::Result {
+pub(crate) fn tables(place: &Place, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let url = place.url()?;
     let (lake, topics) = place.open(&url, stop)?;
     for topic in topics {
@@ -110,7 +110,7 @@ fn for_eyes(table: &LakeTable) -> Value {
 }
 
 /// Prints the statements that make tables known to Athena.
-pub(crate) fn ddl(known: &Known, stop: &Arc<Stop>, out: &mut Out) -> cli::Result {
+pub(crate) fn ddl(known: &Known, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let (url, topics) = known.topics(stop)?;
     for topic in topics {
         out.write(topic.athena(&url, &known.database).as_bytes())?;
@@ -119,7 +119,7 @@ pub(crate) fn ddl(known: &Known, stop: &Arc<Stop>, out: &mut Out) -> cli::Result
 }
 
 /// Prints what `QuickSight`'s `CreateDataSet` wants, a document a table.
-pub(crate) fn data_set(asked: &DataSet, stop: &Arc<Stop>, out: &mut Out) -> cli::Result {
+pub(crate) fn data_set(asked: &DataSet, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let account = asked
         .source
         .split(':')

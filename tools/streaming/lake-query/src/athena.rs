@@ -12,7 +12,7 @@ use aws_options::Access;
 use cli::{Context, Error};
 use fault::FaultKind;
 use http_client::{Client, Request};
-use process::Stop;
+use process::StopSignal;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use values::time;
@@ -48,7 +48,7 @@ pub(crate) struct Service<'a> {
     access: Access,
     server: String,
     host: String,
-    stop: &'a Arc<Stop>,
+    stop: &'a Arc<StopSignal>,
 }
 
 /// Why a call has no good answer.
@@ -62,7 +62,7 @@ struct No {
 const ASKING: &str = "asking Athena";
 
 impl<'a> Service<'a> {
-    pub(crate) fn open(access: Access, stop: &'a Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn open(access: Access, stop: &'a Arc<StopSignal>) -> cli::Result<Self> {
         let server = access
             .endpoint
             .clone()
@@ -88,7 +88,7 @@ impl<'a> Service<'a> {
         let id = self.start(how, text, parameters)?;
         cli::note(format!("Athena runs {id}"));
         if let Err(error) = self.wait(&id) {
-            if self.stop.requested() {
+            if self.stop.is_requested() {
                 self.cancel(&id);
             }
             return Err(error);
@@ -167,7 +167,7 @@ impl<'a> Service<'a> {
                 None => return Err(garbled()),
             }
             if self.stop.sleep(pause) {
-                return Err(Error::unavailable(ASKING, self.stop.why()));
+                return Err(Error::unavailable(ASKING, self.stop.reason()));
             }
             pause = (pause * 3 / 2).min(Duration::from_secs(5));
         }
@@ -191,7 +191,7 @@ impl<'a> Service<'a> {
     fn call_with(&self, client: &Client, what: &str, body: &Value) -> cli::Result<Value> {
         let mut pause = Duration::from_millis(100);
         for tried in 1.. {
-            if self.stop.requested() {
+            if self.stop.is_requested() {
                 break;
             }
             let No { error, asked } = match self.once(client, what, body, self.access.attempt) {
@@ -210,7 +210,7 @@ impl<'a> Service<'a> {
             }
             pause = (pause * 2).min(Duration::from_secs(5));
         }
-        Err(Error::unavailable(ASKING, self.stop.why()))
+        Err(Error::unavailable(ASKING, self.stop.reason()))
     }
 
     fn once(&self, client: &Client, what: &str, body: &Value, attempt: Duration) -> Result<Value, No> {
@@ -387,7 +387,9 @@ mod tests {
             tries: 1,
         };
         let begun = Instant::now();
-        let stop = Arc::new(Stop::on_signals().unwrap().at(Some(begun + Duration::from_millis(50))).unwrap());
+        let stop = Arc::new(
+            StopSignal::on_signals().unwrap().with_deadline(Some(begun + Duration::from_millis(50))).unwrap(),
+        );
         let service = Service::open(access, &stop).unwrap();
         for _ in 0..2 {
             let error = service.call("GetQueryResults", &json!({})).unwrap_err();

@@ -21,7 +21,7 @@ use datafusion::sql::parser::Statement;
 use fault::{Fault, FaultKind};
 use futures_util::StreamExt;
 use lake::{Lake, Topic};
-use process::Stop;
+use process::StopSignal;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{Sender, channel};
 
@@ -48,7 +48,7 @@ pub(crate) fn ask(
     ask: Ask,
     lake: Lake,
     topics: Vec<Topic>,
-    stop: &Stop,
+    stop: &StopSignal,
     mut take: impl FnMut(&RecordBatch) -> cli::Result<bool>,
 ) -> cli::Result<()> {
     let doing = "querying the lake";
@@ -68,8 +68,8 @@ pub(crate) fn ask(
         // A signal is looked for even while nothing comes.
         let next =
             runtime.block_on(async { tokio::time::timeout(Duration::from_millis(50), taken.recv()).await });
-        if stop.requested() {
-            break Err(Error::unavailable(doing, stop.why()));
+        if stop.is_requested() {
+            break Err(Error::unavailable(doing, stop.reason()));
         }
         match next {
             Err(_) => {}

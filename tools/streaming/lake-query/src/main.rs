@@ -119,7 +119,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, Subcommand};
 use cli::{Context, Error, Out};
 use pipeline::{Size, Span};
-use process::Stop;
+use process::StopSignal;
 
 use crate::answer::{Format, Plot, Printed};
 use crate::sql::{Question, READING};
@@ -192,7 +192,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limit = args.ask.timeout.map(|limit| Instant::now() + Duration::from(limit));
-    let stop = Arc::new(Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?);
+    let stop = Arc::new(
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+    );
     match &args.verb {
         None => ask(&args.ask, args.format, &stop, out),
         Some(Verb::Tables(place)) => about::tables(place, &stop, out),
@@ -201,7 +203,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
-fn ask(asked: &Ask, format: Format, stop: &Arc<Stop>, out: &mut Out) -> cli::Result {
+fn ask(asked: &Ask, format: Format, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let question = Question::of(&text(&asked.sql)?)?;
     let mut parameters = BTreeMap::new();
     for (name, value) in &asked.parameters {

@@ -7,7 +7,7 @@ use aws_options::Access;
 use cli::{Context, Error};
 use lake::{Lake, S3Options, Store, Topic};
 use pipeline::Sink;
-use process::Stop;
+use process::StopSignal;
 
 /// The lake that is asked about.
 #[derive(Debug, clap::Args)]
@@ -37,7 +37,7 @@ impl Place {
     }
 
     /// The lake and what is in it.
-    pub(crate) fn open(&self, url: &str, stop: &Arc<Stop>) -> cli::Result<(Lake, Vec<Topic>)> {
+    pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
         let doing = format!("opening the lake {url}");
         let access = url.starts_with("s3://").then(|| self.aws.access("S3")).transpose()?;
         let store = Store::of(url, access.map(|access| options(access, stop)));
@@ -50,7 +50,7 @@ impl Place {
     }
 }
 
-fn options(access: Access, stop: &Arc<Stop>) -> S3Options {
+fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {
     let Access { credentials, region, endpoint, trust, attempt, tries } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
     S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop }

@@ -9,7 +9,7 @@ use cli::{Batch, Context, Error, Input};
 use lake::Bad;
 use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use process::Stop;
+use process::StopSignal;
 
 use crate::Args;
 use crate::job::From;
@@ -19,7 +19,7 @@ use crate::run::{Cut, Row, Run, Whole};
 const LINE_BYTES: usize = 16 << 20;
 
 /// Reads all there is.
-pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
+pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
     let mut lines =
         LineReader::new(input.rows(stop)?, LINE_BYTES).with_name_checker(run.job.named(args.messages));
     let doing = format!("reading {}", args.input);
@@ -50,7 +50,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -
         match lines.fill() {
             Ok(true) => {}
             Ok(false) => break,
-            Err(_) if stop.requested() => {
+            Err(_) if stop.is_requested() => {
                 interrupted = true;
                 break;
             }
@@ -60,7 +60,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<Stop>) -
     if interrupted {
         run.commit_all(Cut::Early)?;
         let part = if run.batch.is_some() { "nothing of this batch" } else { "what was read" };
-        return Err(Error::unavailable(doing, format!("{}; {part} is in the lake", stop.why())));
+        return Err(Error::unavailable(doing, format!("{}; {part} is in the lake", stop.reason())));
     }
     if let Some(line) = lines.unterminated_line() {
         let taken = take(run, &line, &mut known);
@@ -183,13 +183,13 @@ enum Woken {
 }
 
 /// Waits for input, a signal, or so long.
-fn wait(input: BorrowedFd, stop: &Stop, left: Option<Duration>) -> nix::Result<Woken> {
+fn wait(input: BorrowedFd, stop: &StopSignal, left: Option<Duration>) -> nix::Result<Woken> {
     let mut wanted = [PollFd::new(input, PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
     let left = left.map_or(PollTimeout::NONE, |left| {
         PollTimeout::try_from(left.as_millis() + 1).unwrap_or(PollTimeout::MAX)
     });
     match poll(&mut wanted, left) {
-        _ if stop.requested() => Ok(Woken::Signal),
+        _ if stop.is_requested() => Ok(Woken::Signal),
         Ok(0) | Err(nix::errno::Errno::EINTR) => Ok(Woken::Time),
         Err(error) => Err(error),
         Ok(_) => Ok(Woken::Input),

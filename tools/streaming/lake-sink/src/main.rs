@@ -95,7 +95,7 @@ use std::sync::Arc;
 use clap::Parser;
 use cli::{Context, Out};
 use pipeline::{Partition, Size, Span};
-use process::Stop;
+use process::StopSignal;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -184,7 +184,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::of(args)?;
-    let stop = Stop::on_signals().and_then(|stop| stop.at(args.brokers.deadline()));
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.doing("catching signals")?);
     let lake = place::open(&job.url, &args.place, &stop, args.check)?;
     if args.check {

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use aws_options::Access;
 use cli::Context;
 use lake::{Lake, S3Options, Store};
-use process::Stop;
+use process::StopSignal;
 
 use crate::Place;
 
 /// Opens the lake of a URL; a damaged one only to look at it.
-pub(crate) fn open(url: &str, place: &Place, stop: &Arc<Stop>, damaged: bool) -> cli::Result<Lake> {
+pub(crate) fn open(url: &str, place: &Place, stop: &Arc<StopSignal>, damaged: bool) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| place.aws.access("S3")).transpose()?;
     let store = Store::of(url, access.map(|access| options(access, place, stop))).doing(&doing)?;
     if damaged { Lake::open_damaged(store) } else { Lake::open(store) }.doing(doing)
 }
 
-fn options(access: Access, place: &Place, stop: &Arc<Stop>) -> S3Options {
+fn options(access: Access, place: &Place, stop: &Arc<StopSignal>) -> S3Options {
     let Access { credentials, region, endpoint, trust, attempt, tries } = access;
     let spool = place.spool.clone().unwrap_or_else(env::temp_dir);
     S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop: Arc::clone(stop) }

@@ -10,7 +10,7 @@ use fault::FaultKind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
 use message::change::{NotPlain, PlainFields};
 use pipeline::PartitionOf;
-use process::Stop;
+use process::StopSignal;
 use records::Reject;
 use streaming_records::LakeFile;
 
@@ -51,7 +51,7 @@ impl Counts {
 }
 
 /// Reads all there is, and says what became of it however that ends.
-pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<Stop>, out: &mut Out) -> cli::Result {
+pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let mut run = Run {
         job,
         lake,

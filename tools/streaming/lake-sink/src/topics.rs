@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use fault::{Fault, FaultKind};
 use kafka::{Consumer, Event, Isolation, TopicPartition};
-use process::Stop;
+use process::StopSignal;
 
 use crate::Args;
 use crate::run::{Cut, Row, Run, Whole};
@@ -33,11 +33,11 @@ impl Part {
 
 /// Reads until a signal, or, with `--until end`, what is there now. The lake
 /// itself says where to begin: no group has to know.
-pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<Stop>) -> cli::Result<()> {
+pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
     let doing = format!("reading {}", args.input);
     let ended = Arc::clone(stop);
     let connection =
-        args.brokers.connection(run.job.kafka.as_ref())?.with_stop_check(move || ended.requested());
+        args.brokers.connection(run.job.kafka.as_ref())?.with_stop_check(move || ended.is_requested());
     let cluster = connection.cluster().map_err(told(&doing))?;
     let mut places = Vec::new();
     for topic in topics {
@@ -83,10 +83,10 @@ pub(crate) fn all(run: &mut Run, topics: &[String], args: &Args, stop: &Arc<Stop
         Consumer::assigned(&connection, None, Isolation::Committed, &from.collect()).map_err(told(&doing))?;
     let went = through(run, &consumer, &mut parts, args, stop, &doing);
     run.whole(went)?;
-    let interrupted = stop.requested();
+    let interrupted = stop.is_requested();
     run.commit_all(if interrupted { Cut::Early } else { Cut::End })?;
-    if interrupted && (args.until.is_some() || stop.is_over()) {
-        return Err(Error::unavailable(doing, format!("{}; what was read is in the lake", stop.why())));
+    if interrupted && (args.until.is_some() || stop.is_timed_out()) {
+        return Err(Error::unavailable(doing, format!("{}; what was read is in the lake", stop.reason())));
     }
     Ok(())
 }
@@ -96,13 +96,13 @@ fn through(
     consumer: &Consumer,
     parts: &mut BTreeMap<TopicPartition, Part>,
     args: &Args,
-    stop: &Stop,
+    stop: &StopSignal,
     doing: &str,
 ) -> cli::Result<()> {
     let mut came = Instant::now();
     let mut number = 0;
     let mut named = run.job.named(false);
-    while !stop.requested() && !parts.values().all(Part::is_done) {
+    while !stop.is_requested() && !parts.values().all(Part::is_done) {
         let mut any = false;
         for _ in 0..STRIDE {
             let timeout = if any { Duration::ZERO } else { Duration::from_millis(50) };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out, Steps};
 use nifi::{Api, Component, ConnectionStatusSnapshot, Flaw, ProcessorEntity, Run};
-use process::Stop;
+use process::StopSignal;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
@@ -135,7 +135,7 @@ pub(crate) fn run(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     let complaints = api.bulletins(&group, None).doing(&doing)?;
     let last = complaints.iter().filter_map(|one| one["id"].as_i64()).max().unwrap_or(-1);
     let mut steps = Steps::new(out);
-    let stop = Arc::new(Stop::on_signals().unavailable(&doing)?);
+    let stop = Arc::new(StopSignal::on_signals().unavailable(&doing)?);
     once_and_stop(&api, &group, &processors, &stop).doing(&doing)?;
     steps.done(&format!("run {name}"))?;
     let findings = findings(&api, &group, name, Some(last)).doing(&doing)?;
@@ -147,11 +147,11 @@ fn once_and_stop(
     api: &Api,
     group: &str,
     processors: &[ProcessorEntity],
-    stop: &Arc<Stop>,
+    stop: &Arc<StopSignal>,
 ) -> nifi::Result<()> {
     let ran = once(&api.keeping_back(STOPPING).stopped_by(stop), group, processors);
     let soon = api.within(STOPPING);
-    let api = if stop.requested() { &soon } else { api };
+    let api = if stop.is_requested() { &soon } else { api };
     let stopped = api.run(group, Run::Stop).and_then(|()| api.services_run(group, Run::Stop));
     ran.and(stopped)
 }
@@ -308,7 +308,10 @@ mod tests {
         let begun = Instant::now();
         let client = http_client::Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, &url, begun + Duration::from_mins(1));
-        let stop = Stop::on_signals().unwrap().at(Some(begun + Duration::from_millis(300))).unwrap();
+        let stop = StopSignal::on_signals()
+            .unwrap()
+            .with_deadline(Some(begun + Duration::from_millis(300)))
+            .unwrap();
         let ended = once_and_stop(&api, "g", &[], &Arc::new(stop));
         assert!(matches!(ended, Err(nifi::Error::Http(http_client::Error::Stopped(_)))), "{ended:?}");
         let heard: Vec<_> = heard.try_iter().collect();

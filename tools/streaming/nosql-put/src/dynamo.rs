@@ -8,7 +8,7 @@ use std::time::Duration;
 use aws::{DYNAMODB, Options, Refusal, Service};
 use aws_options::Access;
 use cli::{Backoff, Error};
-use process::Stop;
+use process::StopSignal;
 use records::RowError;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
@@ -78,7 +78,7 @@ enum No {
 }
 
 impl Dynamo {
-    pub(crate) fn open(job: &Job, access: Access, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn open(job: &Job, access: Access, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let doing = format!("writing to DynamoDB's {}", job.table);
         let Access { credentials, region, endpoint, trust, attempt, tries } = access;
         let endpoint = job.url.clone().or(endpoint);

@@ -94,7 +94,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 use cli::{Context, Error, Input, Out};
 use pipeline::{SecretRef, Span};
-use process::{Linger, Stop};
+use process::{Linger, StopSignal};
 
 use crate::dynamo::Dynamo;
 use crate::item::Reading;
@@ -171,7 +171,8 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let reading = Reading::new(&job.pk, job.sk.as_deref(), job.version_field.as_deref())
         .invalid("reading arguments")?;
     let limit = args.timeout.map(|limit| Instant::now() + Duration::from(limit));
-    let stop = Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?;
+    let stop =
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?;
     let stop = Arc::new(stop);
     let mut store = open(&job, args, &stop)?;
     let mut run = Run {
@@ -192,7 +193,7 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     went.and(told).map(|()| args.aside.answer(counts.rejected))
 }
 
-fn open(job: &Job, args: &Args, stop: &Arc<Stop>) -> cli::Result<Box<dyn Store>> {
+fn open(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
     let doing = "reading the store's URL";
     let url = |of: &str, example: &str| {
         let missing = || Error::invalid(doing, format!("{of} URL missing")).hint(format!("--url {example}"));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ::mongo::{Client, Document, Number, Place, read};
 use cli::{Backoff, Error};
 use fault::{Fault, FaultKind};
-use process::Stop;
+use process::StopSignal;
 use records::RowError;
 use serde_json::Value;
 
@@ -63,7 +63,7 @@ struct Answered {
 }
 
 impl Mongo {
-    pub(crate) fn open(job: &Job, place: Place, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn open(job: &Job, place: Place, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let doing = format!("writing to MongoDB at {place}");
         let client = Client::new(place, job.password.clone(), stop);
         let has_id = job.pk == "_id" && job.sk.is_none();

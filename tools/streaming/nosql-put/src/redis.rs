@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cli::Error;
-use process::Stop;
+use process::StopSignal;
 
 use self::connection::Connection;
 pub(crate) use self::endpoint::Endpoint;
@@ -63,7 +63,7 @@ struct Retry {
 }
 
 impl Redis {
-    pub(crate) fn open(endpoint: Endpoint, table: &str, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(crate) fn open(endpoint: Endpoint, table: &str, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let mut connection = Connection::open(endpoint, stop)?;
         let script_sha = connection.handshake(SET_IF_NEWER_SCRIPT)?;
         Ok(Self {
@@ -236,7 +236,7 @@ mod tests {
     fn a_silent_server_is_not_awaited_past_the_deadline() {
         let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = Endpoint::parse(&format!("redis://{}", server.local_addr().unwrap()), None).unwrap();
-        let stop = Arc::new(Stop::on_signals().unwrap().at(Some(Instant::now())).unwrap());
+        let stop = Arc::new(StopSignal::on_signals().unwrap().with_deadline(Some(Instant::now())).unwrap());
         let error = Redis::open(endpoint, "t", &stop).err().unwrap();
         assert!(error.to_string().ends_with("deadline: --timeout reached"), "{error}");
     }
@@ -250,7 +250,7 @@ mod tests {
             client.write_all(b"-ERR max number of clients reached\r\n").unwrap();
             client
         });
-        let error = Redis::open(endpoint, "t", &Arc::new(Stop::on_signals().unwrap())).err().unwrap();
+        let error = Redis::open(endpoint, "t", &Arc::new(StopSignal::on_signals().unwrap())).err().unwrap();
         assert_eq!(error.status(), 3, "{error}");
         drop(server_thread.join());
     }

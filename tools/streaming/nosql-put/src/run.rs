@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cli::{Context, Error, Input, Rejects};
 use message::change::NotPlain;
 use ndjson::{Line, LineReader};
-use process::{Linger, Stop};
+use process::{Linger, StopSignal};
 use records::RowError;
 
 use crate::item::{Item, Reading};
@@ -69,7 +69,7 @@ pub(crate) struct Run<'a> {
 
 impl Run<'_> {
     /// Puts all rows of an input.
-    pub(crate) fn all(&mut self, input: &Input, stop: &Arc<Stop>) -> cli::Result<()> {
+    pub(crate) fn all(&mut self, input: &Input, stop: &Arc<StopSignal>) -> cli::Result<()> {
         let mut lines = LineReader::new(input.rows(stop)?, LINE_BYTES)
             .with_name_checker(self.reading.named(self.messages));
         loop {
@@ -77,7 +77,7 @@ impl Run<'_> {
                 self.line(&line)?;
             }
             // What comes slowly is put soon, and known to be.
-            if !lines.input().is_ready_within(self.linger.left()) {
+            if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.settle()?;
             }
             if !lines.fill().doing(&self.doing)? {
@@ -129,7 +129,7 @@ impl Run<'_> {
 
     fn send(&mut self) -> cli::Result<()> {
         self.batch_bytes = 0;
-        self.linger.end();
+        self.linger.reset();
         if !self.batch.is_empty() {
             let items = std::mem::replace(&mut self.batch, Vec::with_capacity(self.store.batch()));
             self.store.put(items, &mut self.counts.tally)?;

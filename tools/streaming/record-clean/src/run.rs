@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, Out, Rejects};
 use ndjson::{FieldNameChecker, Line, LineReader};
-use process::Stop;
+use process::StopSignal;
 use records::Reject;
 
 use crate::clean::{Verdict, Wrong};
@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
     }
 
     fn read(&mut self, input: &Input) -> cli::Result<()> {
-        let stop = Arc::new(Stop::on_signals().unavailable("catching signals")?);
+        let stop = Arc::new(StopSignal::on_signals().unavailable("catching signals")?);
         let mut lines = LineReader::new(input.rows(&stop)?, LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
@@ -125,7 +125,7 @@ impl<'a> Run<'a> {
             match lines.fill() {
                 Ok(true) => {}
                 Ok(false) => break,
-                Err(_) if stop.requested() => {
+                Err(_) if stop.is_requested() => {
                     let why = "interrupted by a signal; all rows read so far are printed";
                     return Err(Error::unavailable(&self.doing, why));
                 }

@@ -9,7 +9,7 @@ use cli::{Context, Error};
 use event_windows::{Engine, Fate, Input, Plan};
 use ndjson::{FieldSelector, Value};
 use pipeline::{Aggregate, Function, Windows};
-use process::{End, Limits};
+use process::{ProcessExit, RunOptions};
 use records::Difference;
 use serde::Deserialize;
 
@@ -58,13 +58,17 @@ pub(crate) fn sparks(
     let doing = format!("running the job with {}", python.display());
     let mut command = Command::new(python);
     command.arg(&file).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
-    let limits = Limits { output_bytes: OUTPUT_BYTES, ..Limits::within(timeout) };
+    let limits = RunOptions { max_output_bytes: OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
     let done = process::run(&mut command, &limits).doing(&doing)?;
     let said = String::from_utf8_lossy(&done.stderr);
-    match done.end {
-        End::Code(0) if !done.truncated => {}
-        End::Code(0) => return Err(Error::invalid(doing, "it prints too much: take a smaller sample")),
-        End::TimedOut => return Err(Error::unavailable(doing, format!("not finished within {timeout:?}"))),
+    match done.exit {
+        ProcessExit::Code(0) if !done.is_truncated => {}
+        ProcessExit::Code(0) => {
+            return Err(Error::invalid(doing, "it prints too much: take a smaller sample"));
+        }
+        ProcessExit::TimedOut => {
+            return Err(Error::unavailable(doing, format!("not finished within {timeout:?}")));
+        }
         _ if said.contains("No module named 'pyspark'") => {
             return Err(
                 Error::invalid(doing, "it has no PySpark").hint("--python names a Python that has it")

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error};
 use event_windows::Row;
 use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicPartition};
-use process::Stop;
+use process::StopSignal;
 
 use self::source::{Source, now_ms};
 use crate::ends::{End, Told};
@@ -74,10 +74,12 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Reads and writes until it is told to stop, or all is done; `counts` is what was committed.
 pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &mut Counts) -> cli::Result {
-    let stop = Stop::on_signals().and_then(|stop| stop.at(topics.deadline)).doing("catching signals")?;
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(topics.deadline))
+        .doing("catching signals")?;
     let stop = Arc::new(stop);
     let ended = Arc::clone(&stop);
-    let connection = &connection.clone().with_stop_check(move || ended.requested());
+    let connection = &connection.clone().with_stop_check(move || ended.is_requested());
     let cluster = connection.cluster().doing("asking the brokers")?;
     let all = places::read(&cluster, job, topics)?;
     let parts = format!("{}.parts", topics.group);
@@ -141,7 +143,7 @@ impl Flow<'_> {
         &mut self,
         reader: &mut Consumer,
         join: impl Fn() -> cli::Result<Consumer>,
-        stop: &Stop,
+        stop: &StopSignal,
     ) -> cli::Result<Answer> {
         loop {
             let went = match self.step(reader, stop) {
@@ -171,7 +173,7 @@ impl Flow<'_> {
         }
     }
 
-    fn step(&mut self, reader: &Consumer, stop: &Stop) -> Went<Option<Answer>> {
+    fn step(&mut self, reader: &Consumer, stop: &StopSignal) -> Went<Option<Answer>> {
         let mut wait = Duration::from_millis(20);
         // Messages that are there are taken without a look at the clock.
         for _ in 0..STRIDE {
@@ -193,10 +195,10 @@ impl Flow<'_> {
                 source.heard_ms = now_ms();
             }
         }
-        if stop.requested() {
+        if stop.is_requested() {
             self.commit(reader)?;
-            if self.topics.until_end || stop.is_over() {
-                return Err(Error::unavailable("reading", stop.why()).into());
+            if self.topics.until_end || stop.is_timed_out() {
+                return Err(Error::unavailable("reading", stop.reason()).into());
             }
             return Ok(Some(Answer::Yes));
         }

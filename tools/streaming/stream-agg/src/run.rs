@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use cli::{Batch as Given, Context, Error, Input, Kept, Out};
 use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
-use process::{Awaited, Stop};
+use process::{InterruptibleReader, StopSignal};
 use serde::{Deserialize, Serialize};
 use text_input::Intake;
 
@@ -76,8 +76,9 @@ impl Counts {
 
 /// Reads all there is; `counts` is what became of it, with what earlier runs read.
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result<()> {
-    let stop =
-        Stop::on_signals().and_then(|stop| stop.at(args.brokers.deadline())).doing("catching signals")?;
+    let stop = StopSignal::on_signals()
+        .and_then(|stop| stop.with_deadline(args.brokers.deadline()))
+        .doing("catching signals")?;
     let batch = if args.input == Input::Stdin { Given::current()? } else { None };
     check(args, batch.is_some())?;
     let (checkpoint, saved) = match &args.checkpoint {
@@ -132,7 +133,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         at: (place.offset_bytes, place.lines),
         in_batch: batch.is_some(),
     };
-    let input = Awaited::new(input, &stop);
+    let input = InterruptibleReader::new(input, &stop);
     // What is read again after a crash is found by its place.
     let input = match checkpoint {
         Some(_) => Intake::places(input, place.offset_bytes),
@@ -217,7 +218,7 @@ struct Run<'a> {
     reject: Option<Kept>,
     /// What is read, for a look at what was.
     input: File,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     doing: String,
     counts: Counts,
     /// Rows that are not written yet.
@@ -231,7 +232,7 @@ struct Run<'a> {
 impl Run<'_> {
     fn through(
         &mut self,
-        mut lines: LineReader<Intake<Awaited<File>>>,
+        mut lines: LineReader<Intake<InterruptibleReader<File>>>,
         args: &Args,
         checkpoint: Option<&Checkpoint>,
         crew: &Crew<Task, Task>,
@@ -243,11 +244,11 @@ impl Run<'_> {
         let mut rooms = Vec::new();
         let mut more = true;
         loop {
-            if self.stop.requested() {
+            if self.stop.is_requested() {
                 if let Some(checkpoint) = checkpoint.filter(|_| !self.in_batch) {
                     self.keep(checkpoint, false)?;
                 }
-                return Err(Error::unavailable(&self.doing, self.stop.why()));
+                return Err(Error::unavailable(&self.doing, self.stop.reason()));
             }
             if let Some(checkpoint) = checkpoint.filter(|_| !self.in_batch && kept_at.elapsed() >= every) {
                 self.keep(checkpoint, false)?;
@@ -276,7 +277,7 @@ impl Run<'_> {
             more = match lines.fill() {
                 Ok(more) => more,
                 // Told above.
-                Err(_) if self.stop.requested() => continue,
+                Err(_) if self.stop.is_requested() => continue,
                 Err(error) => return Err(error).doing(&self.doing),
             };
             let Task { block, batch } = rooms.pop().unwrap_or_default();

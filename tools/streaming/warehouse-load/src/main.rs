@@ -101,7 +101,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Context, Input, Out};
 use pipeline::{SecretRef, Span};
-use process::Stop;
+use process::StopSignal;
 use streaming_records::Load;
 
 use crate::job::{Job, Warehouse};
@@ -201,7 +201,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let job = Job::of(asked)?;
     let limit = asked.timeout.map(|limit| Instant::now() + Duration::from(limit));
-    let stop = Arc::new(Stop::on_signals().and_then(|stop| stop.at(limit)).doing("catching signals")?);
+    let stop = Arc::new(
+        StopSignal::on_signals().and_then(|stop| stop.with_deadline(limit)).doing("catching signals")?,
+    );
     let mut load = Load::default();
     let went = match &job.warehouse {
         Warehouse::Postgres { url, password } => {

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use aws_options::{Access, Aws};
 use cli::{Context, Error};
 use lake::{Commit, Lake, S3Options, Store};
-use process::Stop;
+use process::StopSignal;
 use streaming_records::Load;
 
 /// Opens the lake of a URL.
-pub(crate) fn open(url: &str, aws: &Aws, stop: &Arc<Stop>) -> cli::Result<Lake> {
+pub(crate) fn open(url: &str, aws: &Aws, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
     let doing = format!("opening the lake {url}");
     let access = url.starts_with("s3://").then(|| aws.access("S3")).transpose()?;
     let store = Store::of(url, access.map(|access| options(access, stop)));
     Lake::open(store.doing(&doing)?).doing(doing)
 }
 
-fn options(access: Access, stop: &Arc<Stop>) -> S3Options {
+fn options(access: Access, stop: &Arc<StopSignal>) -> S3Options {
     let Access { credentials, region, endpoint, trust, attempt, tries } = access;
     let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
     S3Options { credentials, region, endpoint, trust, spool, attempt, tries, stop }

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use fault::{Fault, FaultKind};
-use process::{End, Limits};
+use process::{ProcessExit, RunOptions};
 use serde::Deserialize;
 
 use super::Login;
@@ -66,11 +66,12 @@ pub(crate) fn get(name: &str, server: &str, timeout: Duration) -> Result<Option<
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
         return Err(failed("not a valid helper name"));
     }
-    let limits = Limits { input: server.into(), output_bytes: 64 << 10, ..Limits::within(timeout) };
+    let limits =
+        RunOptions { input: server.into(), max_output_bytes: 64 << 10, ..RunOptions::with_timeout(timeout) };
     let done = process::run(Command::new(&program).arg("get"), &limits)?;
-    match done.end {
-        End::Code(0) => {}
-        End::TimedOut => return Err(Error::Slow { program, after: timeout }),
+    match done.exit {
+        ProcessExit::Code(0) => {}
+        ProcessExit::TimedOut => return Err(Error::Slow { program, after: timeout }),
         _ => {
             let said = String::from_utf8_lossy(&done.stdout);
             let said = said.lines().next().unwrap_or_default().trim();

@@ -11,7 +11,7 @@ use aws::{Credentials, Signing};
 use bytes::Bytes;
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response, Trust, percent_encode};
-use process::Stop;
+use process::StopSignal;
 
 use super::folder::unshared;
 use super::{LIMIT_BYTES, Put, xml};
@@ -37,7 +37,7 @@ pub struct S3Options {
     /// How often a request is tried.
     pub tries: u32,
     /// Nothing is tried again once it is requested.
-    pub stop: Arc<Stop>,
+    pub stop: Arc<StopSignal>,
 }
 
 /// A part of a bucket.
@@ -370,7 +370,7 @@ impl S3 {
                 Error::S3 { source, .. } => source.retry_after(),
                 _ => None,
             };
-            let wait = asked.unwrap_or_else(|| process::pause(FIRST, MOST, tried));
+            let wait = asked.unwrap_or_else(|| process::backoff_delay(FIRST, MOST, tried));
             if tried >= self.options.tries || wait > Duration::from_mins(1) || self.options.stop.sleep(wait) {
                 return Err(error);
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cidr::{Cidr, Family};
 use conf::nftables::Script;
 use file_transaction::Wanted;
-use process::Limits;
+use process::RunOptions;
 
 use super::ports::{Proto, Rule};
 use crate::{Error, Machine, Result};
@@ -188,8 +188,9 @@ fn tables(ruleset: &Ruleset) -> Vec<String> {
     tables
 }
 
-fn nft(arguments: &[&str], input: &str) -> Result<process::Finished> {
-    let limits = Limits { input: input.into(), output_bytes: 8 << 20, ..Limits::within(TIMEOUT) };
+fn nft(arguments: &[&str], input: &str) -> Result<process::RunOutput> {
+    let limits =
+        RunOptions { input: input.into(), max_output_bytes: 8 << 20, ..RunOptions::with_timeout(TIMEOUT) };
     process::run(Command::new("nft").args(arguments), &limits).map_err(|error| Error::Mute(error.to_string()))
 }
 
@@ -197,7 +198,7 @@ fn nft(arguments: &[&str], input: &str) -> Result<process::Finished> {
 fn refused(script: &str) -> Result<Option<String>> {
     let done = nft(&["-c", "-f", "-"], script)?;
     let why = String::from_utf8_lossy(&done.stderr);
-    Ok((!done.end.success()).then(|| why.lines().next().unwrap_or("no reason given").to_owned()))
+    Ok((!done.exit.success()).then(|| why.lines().next().unwrap_or("no reason given").to_owned()))
 }
 
 /// What is loaded of our rules in a table; `None` if nothing is.
@@ -218,7 +219,7 @@ struct Jump {
 fn jumps(table: &str) -> Result<Option<Vec<Jump>>> {
     let words: Vec<&str> = ["-a", "list", "table"].into_iter().chain(table.split(' ')).collect();
     let done = nft(&words, "")?;
-    Ok(done.end.success().then(|| read_jumps(&String::from_utf8_lossy(&done.stdout))))
+    Ok(done.exit.success().then(|| read_jumps(&String::from_utf8_lossy(&done.stdout))))
 }
 
 /// Our jumps in what `nft -a list table` prints.
@@ -261,7 +262,7 @@ pub(crate) fn write(machine: &Machine, table: &str, value: Option<&str>) -> Resu
         script += &part(&machine.text(FILE)?.unwrap_or_default(), table);
     }
     let done = nft(&["-f", "-"], &script)?;
-    if done.end.success() {
+    if done.exit.success() {
         return Ok(());
     }
     let why = String::from_utf8_lossy(&done.stderr);

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::path::Path;
 
 use probe::{Target, Trust};
-use process::Stop;
+use process::StopSignal;
 use tempfile::TempDir;
 
 use super::*;
@@ -51,7 +51,10 @@ fn drill(dir: &TempDir, inject: &str, heal: &str) -> Drill {
             nodes: vec![Node { name: "lb1".into(), ask }],
             ready: None,
         },
-        curfew: Curfew { stop: Stop::on_signals().unwrap(), at: Instant::now() + Duration::from_mins(1) },
+        curfew: Curfew {
+            stop: StopSignal::on_signals().unwrap(),
+            at: Instant::now() + Duration::from_mins(1),
+        },
         settle: Duration::from_secs(5),
         pace: Pace { rate: 50, deadline: Duration::from_millis(200), expect: vec![200] },
         at: Duration::from_millis(300),

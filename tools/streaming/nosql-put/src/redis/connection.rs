@@ -4,7 +4,7 @@ use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::sync::Arc;
 
 use cli::{Backoff, Error};
-use process::{Patient, Stop};
+use process::{InterruptibleSocket, StopSignal};
 
 use super::endpoint::{Address, Endpoint};
 use super::resp::{self, Reply};
@@ -24,7 +24,7 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Connects to the server. [`Self::handshake`] must precede other commands.
-    pub(super) fn open(endpoint: Endpoint, stop: &Arc<Stop>) -> cli::Result<Self> {
+    pub(super) fn open(endpoint: Endpoint, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let doing = format!("writing to Redis at {}", endpoint.address);
         let stream = connect(&endpoint.address, stop).map_err(|error| connect_error(&doing, &error))?;
         Ok(Self {
@@ -123,9 +123,9 @@ fn connect_error(doing: &str, error: &io::Error) -> Error {
     Error::unavailable(doing, format!("network: {reason}"))
 }
 
-fn connect(address: &Address, stop: &Arc<Stop>) -> io::Result<Box<dyn Stream>> {
+fn connect(address: &Address, stop: &Arc<StopSignal>) -> io::Result<Box<dyn Stream>> {
     Ok(match address {
-        Address::Unix(path) => Box::new(Patient::unix(path.as_ref(), stop)?),
-        Address::Tcp(host, port) => Box::new(Patient::tcp(host, *port, stop)?),
+        Address::Unix(path) => Box::new(InterruptibleSocket::connect_unix(path.as_ref(), stop)?),
+        Address::Tcp(host, port) => Box::new(InterruptibleSocket::connect_tcp(host, *port, stop)?),
     })
 }

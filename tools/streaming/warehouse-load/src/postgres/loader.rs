@@ -3,7 +3,7 @@
 use cli::{Answer, Aside, Context, Error, Rejects};
 use database::load::{Session, Target};
 use ndjson::Line;
-use process::Stop;
+use process::StopSignal;
 use records::RowError;
 use streaming_records::{Load, LoadPlan};
 
@@ -29,7 +29,7 @@ pub(crate) struct Loader<'a> {
     pub(crate) ledger: &'a str,
     pub(crate) rejects: Option<Rejects>,
     pub(crate) aside: &'a Aside,
-    pub(crate) stop: &'a Stop,
+    pub(crate) stop: &'a StopSignal,
 }
 
 /// The database's own words.

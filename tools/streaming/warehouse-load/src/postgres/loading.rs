@@ -6,7 +6,7 @@ use cli::{Error, Rejects};
 use database::load::{Copy, Session, Target};
 use message::change::{NotPlain, PlainFields};
 use ndjson::Line;
-use process::Stop;
+use process::StopSignal;
 use records::RowError;
 
 use super::loader::{Loader, Name, told};
@@ -26,7 +26,7 @@ pub(super) struct Loading<'a> {
     puts_aside: bool,
     /// Where they go; nowhere if nothing is sent.
     rejects: &'a mut Option<Rejects>,
-    stop: &'a Stop,
+    stop: &'a StopSignal,
     doing: String,
     /// Whether anything is sent at all.
     sends: bool,
@@ -176,8 +176,8 @@ impl<'a> Loading<'a> {
     }
 
     fn send(&mut self) -> cli::Result<()> {
-        if self.stop.requested() {
-            return Err(Error::unavailable(&self.doing, self.stop.why()));
+        if self.stop.is_requested() {
+            return Err(Error::unavailable(&self.doing, self.stop.reason()));
         }
         let Some(copy) = &mut self.copy else { return Ok(()) };
         let room = Vec::with_capacity(SEND_BYTES + (64 << 10));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use cli::{Answer, Batch, Context, Error, Input, Out};
 use database::load::Session;
 use database::{Patience, Url};
-use process::Stop;
+use process::StopSignal;
 use streaming_records::Load;
 
 use self::loader::{Loader, Name, told};
@@ -25,7 +25,7 @@ pub(crate) fn load(
     (url, password): (&Url, Option<&str>),
     asked: &Asked,
     applies: bool,
-    stop: &Arc<Stop>,
+    stop: &Arc<StopSignal>,
     out: &mut Out,
     all: &mut Load,
 ) -> cli::Result {
@@ -63,10 +63,10 @@ pub(crate) fn load(
 }
 
 /// The database is waited for until a signal comes or time is up.
-fn patience(stop: &Arc<Stop>) -> Patience {
+fn patience(stop: &Arc<StopSignal>) -> Patience {
     let stop = Arc::clone(stop);
-    Patience::until(move || match stop.requested() {
-        true if stop.is_over() => Some("deadline"),
+    Patience::until(move || match stop.is_requested() {
+        true if stop.is_timed_out() => Some("deadline"),
         true => Some("interrupted"),
         false => None,
     })
@@ -79,7 +79,7 @@ fn of_input(
     id: Option<String>,
     is_batch: bool,
     applies: bool,
-    stop: &Arc<Stop>,
+    stop: &Arc<StopSignal>,
     out: &mut Out,
 ) -> cli::Result<(Answer, Load)> {
     let mut name = Name { source: input.to_string(), id };

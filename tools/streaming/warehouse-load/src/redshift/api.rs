@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use aws::{Options, REDSHIFT_DATA, Service};
 use aws_options::Access;
 use cli::{Backoff, Error};
-use process::Stop;
+use process::StopSignal;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -26,7 +26,7 @@ pub(crate) struct Api {
     /// Where statements run.
     at: Value,
     backoff: Backoff,
-    stop: Arc<Stop>,
+    stop: Arc<StopSignal>,
     /// What makes the tokens of this run its own.
     run: String,
     asked: u64,
@@ -53,7 +53,7 @@ pub(crate) struct Failure {
 }
 
 impl Api {
-    pub(crate) fn new(place: &Place, access: Access, stop: &Arc<Stop>) -> Result<Self, String> {
+    pub(crate) fn new(place: &Place, access: Access, stop: &Arc<StopSignal>) -> Result<Self, String> {
         let Access { credentials, region, endpoint, trust, attempt, tries } = access;
         let service = Service::new(REDSHIFT_DATA, Options { credentials, region, endpoint, trust, attempt })?;
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
@@ -128,7 +128,7 @@ impl Api {
                 Some("ABORTED") => {
                     return Err(Error::unavailable(doing, "interrupted: the statement was cancelled"));
                 }
-                _ if self.stop.requested() => return self.cancel(doing, id),
+                _ if self.stop.is_requested() => return self.cancel(doing, id),
                 _ => {}
             }
             self.stop.sleep(wait);
@@ -145,11 +145,11 @@ impl Api {
             let answer = self.service.call("DescribeStatement", &which).unwrap_or_default();
             match answer["Status"].as_str() {
                 Some("FINISHED") => return Ok(End::Done(id)),
-                Some("ABORTED" | "FAILED") => return Err(Error::unavailable(doing, self.stop.why())),
+                Some("ABORTED" | "FAILED") => return Err(Error::unavailable(doing, self.stop.reason())),
                 _ => {}
             }
         }
-        Err(Error::unavailable(doing, self.stop.why())
+        Err(Error::unavailable(doing, self.stop.reason())
             .hint("the statement may still be running; the next run checks"))
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
 use lake::{Commit, Lake};
-use process::Stop;
+use process::StopSignal;
 use serde_json::json;
 use streaming_records::{Load, LoadPlan};
 
@@ -32,7 +32,7 @@ pub(crate) fn load(
     place: &Place,
     asked: &Asked,
     applies: bool,
-    stop: &Arc<Stop>,
+    stop: &Arc<StopSignal>,
     out: &mut Out,
     all: &mut Load,
 ) -> cli::Result {
