@@ -1,6 +1,6 @@
 //! Compares the values of a setting, so that a fix never loosens one.
 
-use base_image_records::Accepted;
+use base_image_records::AcceptedValues;
 use conf::sshd;
 
 const BOOLEANS: [[&str; 6]; 2] =
@@ -38,7 +38,7 @@ impl Scale {
     }
 
     /// Whether a value passes.
-    pub fn accepts(self, accepted: &Accepted, value: &str) -> bool {
+    pub fn accepts(self, accepted: &AcceptedValues, value: &str) -> bool {
         let number = match value {
             // apt's shortest interval.
             "always" => Some(1),
@@ -54,7 +54,7 @@ impl Scale {
     }
 
     /// Returns the value to write in place of `current`: `target`, with all restrictions of `current`.
-    pub fn tighten(self, accepted: &Accepted, current: Option<&str>, target: &str) -> String {
+    pub fn tighten(self, accepted: &AcceptedValues, current: Option<&str>, target: &str) -> String {
         let current = current.unwrap_or_default();
         let width = target.len();
         match (self, octal(current).zip(octal(target))) {
@@ -110,8 +110,8 @@ fn octal(value: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    fn any(word: &str) -> Accepted {
-        Accepted { any: vec![word.to_owned()], ..Accepted::default() }
+    fn any(word: &str) -> AcceptedValues {
+        AcceptedValues { any: vec![word.to_owned()], ..AcceptedValues::default() }
     }
 
     #[test]

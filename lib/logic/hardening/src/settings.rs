@@ -1,6 +1,6 @@
 //! Files of keys and values, with their drop-ins. The last assignment wins.
 
-use base_image_records::SettingForm;
+use base_image_records::SettingSyntax;
 use conf::apt_conf;
 
 use crate::Files;
@@ -19,7 +19,7 @@ pub struct Key<'a> {
     /// The main file.
     pub file: &'a str,
     /// Its syntax.
-    pub form: SettingForm,
+    pub form: SettingSyntax,
     /// The section, if the file has sections.
     pub section: Option<&'a str>,
     /// The key's name.
@@ -48,7 +48,7 @@ impl Key<'_> {
     /// Returns the file to which os-harden writes: its own drop-in where the program reads those last.
     pub fn file_to_edit(&self) -> String {
         match self.form {
-            SettingForm::Apt => format!("{APT}.d/{DROP_IN}"),
+            SettingSyntax::Apt => format!("{APT}.d/{DROP_IN}"),
             _ if self.systemd_name().is_some() => format!("{}.d/{DROP_IN}.conf", self.file),
             _ => self.file.to_owned(),
         }
@@ -81,7 +81,7 @@ impl Key<'_> {
 
     /// Lists the files in the order in which the program reads them.
     fn sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
-        if self.form == SettingForm::Apt {
+        if self.form == SettingSyntax::Apt {
             let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, ending)| ending == "conf");
             let names = system.names(&format!("{APT}.d")).into_iter().filter(is_read);
             return names.map(|name| format!("{APT}.d/{name}")).chain([APT.to_owned()]).collect();
@@ -119,7 +119,7 @@ impl Key<'_> {
     }
 
     fn last_assignment(&self, text: &str) -> Option<(u32, String)> {
-        if self.form == SettingForm::Apt {
+        if self.form == SettingSyntax::Apt {
             let found =
                 apt_conf::parse(text).into_iter().rfind(|option| option.name == self.name.to_lowercase())?;
             return Some((found.line, found.value));
@@ -131,7 +131,7 @@ impl Key<'_> {
                 continue;
             }
             let pair = match self.form {
-                SettingForm::Words => line.split_once(char::is_whitespace),
+                SettingSyntax::Words => line.split_once(char::is_whitespace),
                 _ => line.split_once('='),
             };
             if let Some((key, value)) = pair
@@ -150,7 +150,7 @@ impl Key<'_> {
 mod tests {
     use super::*;
 
-    fn value(files: &[(&str, &str)], file: &str, form: SettingForm, name: &str) -> Option<String> {
+    fn value(files: &[(&str, &str)], file: &str, form: SettingSyntax, name: &str) -> Option<String> {
         Key { file, form, section: None, name }.read(files).unwrap().map(|value| value.text)
     }
 
@@ -161,15 +161,15 @@ mod tests {
             (PWQUALITY, "minlen=12 # short\n"),
             ("/etc/pam.d/common-password", "password requisite pam_pwquality.so retry=3 minlen=9\n"),
         ];
-        let found =
-            [1, 2, 3].map(|count| value(&files[..count], PWQUALITY, SettingForm::Equals, "minlen").unwrap());
+        let found = [1, 2, 3]
+            .map(|count| value(&files[..count], PWQUALITY, SettingSyntax::Equals, "minlen").unwrap());
         assert_eq!(found, ["20", "12", "9"]);
     }
 
     #[test]
     fn the_umask_decides_the_mode_of_homes_unless_that_is_set() {
         let mode =
-            |text| value(&[("/etc/login.defs", text)], "/etc/login.defs", SettingForm::Words, "HOME_MODE");
+            |text| value(&[("/etc/login.defs", text)], "/etc/login.defs", SettingSyntax::Words, "HOME_MODE");
         assert_eq!(mode("UMASK 077\n").as_deref(), Some("0700"));
         assert_eq!(mode("HOME_MODE 0755\nUMASK 077\n").as_deref(), Some("0755"));
         assert_eq!(mode("# UMASK 077\n"), None);

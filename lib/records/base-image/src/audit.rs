@@ -1,129 +1,129 @@
-//! What an operating system is like, and what would mend it.
+//! Records of operating system audits: findings, remedies and the summary.
 
 use records::Finding;
 use serde::{Deserialize, Serialize};
 
-/// A rule for an operating system, held against one: a finding, and what would mend it.
+/// The result of checking an operating system against one rule: a finding with its remedy.
 ///
-/// `check` is the rule's name, `file` a path of the system that was judged, links followed
-/// as from inside it.
+/// `check` is the rule's name. `file` is a path in the audited system, with links resolved within that
+/// system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AuditFinding {
-    /// What every finding says.
+    /// The fields common to all findings.
     #[serde(flatten)]
     pub finding: Finding,
-    /// What benchmarks call the rule, such as `CIS Ubuntu 24.04 5.1.20`.
+    /// The rule's identifiers in benchmarks, such as `CIS Ubuntu 24.04 5.1.20`.
     #[serde(default)]
     pub standards: Vec<String>,
-    /// What os-harden does about it; null if nothing is to be done, or only somebody who knows the
-    /// machine can do it.
+    /// The fix that os-harden applies; null if none is needed, or only an administrator who knows the host
+    /// can make it.
     #[serde(default)]
     pub remedy: Option<Remedy>,
 }
 
-/// One thing that has to be so.
+/// A desired state that fixes a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Remedy {
-    /// A file or directory has these permission bits and owners.
+    /// A file or directory must have these permissions and owners.
     Access {
-        /// The path.
+        /// Path of the file or directory.
         path: String,
-        /// The bits in octal, such as `0640`.
+        /// The permission bits in octal, such as `0640`.
         mode: String,
-        /// The user's name; null to leave it.
+        /// The owning user's name; null to leave it unchanged.
         owner: Option<String>,
-        /// The group's name; null to leave it.
+        /// The owning group's name; null to leave it unchanged.
         group: Option<String>,
-        /// The bits that the rule forbids, in octal. os-harden only clears these and sets the sticky
-        /// bit; null stands for all that `mode` lacks.
+        /// The bits that the rule forbids, in octal. os-harden only clears these and sets the sticky bit.
+        /// Null means all bits that `mode` lacks.
         #[serde(default)]
         forbidden: Option<String>,
     },
-    /// A file has this content; null if there should be none.
+    /// A file must have this content, or must not exist.
     File {
-        /// The path.
+        /// Path of the file.
         path: String,
-        /// What is in it.
+        /// The file's content; null if the file must not exist.
         content: Option<String>,
-        /// The permission bits of a new one, in octal.
+        /// The permission bits of a newly created file, in octal.
         mode: String,
-        /// The group of a new one; null for root's.
+        /// The group of a newly created file; null for root's group.
         group: Option<String>,
         /// Whether an existing file keeps its content.
         #[serde(default)]
         keep_existing: bool,
-        /// Whether this is only for images, and would harm a running machine.
+        /// Whether the remedy applies only to images, because it would harm a running host.
         #[serde(default)]
         image_only: bool,
     },
-    /// A kernel parameter has this value.
+    /// A kernel parameter must have this value.
     Sysctl {
-        /// Its name with dots, such as `kernel.kptr_restrict`.
+        /// The parameter's dotted name, such as `kernel.kptr_restrict`.
         key: String,
-        /// The value.
+        /// The value to set.
         value: String,
         /// The values that pass, and so are never replaced.
         #[serde(default)]
-        accepted: Option<Accepted>,
+        accepted: Option<AcceptedValues>,
     },
-    /// The SSH daemon goes by this value.
+    /// The SSH daemon's effective configuration must have this value.
     Sshd {
-        /// The keyword.
+        /// The `sshd_config` keyword.
         keyword: String,
-        /// The value.
+        /// The value to set.
         value: String,
         /// The values that pass, and so are never replaced.
         #[serde(default)]
-        accepted: Option<Accepted>,
+        accepted: Option<AcceptedValues>,
     },
-    /// A kernel module cannot be loaded.
+    /// A kernel module must not be loadable.
     Module {
-        /// Its name.
+        /// The module's name.
         name: String,
     },
-    /// Nobody can start a unit.
+    /// A systemd unit must be masked.
     Mask {
-        /// Its name.
+        /// The unit's name.
         unit: String,
     },
-    /// A file of keys and values says this.
+    /// A key-value file must have this setting.
     Setting {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// How it writes them.
-        form: SettingForm,
-        /// The section; null where there are none.
+        /// The file's syntax.
+        form: SettingSyntax,
+        /// The setting's section; null if the file has no sections.
         section: Option<String>,
-        /// The key.
+        /// The setting's key.
         key: String,
-        /// The value.
+        /// The value to set.
         value: String,
         /// The values that pass, and so are never replaced.
         #[serde(default)]
-        accepted: Option<Accepted>,
+        accepted: Option<AcceptedValues>,
     },
-    /// No line of a file has this word.
+    /// No line of a file may contain this word.
     Word {
-        /// The file.
+        /// Path of the file.
         path: String,
-        /// The word.
+        /// The forbidden word.
         word: String,
-        /// Only lines that have this one too are meant; null for all.
+        /// Restricts the remedy to lines that also contain this word; null for all lines.
         with: Option<String>,
     },
-    /// A file system is mounted with these options.
+    /// A file system must be mounted with these options.
     Mount {
-        /// Where.
+        /// The mount point.
         path: String,
-        /// The options it lacks.
+        /// The missing mount options.
         options: Vec<String>,
     },
-    /// An account without a password is locked.
+    /// An account without a password must be locked.
     Lock {
-        /// Its name.
+        /// The account's name.
         name: String,
     },
 }
@@ -132,70 +132,74 @@ pub enum Remedy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
-pub struct Accepted {
-    /// One of these, or a stricter umask, mode, algorithm list or `PermitRootLogin`; empty for any value.
+#[cfg_attr(feature = "schema", schemars(rename = "Accepted"))]
+pub struct AcceptedValues {
+    /// Allowed values. A stricter umask, mode, algorithm list or `PermitRootLogin` also passes. Empty for any
+    /// value.
     pub any: Vec<String>,
-    /// The lowest number; null for no limit.
+    /// The lowest allowed number; null for no limit.
     pub min: Option<i64>,
-    /// The highest number; null for no limit.
+    /// The highest allowed number; null for no limit.
     pub max: Option<i64>,
     /// Items that a comma-separated list must not have.
     pub without: Vec<String>,
 }
 
-/// How a file writes keys and values.
+/// The syntax of a key-value file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum SettingForm {
-    /// `KEY value`, as login.defs.
+#[cfg_attr(feature = "schema", schemars(rename = "SettingForm"))]
+pub enum SettingSyntax {
+    /// `KEY value`, as in login.defs.
     Words,
-    /// `key = value`, in sections or not, as systemd's.
+    /// `key = value`, with or without sections, as in systemd's files.
     #[default]
     Equals,
-    /// `Key "value";`, as apt's.
+    /// `Key "value";`, as in apt's files.
     Apt,
 }
 
-/// What was judged.
+/// The kind of system that was audited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum AuditPlace {
-    /// The running machine.
+#[cfg_attr(feature = "schema", schemars(rename = "AuditPlace"))]
+pub enum AuditTargetKind {
+    /// The running host.
     Machine,
-    /// A tree of files.
+    /// A directory tree.
     Tree,
     /// An image.
     Image,
 }
 
-/// What stands at the end of an audit. Without it the audit was cut off.
+/// The summary that ends an audit. If it is missing, the output was truncated.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "audit")]
 pub struct Audit {
-    /// What was judged, as it was named; a running machine by its hostname.
+    /// The audited system as the user named it, or the hostname of a running host.
     pub target: String,
-    /// What kind of thing that is.
-    pub place: AuditPlace,
-    /// The rules it was judged by.
+    /// The kind of the audited system.
+    pub place: AuditTargetKind,
+    /// The profile of rules that was applied.
     pub profile: String,
-    /// Its distribution and release, such as `debian-12`; null if it does not say.
+    /// The system's distribution and release, such as `debian-12`; null if it declares none.
     pub distro: Option<String>,
-    /// How many findings say that a rule is kept.
+    /// Number of findings whose rule is satisfied.
     pub pass: u64,
-    /// How many say that it works, but asks for trouble.
+    /// Number of findings that show a working but risky configuration.
     pub warn: u64,
-    /// How many say that a rule is broken.
+    /// Number of findings whose rule is violated.
     pub fail: u64,
-    /// How many say that nobody could tell.
+    /// Number of findings whose result could not be determined.
     pub unknown: u64,
-    /// How many say that a rule means nothing here.
+    /// Number of findings whose rule does not apply to this system.
     pub not_applicable: u64,
-    /// Directories nobody looked into: other file systems are mounted there.
+    /// Directories that were skipped because other file systems are mounted on them.
     pub unseen: Vec<String>,
-    /// The absolute path of a tree, links resolved; null for a machine or an image.
+    /// The absolute path of a tree, with links resolved; null for a host or an image.
     #[serde(default)]
     pub root: Option<String>,
     /// The SHA-256 of the system's machine ID; null if it has none.

@@ -1,62 +1,64 @@
-//! What images are built on.
+//! Records that compare images with their base images.
 
 use records::PackageType;
 use serde::{Deserialize, Serialize};
 
-/// Whether an image, for one platform, is built on its base as it is today.
+/// The result of checking whether an image, for one platform, is built on the current version of its base
+/// image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "base")]
 pub struct Base {
-    /// The image, as it was named.
+    /// The image, as the user named it.
     pub image: String,
     /// The platform, such as `linux/arm64`; null if the image could not be read.
     pub platform: Option<String>,
-    /// The base, by name and tag; null if nobody says what it is.
+    /// The base image's name and tag; null if the base is unknown.
     pub base: Option<String>,
-    /// The digest of the base it was built on; null if the image does not say.
+    /// The digest of the base that the image was built on; null if the image does not record it.
     pub used_digest: Option<String>,
-    /// The digest the base's tag has today; null if that could not be asked.
+    /// The digest that the base's tag currently points to; null if it could not be fetched.
     pub current_digest: Option<String>,
-    /// The answer.
+    /// The result of the comparison.
     pub state: BaseState,
-    /// How it is known, or why it is not.
+    /// The evidence for `state`, or the reason why it is unknown.
     pub why: String,
-    /// How many days lie between the base it was built on, or else the image, and the base today; null if it is
-    /// current, or their times are not known.
+    /// Days from the base that was used (or else the image itself) to the current base; null if the image is
+    /// current or the times are unknown.
     pub behind_days: Option<u32>,
-    /// The packages a rebuild would bring in a newer version; null if nobody asked, or they could not be read.
+    /// The packages that a rebuild would upgrade; null if they were not requested or could not be read.
     pub updates: Option<Vec<PackageUpdate>>,
-    /// Which one to rebuild first, from 1; null if it is not stale.
+    /// The image's position in the recommended rebuild order, from 1; null if it is not stale.
     pub rebuild_rank: Option<u32>,
-    /// Why it could not be read: `denied`, `not_found`, `timeout`, `remote`, `unreadable`, …; null if it was.
+    /// Error code if the image could not be read: `denied`, `not_found`, `timeout`, `remote`, `unreadable`,
+    /// …; otherwise null.
     pub error: Option<String>,
 }
 
-/// Whether a base is the one of today.
+/// The freshness of an image's base.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum BaseState {
-    /// The base has changed since: a rebuild brings something new.
+    /// The base has changed since the build, so a rebuild would update the image.
     Stale,
-    /// Nothing proves either.
+    /// There is no evidence either way.
     Unknown,
-    /// A rebuild brings the same base again.
+    /// A rebuild would use the same base.
     Current,
 }
 
-/// A package that a rebuild brings in a newer version.
+/// A package that a rebuild would upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PackageUpdate {
-    /// Its kind.
+    /// The package type.
     #[serde(rename = "type")]
     pub kind: PackageType,
-    /// Its name.
+    /// The package name.
     pub name: String,
     /// The version in the image.
     pub before: String,
-    /// The version in the base today.
+    /// The version in the current base image.
     pub after: String,
 }

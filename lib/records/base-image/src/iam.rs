@@ -1,42 +1,43 @@
-//! Policies of AWS: who may do what, and what of it is needed.
+//! Records about AWS IAM policies: granted access and least-privilege policies.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Somebody who may do something.
+/// A grant that allows a principal to perform an action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "access")]
 pub struct Access {
-    /// Who: `role deploy`, or the policy, where nobody is known to have it.
+    /// The principal, such as `role deploy`, or the policy if no principal is known to have it.
     pub who: String,
-    /// The pattern of actions, as the policy says it.
+    /// The action pattern, as written in the policy.
     pub action: String,
-    /// With what, as the policy says it; `*` is all there is.
+    /// The resources, as written in the policy; `*` means all.
     pub resources: Vec<String>,
-    /// Whether it depends on conditions.
+    /// Whether the grant depends on conditions.
     pub conditional: bool,
-    /// The file that says so.
+    /// The file that contains the grant.
     pub file: String,
-    /// The line in it.
+    /// The grant's line in the file.
     pub line: u32,
-    /// The place in it, a JSON pointer.
+    /// The grant's location in the file, as a JSON pointer.
     pub pointer: String,
 }
 
-/// A policy that allows what was used, and what nobody can know to be unused.
+/// A reduced policy that allows only the actions that were used, or cannot be shown to be unused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "smaller-policy")]
 pub struct SmallerPolicy {
-    /// The file of the policy as it is.
+    /// The file of the original policy.
     pub file: String,
-    /// Its place in the file, a JSON pointer.
+    /// The original policy's location in the file, as a JSON pointer.
     pub pointer: String,
-    /// The smaller one; null if nothing was used of it.
+    /// The reduced policy; null if nothing in the original was used.
     pub policy: Option<Value>,
-    /// What it does not allow any more: patterns of the policy as it is, each without what is kept.
+    /// Action patterns of the original policy that are no longer allowed, except for the actions that are
+    /// kept.
     pub denied: Vec<String>,
-    /// What is kept because events would not tell of its use.
+    /// Actions that are kept because events would not show their use.
     pub unknown: Vec<String>,
 }

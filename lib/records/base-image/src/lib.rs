@@ -1,4 +1,9 @@
-//! Base images: what every other image and every machine stands on.
+//! Record types of the commands that audit, harden and track base images.
+//!
+//! The main types are [`AuditFinding`] and [`Audit`] for operating system audits, [`Base`] for the freshness
+//! of base images, [`PodImage`] for image references in manifests, and [`Access`] and [`SmallerPolicy`] for
+//! IAM policies. Their serialized form is a public format, and their doc comments are the descriptions in the
+//! JSON Schemas.
 
 mod audit;
 mod base;
@@ -6,7 +11,7 @@ mod iam;
 mod image_builder;
 mod pod_image;
 
-pub use audit::{Accepted, Audit, AuditFinding, AuditPlace, Remedy, SettingForm};
+pub use audit::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, Remedy, SettingSyntax};
 pub use base::{Base, BaseState, PackageUpdate};
 pub use iam::{Access, SmallerPolicy};
 pub use image_builder::ImageBuilderRequest;

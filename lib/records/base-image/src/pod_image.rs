@@ -1,35 +1,35 @@
-//! Images as manifests and Helm values name them.
+//! Records of image references in Kubernetes manifests and Helm values.
 
 use serde::{Deserialize, Serialize};
 
-/// An image that a container or a volume of a pod is made of.
+/// An image that a pod's container or volume uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "pod-image")]
 pub struct PodImage {
-    /// The file.
+    /// The file that contains the reference.
     pub file: String,
-    /// The number of the document in it, from 1.
+    /// The number of the YAML document in the file, from 1.
     pub document: u32,
-    /// The line the image is named on, from 1.
+    /// The line of the reference, from 1.
     pub line: u32,
     /// The object, such as `Deployment shop/api`; null in Helm values.
     pub object: Option<String>,
-    /// Its place in the document, such as `spec.template.spec.containers[0]`.
+    /// The path in the document, such as `spec.template.spec.containers[0]`.
     pub field: String,
-    /// The image as it is written; null if it is not named here.
+    /// The image reference as written; null if none is given here.
     pub image: Option<String>,
-    /// Its registry; null if the name cannot be read.
+    /// The image's registry; null if the reference cannot be parsed.
     pub registry: Option<String>,
-    /// Its repository there; null if the name cannot be read.
+    /// The image's repository; null if the reference cannot be parsed.
     pub repository: Option<String>,
-    /// Its tag, `latest` if there is neither tag nor digest; null if it has a digest alone, or the chart's
-    /// own version.
+    /// The image's tag, or `latest` if it has neither tag nor digest; null if it has only a digest, or uses
+    /// the chart's own version.
     pub tag: Option<String>,
-    /// Its digest; null if it has none.
+    /// The image's digest; null if it has none.
     pub digest: Option<String>,
-    /// The policy in effect: `Always`, `IfNotPresent`, `Never`; null if templates choose it.
+    /// The effective pull policy: `Always`, `IfNotPresent`, `Never`; null if templates choose it.
     pub pull_policy: Option<String>,
-    /// Why this policy is in effect.
+    /// The reason why this pull policy is in effect.
     pub why: String,
 }

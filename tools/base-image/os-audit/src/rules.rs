@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use base_image_records::{Accepted, SettingForm};
+use base_image_records::{AcceptedValues, SettingSyntax};
 use hardening::Scale;
 use records::Severity;
 use yaml::{Field, MappingReader, Problem, Problems};
@@ -182,7 +182,7 @@ const ACCOUNTS: [(&str, Accounts); 12] = [
 pub(crate) struct Setting {
     /// The main file.
     pub(crate) file: String,
-    pub(crate) form: SettingForm,
+    pub(crate) form: SettingSyntax,
     pub(crate) section: Option<String>,
     pub(crate) key: String,
     pub(crate) value: Expected,
@@ -235,8 +235,8 @@ impl Expected {
     }
 
     /// The conditions, as a remedy carries them.
-    pub(crate) fn accepted(&self) -> Accepted {
-        Accepted { any: self.any.clone(), min: self.min, max: self.max, without: self.without.clone() }
+    pub(crate) fn accepted(&self) -> AcceptedValues {
+        AcceptedValues { any: self.any.clone(), min: self.min, max: self.max, without: self.without.clone() }
     }
 
     /// The same in words.
@@ -457,11 +457,11 @@ fn switched<T: Clone>(field: &Field, words: &[(&str, T)]) -> Option<(Vec<String>
 fn setting(field: &Field) -> Option<Test> {
     let mut keys = field.mapping()?;
     let file = keys.required("file", Field::text);
-    let form = keys.optional_or("form", SettingForm::Equals, |field| {
+    let form = keys.optional_or("form", SettingSyntax::Equals, |field| {
         field.one_of(&[
-            ("words", SettingForm::Words),
-            ("equals", SettingForm::Equals),
-            ("apt", SettingForm::Apt),
+            ("words", SettingSyntax::Words),
+            ("equals", SettingSyntax::Equals),
+            ("apt", SettingSyntax::Apt),
         ])
     });
     let section = keys.optional("section", Field::text);

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base_image_records::AuditPlace;
+use base_image_records::AuditTargetKind;
 use hardening::Files;
 use hardening::pod_data::PodData;
 
@@ -32,7 +32,7 @@ pub(crate) struct System {
     nodes: BTreeMap<String, Node>,
     /// Where contents are read from; an image has brought them along.
     root: Option<PathBuf>,
-    pub(crate) place: AuditPlace,
+    pub(crate) place: AuditTargetKind,
     /// Directories where another file system is mounted, which nobody looked into.
     pub(crate) unseen: Vec<String>,
     /// Directories of containers; only the volumes among them were entered.
@@ -63,14 +63,14 @@ pub(crate) enum Kind {
 }
 
 impl System {
-    fn new(place: AuditPlace, root: Option<PathBuf>) -> Self {
+    fn new(place: AuditTargetKind, root: Option<PathBuf>) -> Self {
         let read = RefCell::default();
         Self { nodes: BTreeMap::new(), root, place, unseen: Vec::new(), pod_data: PodData::default(), read }
     }
 
     /// Whether it runs, so that the kernel can be asked.
     pub(crate) fn is_running(&self) -> bool {
-        self.place == AuditPlace::Machine
+        self.place == AuditTargetKind::Machine
     }
 
     /// Everything there is, in order, by its path without the first slash.

@@ -1,6 +1,6 @@
 //! Texts of configurations, changed where they have to be and nowhere else.
 
-use base_image_records::SettingForm;
+use base_image_records::SettingSyntax;
 use conf::fstab;
 
 /// Goes before a line that is taken out of use.
@@ -41,13 +41,13 @@ fn append(text: &str, line: &str) -> String {
 /// The text with a setting as its form writes it.
 pub(crate) fn setting(
     text: &str,
-    form: SettingForm,
+    form: SettingSyntax,
     section: Option<&str>,
     key: &str,
     value: &str,
 ) -> String {
     match (form, section) {
-        (SettingForm::Words, _) => {
+        (SettingSyntax::Words, _) => {
             // Columns stay where they are.
             let old = text.lines().rfind(|line| line.split_whitespace().next() == Some(key));
             let gap = old.and_then(|line| {
@@ -56,7 +56,7 @@ pub(crate) fn setting(
             });
             line(text, key, gap.unwrap_or("\t"), value)
         }
-        (SettingForm::Apt, _) => {
+        (SettingSyntax::Apt, _) => {
             // A line with other statements or scopes stays; the last assignment wins anyway.
             let is_only_it = |line: &&str| {
                 let value = line.trim().strip_prefix(key).and_then(|rest| rest.strip_suffix("\";"));
@@ -67,8 +67,8 @@ pub(crate) fn setting(
             let kept: String = text.split_inclusive('\n').filter(|line| !is_only_it(line)).collect();
             append(&kept, &format!("{key} \"{value}\";"))
         }
-        (SettingForm::Equals, None) => line(text, key, " = ", value),
-        (SettingForm::Equals, Some(section)) => {
+        (SettingSyntax::Equals, None) => line(text, key, " = ", value),
+        (SettingSyntax::Equals, Some(section)) => {
             let header = format!("[{section}]");
             let Some(start) = text.split_inclusive('\n').position(|line| line.trim() == header) else {
                 return append(&append(text, &header), &format!("{key}={value}"));
@@ -138,25 +138,25 @@ mod tests {
     #[test]
     fn a_value_is_replaced_where_it_stands_and_else_added() {
         let text = "# UMASK x\r\nUMASK\t\t022\r\nUMASKS 1\r\n";
-        let changed = setting(text, SettingForm::Words, None, "UMASK", "027");
+        let changed = setting(text, SettingSyntax::Words, None, "UMASK", "027");
         assert_eq!(changed, text.replace("022", "027"));
-        assert_eq!(setting("a 1", SettingForm::Words, None, "B", "2"), "a 1\nB\t2\n");
+        assert_eq!(setting("a 1", SettingSyntax::Words, None, "B", "2"), "a 1\nB\t2\n");
         assert_eq!(line("minlen=8\n", "minlen", " = ", "14"), "minlen = 14\n");
     }
 
     #[test]
     fn a_section_is_found_or_made() {
-        let set = |text: &str| setting(text, SettingForm::Equals, Some("Journal"), "Storage", "persistent");
+        let set = |text: &str| setting(text, SettingSyntax::Equals, Some("Journal"), "Storage", "persistent");
         assert_eq!(set(""), "[Journal]\nStorage=persistent\n");
         assert_eq!(
             set("[Journal]\nStorage=auto\n[X]\nStorage=1\n"),
             "[Journal]\nStorage=persistent\n[X]\nStorage=1\n"
         );
         assert_eq!(set("[Journal]\nA=1\n"), "[Journal]\nA=1\nStorage=persistent\n");
-        let apt = setting("A::B \"1\";\n", SettingForm::Apt, None, "A::B", "0");
+        let apt = setting("A::B \"1\";\n", SettingSyntax::Apt, None, "A::B", "0");
         assert_eq!(apt, "A::B \"0\";\n");
         let shared = "A::B \"1\"; C \"2\";\nA::BC \"3\";\n";
-        assert_eq!(setting(shared, SettingForm::Apt, None, "A::B", "0"), format!("{shared}A::B \"0\";\n"));
+        assert_eq!(setting(shared, SettingSyntax::Apt, None, "A::B", "0"), format!("{shared}A::B \"0\";\n"));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use base_image_records::{Accepted, Audit, AuditFinding, AuditPlace, Remedy};
+use base_image_records::{AcceptedValues, Audit, AuditFinding, AuditTargetKind, Remedy};
 use cli::{Context, Input};
 use conf::os_release::OsRelease;
 use hardening::Files;
@@ -79,16 +79,16 @@ impl Findings {
             |why: String| cli::Error::invalid("comparing what was judged with what would change", why);
         let Audit { target, root, distro, machine_id_sha256, .. } = &self.audit;
         match (self.audit.place, place.is_live()) {
-            (AuditPlace::Machine, true) if *target != place.host()? => {
+            (AuditTargetKind::Machine, true) if *target != place.host()? => {
                 return Err(refusal(format!(
                     "these are findings of {target}, but this is {}",
                     place.host()?
                 )));
             }
-            (AuditPlace::Machine, false) => {
+            (AuditTargetKind::Machine, false) => {
                 return Err(refusal(format!("these are findings of the running machine {target}")));
             }
-            (AuditPlace::Tree | AuditPlace::Image, true) => {
+            (AuditTargetKind::Tree | AuditTargetKind::Image, true) => {
                 let why = format!("these are findings of {target}, not of this machine");
                 return Err(refusal(why).hint(format!("os-harden … --root {target}")));
             }
@@ -99,19 +99,20 @@ impl Findings {
         let release = system.text("/etc/os-release").doing("reading the release")?;
         let own_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
-        let why = if self.audit.place == AuditPlace::Tree && is_other_tree(Path::new(audited), &place.root) {
-            format!("these are findings of {audited}, not of {}", place.root.display())
-        } else if differ(distro, &own_distro) {
-            format!(
-                "these are findings of {}, but this is {}",
-                distro.clone().unwrap_or_default(),
-                own_distro.unwrap_or_default()
-            )
-        } else if differ(machine_id_sha256, &hardening::machine_id_sha256(&system)) {
-            "these are findings of a system with another machine ID".to_owned()
-        } else {
-            return Ok(());
-        };
+        let why =
+            if self.audit.place == AuditTargetKind::Tree && is_other_tree(Path::new(audited), &place.root) {
+                format!("these are findings of {audited}, not of {}", place.root.display())
+            } else if differ(distro, &own_distro) {
+                format!(
+                    "these are findings of {}, but this is {}",
+                    distro.clone().unwrap_or_default(),
+                    own_distro.unwrap_or_default()
+                )
+            } else if differ(machine_id_sha256, &hardening::machine_id_sha256(&system)) {
+                "these are findings of a system with another machine ID".to_owned()
+            } else {
+                return Ok(());
+            };
         Err(refusal(why).hint("run os-audit on this system"))
     }
 }
@@ -154,11 +155,11 @@ impl Fix {
 }
 
 /// Reads `1 to 4`, `2 or more`, `10 or less` and `INFO or VERBOSE`.
-fn parse_want(want: &str, target: &str) -> Accepted {
-    let range = |min: &str, max: &str| Accepted {
+fn parse_want(want: &str, target: &str) -> AcceptedValues {
+    let range = |min: &str, max: &str| AcceptedValues {
         min: min.parse().ok(),
         max: max.parse().ok(),
-        ..Accepted::default()
+        ..AcceptedValues::default()
     };
     match want.split(' ').collect::<Vec<_>>()[..] {
         [min, "to", max] => range(min, max),
@@ -166,7 +167,10 @@ fn parse_want(want: &str, target: &str) -> Accepted {
         [max, "or", "less"] => range("", max),
         _ => {
             let words = want.split(" or ").filter(|word| !word.is_empty());
-            Accepted { any: words.chain([target]).map(str::to_owned).collect(), ..Accepted::default() }
+            AcceptedValues {
+                any: words.chain([target]).map(str::to_owned).collect(),
+                ..AcceptedValues::default()
+            }
         }
     }
 }

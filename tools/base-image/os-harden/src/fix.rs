@@ -1,6 +1,6 @@
 //! Stages the edits that put a remedy into effect. `render/functions.sh` makes the same edits.
 
-use base_image_records::{Remedy, SettingForm};
+use base_image_records::{Remedy, SettingSyntax};
 use cli::Context;
 use conf::{accounts, sshd};
 use hardening::Files;
@@ -177,7 +177,7 @@ fn set_key(tree: &mut Staged, key: &Key, requirement: &Requirement) -> Result<()
             break;
         }
         // In apt's syntax, a line may also open a scope or set other options.
-        if key.form == SettingForm::Apt {
+        if key.form == SettingSyntax::Apt {
             return tree.edit(&winner.file, 0o644, set);
         }
         tree.edit(&winner.file, 0o644, |text| edit::comment(text, winner.line))?;

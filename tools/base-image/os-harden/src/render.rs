@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use base_image_records::{Remedy, SettingForm};
+use base_image_records::{Remedy, SettingSyntax};
 use conf::accounts;
 use hardening::settings::{self, Key};
 use hardening::{Files, Scale};
@@ -153,9 +153,9 @@ fn command(tree: &Staged, remedy: &Remedy) -> (Task, String) {
             let file = settings::main_file(path);
             let own = Key { file, form: *form, section: section.as_deref(), name: key }.file_to_edit();
             let form = match form {
-                SettingForm::Words => "words",
-                SettingForm::Equals => "equals",
-                SettingForm::Apt => "apt",
+                SettingSyntax::Words => "words",
+                SettingSyntax::Equals => "equals",
+                SettingSyntax::Apt => "apt",
             };
             (Task::Settings, call("setting", &[form, file, &own, &text(section), key, value, &rule]))
         }

@@ -1,6 +1,6 @@
 //! Reads what is in effect for the subject of a remedy.
 
-use base_image_records::{Accepted, Remedy};
+use base_image_records::{AcceptedValues, Remedy};
 use conf::fstab::{self, Fstab};
 use conf::{accounts, sshd};
 use hardening::kernel::{self, Parameters};
@@ -16,13 +16,13 @@ pub(crate) const STICKY: u32 = 0o1000;
 /// The condition on the value of a sysctl, an sshd keyword or a setting.
 pub(crate) struct Requirement<'a> {
     pub(crate) scale: Scale,
-    pub(crate) accepted: Accepted,
+    pub(crate) accepted: AcceptedValues,
     pub(crate) target: &'a str,
 }
 
 impl<'a> Requirement<'a> {
-    pub(crate) fn new(key: &str, target: &'a str, accepted: Option<&Accepted>) -> Self {
-        let exact = || Accepted { any: vec![target.to_owned()], ..Accepted::default() };
+    pub(crate) fn new(key: &str, target: &'a str, accepted: Option<&AcceptedValues>) -> Self {
+        let exact = || AcceptedValues { any: vec![target.to_owned()], ..AcceptedValues::default() };
         Self { scale: Scale::for_key(key), accepted: accepted.cloned().unwrap_or_else(exact), target }
     }
 

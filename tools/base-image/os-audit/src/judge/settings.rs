@@ -58,7 +58,7 @@ pub(super) fn words(wanted: &Words, facts: &Facts) -> Result<Vec<Found>, String>
 mod tests {
     use std::time::SystemTime;
 
-    use base_image_records::SettingForm;
+    use base_image_records::SettingSyntax;
 
     use super::*;
     use crate::rules::Expected;
@@ -83,15 +83,15 @@ mod tests {
             let found = look(&Setting { file, form, section, key, value }, &facts).unwrap();
             (found.status, found.line)
         };
-        let coredump = ("/etc/systemd/coredump.conf", SettingForm::Equals, Some("Coredump"));
+        let coredump = ("/etc/systemd/coredump.conf", SettingSyntax::Equals, Some("Coredump"));
         assert_eq!(judged(coredump.0, coredump.1, coredump.2, "Storage", "none"), (Status::Pass, Some(5)));
         let get = "APT::Get::AllowUnauthenticated";
         assert_eq!(
-            judged("/etc/apt/apt.conf", SettingForm::Apt, None, get, "false"),
+            judged("/etc/apt/apt.conf", SettingSyntax::Apt, None, get, "false"),
             (Status::Fail, Some(1))
         );
         assert_eq!(
-            judged("/etc/login.defs", SettingForm::Words, None, "UMASK", "027"),
+            judged("/etc/login.defs", SettingSyntax::Words, None, "UMASK", "027"),
             (Status::Fail, Some(1))
         );
     }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use base_image_records::AuditPlace;
+use base_image_records::AuditTargetKind;
 use hardening::Files;
 use hardening::pod_data::{self, PodData};
 use nix::errno::Errno;
@@ -64,7 +64,7 @@ impl Files for Disk<'_> {
 impl System {
     /// The tree below a directory; what is mounted in it is left out.
     pub(crate) fn tree(root: &Path) -> io::Result<Self> {
-        let mut system = Self::new(AuditPlace::Tree, Some(root.to_owned()));
+        let mut system = Self::new(AuditTargetKind::Tree, Some(root.to_owned()));
         system.look_through(root)?;
         Ok(system)
     }
@@ -72,7 +72,7 @@ impl System {
     /// This machine, with what is mounted from its own disks.
     pub(crate) fn machine() -> io::Result<Self> {
         let root = Path::new("/");
-        let mut system = Self::new(AuditPlace::Machine, Some(root.to_owned()));
+        let mut system = Self::new(AuditTargetKind::Machine, Some(root.to_owned()));
         system.look_through(root)?;
         Ok(system)
     }

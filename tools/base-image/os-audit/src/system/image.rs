@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use base_image_records::AuditPlace;
+use base_image_records::AuditTargetKind;
 use oci::{Entry, Image, Limits};
 
 use super::{Kind, Node, System, limit_bytes};
@@ -45,7 +45,7 @@ impl System {
             })?;
             Ok(entries)
         })?;
-        let mut system = Self::new(AuditPlace::Image, None);
+        let mut system = Self::new(AuditTargetKind::Image, None);
         for entries in layers {
             system.put(entries);
         }
