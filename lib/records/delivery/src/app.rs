@@ -1,39 +1,42 @@
-//! Applications, as Argo CD keeps them.
+//! Records of Argo CD applications.
 
 use serde::{Deserialize, Serialize};
 
-/// How an application of Argo CD is.
+/// The status of an Argo CD application.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "app")]
 pub struct App {
-    /// The application.
+    /// The application's name.
     pub target: String,
-    /// Whether the cluster has what the repository says: `synced`, `out-of-sync`, `unknown`; null if
-    /// nobody has compared them yet.
+    /// The sync status: `synced`, `out-of-sync`, `unknown`; null if Argo CD has not yet compared the cluster
+    /// with the repository.
     pub sync: Option<String>,
-    /// `healthy`, `progressing`, `degraded`, `suspended`, `missing`, `unknown`; null if nobody has looked yet.
+    /// The health status: `healthy`, `progressing`, `degraded`, `suspended`, `missing`, `unknown`; null if
+    /// not yet assessed.
     pub health: Option<String>,
-    /// What the cluster was compared with, one of each source: commits, or versions of charts.
+    /// The commits or chart versions that the cluster was compared with, one for each source.
     pub revisions: Vec<String>,
-    /// How the last sync is: `running`, `terminating`, `succeeded`, `failed`, `error`; null if there was none.
+    /// The phase of the last sync: `running`, `terminating`, `succeeded`, `failed`, `error`; null if there
+    /// was none.
     pub operation: Option<String>,
-    /// What keeps it from being well, as far as Argo CD says.
+    /// The resources that Argo CD reports problems with.
     pub bad_resources: Vec<BadResource>,
-    /// Why it will not do: `not_found`, `degraded`, `failed`, `replaced`, `timeout`; null while it may, and once it does.
+    /// Error code: `not_found`, `degraded`, `failed`, `replaced`, `timeout`; null while the application may
+    /// still succeed, and after it has.
     pub error: Option<String>,
 }
 
-/// An object of an application that is not well.
+/// A resource of an application that has a problem.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BadResource {
-    /// Its kind, such as `Deployment`.
+    /// The resource's kind, such as `Deployment`.
     pub kind: String,
-    /// Its namespace; null if it has none.
+    /// The resource's namespace; null if it has none.
     pub namespace: Option<String>,
-    /// Its name.
+    /// The resource's name.
     pub name: String,
-    /// What Argo CD says of it; may be empty.
+    /// Argo CD's message about the resource; may be empty.
     pub why: String,
 }

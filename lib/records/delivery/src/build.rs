@@ -1,43 +1,43 @@
-//! Builds of a CI server.
+//! Records of builds on a CI server.
 
 use serde::{Deserialize, Serialize};
 
-/// A build that was started, and how it ended.
+/// A triggered build and its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "build")]
 pub struct Build {
-    /// The job, with its folders.
+    /// The job's name, including its Jenkins folders.
     pub job: String,
-    /// Its number in the queue; null if the server does not say.
+    /// The ID of the queue item; null if the server does not report it.
     pub queue_id: Option<u64>,
-    /// Its number in the job; null if it has not begun.
+    /// The build number; null if the build has not started.
     pub number: Option<u64>,
-    /// Where people find it; null if it has not begun.
+    /// The URL of the build's page; null if the build has not started.
     pub url: Option<String>,
     /// Whether it was there before, by `--idempotency-param`.
     pub attached: bool,
-    /// How it ended; null if that is not known.
+    /// The build's result; null if unknown.
     pub result: Option<BuildResult>,
-    /// How long it ran; null if it has not ended.
+    /// The build's duration, in milliseconds; null if it has not finished.
     pub duration_ms: Option<u64>,
 }
 
-/// How a build ended.
+/// The result of a build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BuildResult {
-    /// All went well.
+    /// The build succeeded.
     Success,
-    /// It went through, and tests failed.
+    /// The build completed, but tests failed.
     Unstable,
-    /// It failed.
+    /// The build failed.
     Failure,
-    /// It was never made, since something before it failed.
+    /// The build did not run, because an earlier step failed.
     NotBuilt,
-    /// Somebody ended it.
+    /// The build was aborted while it ran.
     Aborted,
-    /// Somebody took it out of the queue.
+    /// The build was removed from the queue.
     Cancelled,
 }

@@ -1,20 +1,20 @@
-//! Charts: values that change with a release.
+//! Records of the chart values that a release changes.
 
 use serde::{Deserialize, Serialize};
 
-/// One value of a chart, or of what deploys it, that gets another content.
+/// A change to one value of a chart, or of the manifest that deploys it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "chart-value")]
 pub struct ChartValue {
-    /// The file.
+    /// The file that contains the value.
     pub file: String,
-    /// The line it stands on, from 1.
+    /// The value's line, from 1.
     pub line: u32,
-    /// Its place in the file, such as `api.image.tag`.
+    /// The value's path in the file, such as `api.image.tag`.
     pub field: String,
-    /// What stands there before; null if the key is new.
+    /// The old value; null if the key is new.
     pub before: Option<String>,
-    /// What stands there after.
+    /// The new value.
     pub after: String,
 }

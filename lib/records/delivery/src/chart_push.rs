@@ -1,22 +1,23 @@
-//! Charts: edits on their way to their repository.
+//! Records of chart edits that are pushed to a Git repository.
 
 use serde::{Deserialize, Serialize};
 
-/// An edit that was pushed to a branch, or could not be.
+/// The result of pushing an edit to a branch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "chart-push")]
 pub struct ChartPush {
-    /// The repository, as it was named.
+    /// The repository, as the user named it.
     pub repository: String,
-    /// The branch it went to.
+    /// The target branch.
     pub branch: String,
-    /// The commit that is there now; null if none is.
+    /// The resulting commit on the branch; null if there is none.
     pub commit: Option<String>,
-    /// How often it was tried.
+    /// Number of push attempts.
     pub tries: u32,
-    /// The page of the merge request; null if there is none.
+    /// The URL of the merge request; null if there is none.
     pub merge_request: Option<String>,
-    /// Why it is not there: `refused`, `race_lost`, `auth`, `not_found`, `unreachable`, …; null if it is.
+    /// Error code: `refused`, `race_lost`, `auth`, `not_found`, `unreachable`, …; null if the edit is on the
+    /// branch.
     pub error: Option<String>,
 }

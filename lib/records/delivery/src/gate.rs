@@ -1,4 +1,4 @@
-//! What SonarQube says of an analysis.
+//! Records of `SonarQube` quality gates.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "quality-gate")]
 pub struct QualityGate {
-    /// The project, as the server calls it; null if it did not say.
+    /// The project's name on the server; null if not reported.
     pub project: Option<String>,
-    /// What the server says in lower case: `ok`, `warn`, `error`, `none`; of an analysis that came to
-    /// no end `failed` or `canceled`.
+    /// The server's gate status in lower case: `ok`, `warn`, `error`, `none`; or `failed` or `canceled` for
+    /// an analysis that did not complete.
     pub status: String,
-    /// The analysis it is about; null if it never came to one, or the project's last was asked for.
+    /// The ID of the analysis; null if none was produced, or the project's latest one was requested.
     pub analysis_id: Option<String>,
-    /// Why the analysis came to no end; null if it did.
+    /// The reason why the analysis did not complete; null if it did.
     pub why: Option<String>,
-    /// What the gate looks at.
+    /// The gate's conditions.
     pub conditions: Vec<GateCondition>,
-    /// Where to read more.
+    /// The URL of a page with details.
     pub url: String,
 }
 
@@ -26,14 +26,15 @@ pub struct QualityGate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct GateCondition {
-    /// What is measured, such as `new_coverage`.
+    /// The metric's key, such as `new_coverage`.
     pub metric: String,
-    /// Whether it holds, in lower case: `ok`, `warn`, `error`.
+    /// The condition's status in lower case: `ok`, `warn`, `error`.
     pub status: String,
-    /// How a value that fails compares with the threshold: `LT` below, `GT` above; null if the server did not say.
+    /// The comparison that fails the condition: `LT` (below the threshold) or `GT` (above it); null if not
+    /// reported.
     pub comparator: Option<String>,
     /// The threshold; null if there is none.
     pub threshold: Option<String>,
-    /// The value; null if there is none.
+    /// The measured value; null if there is none.
     pub current: Option<String>,
 }

@@ -1,61 +1,61 @@
-//! What GitLab has told.
+//! Records of GitLab webhook events.
 
 use serde::{Deserialize, Serialize};
 
-/// Something GitLab told by a webhook, and what became of it.
+/// A GitLab webhook event and its processing state.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "hook-event")]
 pub struct HookEvent {
-    /// Its number in the spool.
+    /// The event's number in the spool.
     pub id: u64,
-    /// What GitLab calls it, such as push, `tag_push` or `merge_request`.
+    /// GitLab's event type, such as `push`, `tag_push` or `merge_request`.
     pub event: String,
-    /// The project, with its groups; null if it names none.
+    /// The project's path, including its groups; null if the event names none.
     pub project: Option<String>,
-    /// What Git can fetch there, such as refs/heads/main; null if it is about no commit.
+    /// The Git ref to fetch, such as refs/heads/main; null if the event concerns no commit.
     #[serde(rename = "ref")]
-    pub place: Option<String>,
-    /// The commit; null if there is none.
+    pub git_ref: Option<String>,
+    /// The commit's SHA; null if there is none.
     pub sha: Option<String>,
-    /// The commit that was there before; null if there was none.
+    /// The ref's previous commit; null if there was none.
     pub before: Option<String>,
-    /// The merge request's number in its project; null if it is about none.
+    /// The merge request's number in its project; null if the event concerns none.
     pub mr_iid: Option<u64>,
-    /// Who did it; null if it does not say.
+    /// The user who caused the event; null if not reported.
     pub user: Option<String>,
-    /// When it came.
+    /// Time at which the event was received.
     pub received_at: String,
-    /// What became of it.
+    /// The event's processing state.
     pub state: HookState,
-    /// A word for why it is so, such as `deleted` or `skip_ci`; null if that needs no word.
+    /// A reason code for the state, such as `deleted` or `skip_ci`; null if none is needed.
     pub why: Option<String>,
-    /// How often a command was started for it.
+    /// Number of times that a command was started for the event.
     pub tries: u32,
-    /// The last one's exit status; null if none has ended, or a signal or `--timeout` ended it.
+    /// The last command's exit status; null if none has exited, or a signal or `--timeout` ended it.
     pub exit_status: Option<i32>,
-    /// What GitLab sent. The command's standard input alone has it.
+    /// The payload that GitLab sent. It is present only on the command's standard input.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub payload: Option<serde_json::Value>,
 }
 
-/// What became of an event.
+/// The processing state of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HookState {
-    /// A command will be started for it.
+    /// The event is waiting for its command to start.
     Pending,
-    /// Its command runs.
+    /// The event's command is running.
     Running,
-    /// Its command ended with status 0.
+    /// The event's command exited with status 0.
     Done,
-    /// Its command ended otherwise, and is not tried again.
+    /// The event's command failed, and will not be retried.
     Failed,
     /// There is nothing to build.
     Skipped,
-    /// A later event of the same place took its turn.
+    /// A later event for the same ref superseded this one.
     Joined,
-    /// Its command was cut off with the machine: nobody knows how far it came.
+    /// The event's command was interrupted when the host went down, so its progress is unknown.
     CutOff,
 }

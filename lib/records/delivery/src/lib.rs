@@ -1,4 +1,8 @@
-//! Delivery: from a commit to what runs.
+//! Record types of the delivery commands, which take a commit to a running deployment.
+//!
+//! The main types, in pipeline order, are [`HookEvent`], [`Build`], [`LintCounts`], [`TestCounts`],
+//! [`QualityGate`], [`TagChoice`], [`ChartPush`], [`App`] and [`Rollout`]. Their serialized form is a public
+//! format, and their doc comments are the descriptions in the JSON Schemas.
 
 mod app;
 mod build;

@@ -1,59 +1,60 @@
-//! What linters say.
+//! Records of linter findings and their totals.
 
 use records::Finding;
 use serde::{Deserialize, Serialize};
 
-/// What a linter found at a place.
+/// One finding of a linter.
 ///
-/// `target` is the linter, `check` its rule, `why` its message. `status` is `fail` if it counts
-/// against the limit, `warn` if it is below `--fail-on` or was there before, `not_applicable` if
-/// somebody has suppressed it.
+/// `target` is the linter, `check` its rule, `why` its message. `status` is `fail` if the finding counts
+/// against the limit, `warn` if it is below `--fail-on` or in the baseline, and `not_applicable` if it is
+/// suppressed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LintFinding {
-    /// What every finding says.
+    /// The fields common to all findings.
     #[serde(flatten)]
     pub finding: Finding,
-    /// How serious the linter takes it.
+    /// The severity that the linter assigned.
     pub level: LintLevel,
-    /// By what it is known again when lines move: made of rule, path and the line's text.
+    /// An identifier that stays the same when lines move. It is derived from the rule, the path and the
+    /// line's text.
     pub fingerprint: String,
-    /// Whether it was there before; null if there is nothing to compare with.
+    /// Whether the finding is in the baseline; null if there is no baseline.
     pub known: Option<bool>,
 }
 
-/// How serious a linter takes something.
+/// The severity that a linter assigns to a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum LintLevel {
-    /// Good to know.
+    /// Informational.
     Note,
-    /// Mend it soon.
+    /// A problem that should be fixed soon.
     Warning,
-    /// It is wrong.
+    /// A definite error.
     Error,
 }
 
-/// All reports of linters, counted and judged.
+/// The totals of all linter reports, and the gate's result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lint")]
 pub struct LintCounts {
-    /// Whether it may go on; null if nothing speaks against it, but a report could not be read.
+    /// Whether the gate passed; null if nothing failed but a report could not be read.
     pub pass: Option<bool>,
-    /// What speaks against it.
+    /// The reasons why the gate failed.
     pub why: Vec<String>,
-    /// Reports read.
+    /// Number of reports read.
     pub reports: u64,
-    /// Findings in them.
+    /// Number of findings in the reports.
     pub findings: u64,
-    /// Those that count against the limit.
+    /// Number of findings that count against the limit.
     pub counted: u64,
-    /// Those that were there before.
+    /// Number of findings that are in the baseline.
     pub known: u64,
-    /// Those that somebody has suppressed.
+    /// Number of suppressed findings.
     pub suppressed: u64,
-    /// Files that are no reports, or could not be read.
+    /// Files that are not reports, or could not be read.
     pub unread: Vec<String>,
 }

@@ -1,31 +1,30 @@
-//! Images: which tag should run.
+//! Records of the selection of image tags.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The tag of an image that should run.
+/// The tag that was selected for deploying an image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "tag")]
 pub struct TagChoice {
-    /// The image without a tag: `registry.lan/shop/api`.
+    /// The image without a tag, such as `registry.lan/shop/api`.
     pub image: String,
-    /// What runs: a tag, or a digest where one tag is watched; null if nobody said.
+    /// The deployed tag, or the deployed digest if a single tag is watched; null if not given.
     pub current: Option<String>,
-    /// The tag that should run. Where none was found it is the one that runs; null if that is
-    /// not known either.
+    /// The tag to deploy. If none was found, it is the deployed tag; null if that is unknown too.
     pub selected: Option<String>,
-    /// The digest `selected` stands for; null if the registry was not asked for it.
+    /// The digest of `selected`; null if it was not requested from the registry.
     pub digest: Option<String>,
-    /// How many tags came into question.
+    /// Number of eligible tags.
     pub candidates: u64,
-    /// How many did not, by the word for it: `no_version`, `prerelease`, `constraint`, `ignored`,
+    /// Number of ineligible tags by reason: `no_version`, `prerelease`, `constraint`, `ignored`,
     /// `not_allowed`, `not_extracted`, `no_number`, `attached`, `gone`, `platform`, `no_date`.
     pub skipped: BTreeMap<String, u64>,
-    /// Whether something else should run than does, or nothing is known to run.
+    /// Whether the selection differs from the deployed version, or the deployed version is unknown.
     pub changed: bool,
-    /// Why nothing was chosen: `no_match`, `older`, `too_many`, `not_found`, `denied`, `timeout`,
-    /// `remote`, …; null if something was.
+    /// Error code if no tag was selected: `no_match`, `older`, `too_many`, `not_found`, `denied`, `timeout`,
+    /// `remote`, …; otherwise null.
     pub error: Option<String>,
 }

@@ -1,86 +1,87 @@
-//! What test reports say.
+//! Records of test reports: totals and failures.
 
 use serde::{Deserialize, Serialize};
 
-/// All reports of a run, counted and judged. Every test is passed, failed, an error or skipped.
+/// The totals of all test reports of a run, and the gate's result. Every test counts as passed, failed, an
+/// error or skipped.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "tests")]
 pub struct TestCounts {
-    /// Whether they may go on; null if nothing speaks against it, but a report could not be read.
+    /// Whether the gate passed; null if nothing failed but a report could not be read.
     pub pass: Option<bool>,
-    /// What speaks against it.
+    /// The reasons why the gate failed.
     pub why: Vec<String>,
-    /// Reports read.
+    /// Number of reports read.
     pub reports: u64,
-    /// Test cases in them.
+    /// Number of test cases in the reports.
     pub tests: u64,
-    /// Those that passed, at the first try or later.
+    /// Number of tests that passed, at the first attempt or on a retry.
     pub passed: u64,
-    /// Those that failed.
+    /// Number of tests that failed.
     pub failed: u64,
-    /// Those that came to no end.
+    /// Number of tests that could not complete.
     pub errors: u64,
-    /// Those that were not run.
+    /// Number of tests that were not run.
     pub skipped: u64,
-    /// Those of the passed that failed before.
+    /// Number of passed tests that failed an earlier attempt.
     pub flaky: u64,
-    /// Those of the failed and the errors that failed in the baseline too.
+    /// Number of failures and errors that also failed in the baseline.
     pub known: u64,
-    /// What the tests took in all; null if no report says so.
+    /// Total duration of the tests, in seconds; null if no report has durations.
     pub time_s: Option<f64>,
-    /// Counters of the reports that their test cases do not bear out.
+    /// Counters in the reports that do not match their test cases.
     pub mismatches: Vec<CounterMismatch>,
-    /// Files that are no test reports, or could not be read.
+    /// Files that are not test reports, or could not be read.
     pub unread: Vec<String>,
 }
 
-/// A counter that its test cases do not bear out.
+/// A counter in a report that does not match its test cases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CounterMismatch {
-    /// The report.
+    /// Path of the report.
     pub file: String,
-    /// The suite in it.
+    /// The test suite in the report.
     pub suite: String,
     /// The counter: `tests`, `failures`, `errors` or `skipped`.
     pub counter: String,
-    /// What it says.
+    /// The value that the report declares.
     pub said: u64,
-    /// How many there are.
+    /// The actual number of such test cases.
     pub counted: u64,
 }
 
-/// A test that did not simply pass.
+/// A test that failed, had an error, or passed only on a retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "test-failure")]
 pub struct TestFailure {
-    /// Its class.
+    /// The test's class name.
     pub class: String,
-    /// Its name.
+    /// The test's name.
     pub name: String,
-    /// What became of it.
+    /// The test's outcome.
     pub outcome: TestOutcome,
     /// The kind of failure, such as the name of an exception; null if the report has none.
     pub kind: Option<String>,
-    /// What it says.
+    /// The failure message.
     pub why: String,
-    /// The report.
+    /// Path of the report.
     pub file: String,
-    /// Whether it failed in the baseline too.
+    /// Whether the test also failed in the baseline.
     pub known: bool,
 }
 
-/// What became of a test that did not simply pass.
+/// The outcome of a test that did not pass at the first attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum TestOutcome {
-    /// What was tested is not as it should be.
+    /// An assertion failed.
     Failed,
-    /// It came to no end.
+    /// The test could not complete.
     Error,
-    /// It passed at another try.
+    /// The test passed on a retry.
     Flaky,
 }

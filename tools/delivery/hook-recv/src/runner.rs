@@ -120,7 +120,7 @@ fn tell(event: &HookEvent, ended: &Ended) {
         "event {}, {} {}",
         event.id,
         event.project.as_deref().unwrap_or_default(),
-        event.place.as_deref().unwrap_or_default()
+        event.git_ref.as_deref().unwrap_or_default()
     );
     let how = match (ended.exit_status, ended.why) {
         (Some(status), _) => format!("the command answered {status}"),

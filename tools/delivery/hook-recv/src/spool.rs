@@ -409,7 +409,7 @@ fn event(row: &Row) -> rusqlite::Result<HookEvent> {
         id: row.get("id")?,
         event: row.get("event")?,
         project: row.get("project")?,
-        place: row.get("ref")?,
+        git_ref: row.get("ref")?,
         sha: row.get("sha")?,
         before: row.get("before")?,
         mr_iid: row.get("mr_iid")?,
