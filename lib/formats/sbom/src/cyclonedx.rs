@@ -1,6 +1,6 @@
 //! `CycloneDX`: 1.6 is written as JSON; all versions are read, as JSON or XML.
 
-use image_records::{Package, PackageList, Unread};
+use image_records::{Package, PackageList, UnreadableFile};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -184,7 +184,8 @@ fn bom(read: Read) -> Bom {
     for component in &all {
         if component.purl.is_empty() {
             if component.is_package() {
-                let unread = Unread { location: component.full_name(), why: "not a package URL".to_owned() };
+                let unread =
+                    UnreadableFile { location: component.full_name(), why: "not a package URL".to_owned() };
                 bom.list.unread.push(unread);
             }
             continue;
@@ -203,7 +204,7 @@ fn bom(read: Read) -> Bom {
             match told.package() {
                 Ok(package) => bom.packages.push(package),
                 Err(_) if told.is_beside() => {}
-                Err(why) => bom.list.unread.push(Unread { location: component.full_name(), why }),
+                Err(why) => bom.list.unread.push(UnreadableFile { location: component.full_name(), why }),
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Syft's own JSON.
 
-use image_records::{PackageLayer, PackageList, Unread};
+use image_records::{PackageLayer, PackageList, UnreadableFile};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -95,9 +95,9 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             Err(_) if told.is_beside() => {}
             Err(_) if artifact.purl.is_empty() => {
                 let location = format!("{} {}", artifact.name, artifact.version).trim_end().to_owned();
-                bom.list.unread.push(Unread { location, why: "not a package URL".to_owned() });
+                bom.list.unread.push(UnreadableFile { location, why: "not a package URL".to_owned() });
             }
-            Err(why) => bom.list.unread.push(Unread { location: artifact.name.clone(), why }),
+            Err(why) => bom.list.unread.push(UnreadableFile { location: artifact.name.clone(), why }),
         }
     }
     told::same_sources(&mut bom.packages, "syft");

@@ -1,6 +1,6 @@
 //! What a document tells of a package, whoever wrote it, and what is made of it.
 
-use image_records::{Confidence, Package, PackageLayer, Unread};
+use image_records::{Confidence, Package, PackageLayer, UnreadableFile};
 use records::PackageType;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,7 @@ pub(crate) fn shared(bom: &Bom) -> Vec<Property> {
         let step = layer.created_by.as_ref().map(|step| format!(" {step}")).unwrap_or_default();
         Property::new(format!("{LAYER}:{}", layer.index), format!("{}{step}", layer.diff_id))
     });
-    let files = |name, files: &[Unread]| -> Vec<Property> {
+    let files = |name, files: &[UnreadableFile]| -> Vec<Property> {
         files
             .iter()
             .map(|file| Property::new(name, serde_json::to_string(file).unwrap_or_default()))
@@ -55,13 +55,15 @@ pub(crate) fn shared(bom: &Bom) -> Vec<Property> {
 
 /// The layers of a whole, the files that could not be read, and those of them that do no harm; Trivy
 /// names the layers alone.
-pub(crate) fn unshared(properties: &[Property]) -> (Vec<PackageLayer>, Vec<Unread>, Vec<Unread>) {
+pub(crate) fn unshared(
+    properties: &[Property],
+) -> (Vec<PackageLayer>, Vec<UnreadableFile>, Vec<UnreadableFile>) {
     let (mut layers, mut unread, mut harmless) = (Vec::new(), Vec::new(), Vec::new());
     for Property { name, value } in properties {
         if name == UNREAD {
-            unread.extend(serde_json::from_str::<Unread>(value));
+            unread.extend(serde_json::from_str::<UnreadableFile>(value));
         } else if name == HARMLESS {
-            harmless.extend(serde_json::from_str::<Unread>(value));
+            harmless.extend(serde_json::from_str::<UnreadableFile>(value));
         } else if let Some(index) = name.strip_prefix("bareplane:layer:").and_then(|index| index.parse().ok())
         {
             let (diff_id, step) =

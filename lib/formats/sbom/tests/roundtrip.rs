@@ -1,7 +1,7 @@
 //! What is written comes back whole, and others' documents are understood.
 
 use fault::{Fault, FaultKind};
-use image_records::{Confidence, Package, PackageLayer, PackageList, Unread};
+use image_records::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
 use proptest::prelude::*;
 use records::PackageType;
 use sbom::{Bom, Purl, cyclonedx, read, release, spdx};
@@ -52,7 +52,7 @@ fn bom() -> impl Strategy<Value = Bom> {
     (packages, prop::collection::vec(("\\PC{1,20}", "\\PC{1,20}"), 0..3), any::<bool>()).prop_map(
         |(packages, unread, image)| {
             let mut unread: Vec<_> =
-                unread.into_iter().map(|(location, why)| Unread { location, why }).collect();
+                unread.into_iter().map(|(location, why)| UnreadableFile { location, why }).collect();
             let harmless = unread.split_off(unread.len() / 2);
             let list = PackageList {
                 target: "app:1".into(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use image_records::{DataState, Matched, Package, VulnerabilityFeed};
+use image_records::{AdvisoryMatch, DataState, Package, VulnerabilityFeed};
 use records::{PackageType, Severity};
 use sbom::Purl;
 use version::{Scheme, Version};
@@ -33,7 +33,7 @@ pub struct Hit {
     /// Its other names, sorted.
     pub aliases: Vec<String>,
     /// Which entry of which feed says so, and of which versions.
-    pub matched: Matched,
+    pub matched: AdvisoryMatch,
     /// The first version without it by all that feeds say; null if there is none yet.
     pub fixed: Option<String>,
     /// When a version without it was released, RFC 3339; null if not known.
@@ -268,7 +268,7 @@ impl Database {
         let title = known.summary.as_deref().unwrap_or_default();
         let is_malware = known.is_malware || is_malware(known.aliases.iter().chain([&known.id]), title);
         Ok(Hit {
-            matched: Matched { feed: feed.name.clone(), id: entry.name().to_owned(), range },
+            matched: AdvisoryMatch { feed: feed.name.clone(), id: entry.name().to_owned(), range },
             fixed: None,
             fixed_since: None,
             compared,

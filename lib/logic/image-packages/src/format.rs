@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::io::Read;
 
-use image_records::Unread;
+use image_records::UnreadableFile;
 use records::PackageType;
 
 use crate::owners::Owners;
@@ -213,7 +213,7 @@ impl Format {
         told.packages.retain(|package| !is_blank(&package.name) && !is_blank(&package.version));
         if told.packages.len() < found {
             let why = "a template without names or versions".to_owned();
-            told.harmless.push(Unread { location: path.to_owned(), why });
+            told.harmless.push(UnreadableFile { location: path.to_owned(), why });
         }
         told
     }

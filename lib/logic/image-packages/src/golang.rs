@@ -9,7 +9,7 @@
 //! The first text is Go's version, the second what `go version -m` prints,
 //! between marks of 16 bytes.
 
-use image_records::{Package, Unread};
+use image_records::{Package, UnreadableFile};
 use object::{Object, ObjectSection, ObjectSegment};
 use records::PackageType;
 
@@ -119,7 +119,7 @@ pub(crate) fn told(path: &str, built: &Built) -> Told {
     }
     let what = main.map(|main| format!(" {main}")).unwrap_or_default();
     let why = format!("a Go program{what} built without modules: it does not list its packages");
-    let unread = vec![Unread { location: path.to_owned(), why }];
+    let unread = vec![UnreadableFile { location: path.to_owned(), why }];
     Told { packages, unread, ..Told::default() }
 }
 

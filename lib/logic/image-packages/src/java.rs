@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use flate2::read::DeflateDecoder;
-use image_records::{Confidence, Package, Unread};
+use image_records::{Confidence, Package, UnreadableFile};
 use rawzip::{CompressionMethod, ZipArchive, ZipFileHeaderRecord, ZipSliceArchive};
 use records::PackageType;
 
@@ -57,7 +57,7 @@ impl Reader {
         let found = self.told.packages.len();
         let mut seen = Inside::default();
         if let Err(why) = self.entries(path, bytes, depth, &mut seen) {
-            self.told.unread.push(Unread { location: path.to_owned(), why });
+            self.told.unread.push(UnreadableFile { location: path.to_owned(), why });
         }
         // What is deeper in stands at a place of its own.
         let own = self.told.packages[found..].iter().filter(|package| package.location == path);
@@ -88,7 +88,7 @@ impl Reader {
         let Some(version) = guess.version else {
             if guess.is_known && named.is_empty() {
                 let why = format!("{}, version unknown", guess.name);
-                self.told.unread.push(Unread { location: path.to_owned(), why });
+                self.told.unread.push(UnreadableFile { location: path.to_owned(), why });
             }
             return;
         };
@@ -129,7 +129,7 @@ impl Reader {
                         }
                         self.archive(&inner, &bytes, depth + 1);
                     }
-                    Err(why) => self.told.unread.push(Unread { location: inner, why }),
+                    Err(why) => self.told.unread.push(UnreadableFile { location: inner, why }),
                 }
             }
             if self.told.unread.len() >= FAULTS {

@@ -1,6 +1,6 @@
 //! What a file tells of packages.
 
-use image_records::{Package, Unread};
+use image_records::{Package, UnreadableFile};
 use serde::{Deserialize, Serialize};
 
 /// What a file tells of packages; their layer and distribution are not known yet.
@@ -11,16 +11,16 @@ pub struct Told {
     pub packages: Vec<Package>,
     /// The file, or parts of it, if they could not be understood.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unread: Vec<Unread>,
+    pub unread: Vec<UnreadableFile>,
     /// What is odd, but could not have told of a package: a template, a list that is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub harmless: Vec<Unread>,
+    pub harmless: Vec<UnreadableFile>,
 }
 
 impl Told {
     /// A file that could not be understood.
     pub(crate) fn unread(path: &str, why: impl Into<String>) -> Self {
-        let unread = vec![Unread { location: path.to_owned(), why: why.into() }];
+        let unread = vec![UnreadableFile { location: path.to_owned(), why: why.into() }];
         Self { unread, ..Self::default() }
     }
 
@@ -45,7 +45,7 @@ impl Told {
         if let Some(first) = faults.first() {
             let more =
                 if faults.len() > 1 { format!("; {} more like it", faults.len() - 1) } else { String::new() };
-            told.unread.push(Unread { location: path.to_owned(), why: format!("{first}{more}") });
+            told.unread.push(UnreadableFile { location: path.to_owned(), why: format!("{first}{more}") });
         }
         told
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use image_records::{Package, PackageLayer, PackageList, Unread};
+use image_records::{Package, PackageLayer, PackageList, UnreadableFile};
 use oci::{Image, Overlay, Result};
 use records::PackageType;
 use sbom::{Bom, Purl};
@@ -45,7 +45,7 @@ pub(crate) fn from_top(image: &Image, target: &str, sheets: &[Sheet]) -> Result<
         }));
     }
     // Where the packages themselves are, it does not matter what their lock file says.
-    let is_there = |kind: Option<PackageType>, file: &Unread| {
+    let is_there = |kind: Option<PackageType>, file: &UnreadableFile| {
         kind.is_some_and(|kind| has_any(&installed, kind, &packages_of(kind, &file.location)))
     };
     list.unread
@@ -58,7 +58,7 @@ pub(crate) fn from_top(image: &Image, target: &str, sheets: &[Sheet]) -> Result<
     list.unread.extend(silent);
     list.unread.extend(image.layers.iter().zip(sheets).filter_map(|(layer, sheet)| {
         let why = sheet.missing.clone()?;
-        Some(Unread { location: layer.blob.as_ref()?.digest.to_string(), why })
+        Some(UnreadableFile { location: layer.blob.as_ref()?.digest.to_string(), why })
     }));
     list.unread.sort_unstable();
     list.harmless.sort_unstable();
@@ -171,23 +171,29 @@ impl<'a> View<'a> {
 
     /// Databases that list nothing, were there once, or are of a kind not known here:
     /// what is installed is there, but nobody knows what it is.
-    fn without_database(&self, files: &Seen, packages: &[Package], unread: &[Unread]) -> Option<Unread> {
+    fn without_database(
+        &self,
+        files: &Seen,
+        packages: &[Package],
+        unread: &[UnreadableFile],
+    ) -> Option<UnreadableFile> {
         if packages.iter().any(|package| package.kind.is_distro()) {
             return None;
         }
         let database = |path: &&Vec<u8>| Format::of(&lossy(path)).is_some_and(Format::is_database);
         if let Some(path) = files.keys().find(database) {
             let said = unread.iter().any(|file| file.location == lossy(path));
-            return (!said).then(|| Unread { location: lossy(path), why: "lists no package".to_owned() });
+            return (!said)
+                .then(|| UnreadableFile { location: lossy(path), why: "lists no package".to_owned() });
         }
         if let Some(gone) = self.sheets.iter().flat_map(|sheet| sheet.files.keys()).find(database) {
             let why = "removed by a later layer, but its packages are still there".to_owned();
-            return Some(Unread { location: lossy(gone), why });
+            return Some(UnreadableFile { location: lossy(gone), why });
         }
         files.iter().find_map(|(path, (_, fact))| {
             let Fact::Release(Some(release)) = fact else { return None };
             let why = format!("says {release}, but no supported list of packages was found");
-            Some(Unread { location: lossy(path), why })
+            Some(UnreadableFile { location: lossy(path), why })
         })
     }
 }
@@ -269,7 +275,7 @@ fn not_installed(wanted: Vec<Package>, installed: &[Package]) -> Vec<Package> {
 }
 
 /// Packages that a file wants in any version, and that are nowhere.
-fn without_version(open: &[Package]) -> Vec<Unread> {
+fn without_version(open: &[Package]) -> Vec<UnreadableFile> {
     let mut files: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for package in open {
         files.entry(&package.location).or_default().push(&package.name);
@@ -277,7 +283,7 @@ fn without_version(open: &[Package]) -> Vec<Unread> {
     let told = |(file, names): (&str, Vec<&str>)| {
         let more = if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
         let names = names[..names.len().min(5)].join(", ");
-        Unread {
+        UnreadableFile {
             location: file.to_owned(),
             why: format!("requires {names}{more} in any version, but none is installed"),
         }

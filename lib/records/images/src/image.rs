@@ -1,41 +1,41 @@
-//! Images of containers.
+//! Records of container images and their layers.
 
 use serde::{Deserialize, Serialize};
 
-/// An image for one platform, as it is now.
+/// A container image for one platform.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "image")]
 pub struct Image {
-    /// Where it is, as it was named.
+    /// The image's location, as the user named it.
     pub target: String,
-    /// The manifest's digest; null if there is no manifest, as in an archive of Docker's.
+    /// The manifest's digest; null if there is no manifest, as in a Docker archive.
     pub digest: Option<String>,
-    /// The config's digest, which Docker calls the image's id.
+    /// The config's digest, which Docker calls the image ID.
     pub config_digest: String,
     /// The manifest's media type.
     pub media_type: String,
-    /// What it runs on, such as `linux/amd64`; null if it does not say.
+    /// The image's platform, such as `linux/amd64`; null if it declares none.
     pub platform: Option<String>,
-    /// Manifest, config and layers as they are stored, bytes.
+    /// Total stored size of the manifest, config and layers, in bytes.
     pub size_bytes: u64,
     /// The layers, the lowest first.
     pub layers: Vec<ImageLayer>,
-    /// The names it has there.
+    /// The image's tags at that location.
     pub tags: Vec<String>,
 }
 
-/// A layer as it is stored.
+/// A stored layer of an image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ImageLayer {
-    /// The digest of its blob, compressed or not.
+    /// The digest of the layer's blob, whether compressed or not.
     pub digest: String,
-    /// The digest of its tar file, uncompressed.
+    /// The digest of the layer's uncompressed tar file.
     pub diff_id: String,
-    /// The size of its blob, bytes.
+    /// The size of the layer's blob, in bytes.
     pub size_bytes: u64,
-    /// The media type of its blob.
+    /// The media type of the layer's blob.
     pub media_type: String,
 }
 
@@ -43,11 +43,11 @@ pub struct ImageLayer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BuiltImage {
-    /// The image.
+    /// The resulting image.
     #[serde(flatten)]
     pub image: Image,
-    /// How long building took.
+    /// Duration of the build, in milliseconds.
     pub duration_ms: u64,
-    /// Whether a second build gave the same digest; null if there was none.
+    /// Whether a second build gave the same digest; null if there was no second build.
     pub reproducible: Option<bool>,
 }

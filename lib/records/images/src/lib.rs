@@ -1,4 +1,8 @@
-//! Images: packages, vulnerabilities, verdicts, copies.
+//! Record types of the commands that build, scan, push and sign container images.
+//!
+//! The main types are [`Image`], [`Package`], [`Vulnerability`], [`Coverage`], [`Verdict`], [`Push`] and
+//! [`Signature`]. Their serialized form is a public format, and their doc comments are the descriptions in
+//! the JSON Schemas.
 
 mod image;
 mod package;
@@ -7,9 +11,9 @@ mod verdict;
 mod vulnerability;
 
 pub use image::{BuiltImage, Image, ImageLayer};
-pub use package::{Confidence, Package, PackageLayer, PackageList, Unread};
+pub use package::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
 pub use push::{Push, Signature};
-pub use verdict::{Judged, Verdict};
+pub use verdict::{EvaluatedFinding, Verdict};
 pub use vulnerability::{
-    Coverage, CoveredSet, DataState, Matched, Vulnerability, VulnerabilityDatabase, VulnerabilityFeed,
+    AdvisoryMatch, Coverage, CoveredSet, DataState, Vulnerability, VulnerabilityDatabase, VulnerabilityFeed,
 };

@@ -1,63 +1,60 @@
-//! What is inside an image: its packages.
+//! Records of the packages in an image.
 
 use std::collections::BTreeMap;
 
 use records::PackageType;
 use serde::{Deserialize, Serialize};
 
-/// How sure it is that a package is what it seems.
+/// The confidence that a package was identified correctly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Confidence {
-    /// Guessed from a file's name or a free text, such as a JAR's manifest; or
-    /// wanted by a lock file, and nothing tells whether it was installed.
+    /// Guessed from a file name or free text, such as a JAR's manifest; or listed in a lock file, with no
+    /// evidence that it was installed.
     Low,
-    /// The package's own metadata says so.
+    /// Read from the package's own metadata.
     High,
 }
 
-/// A package at one place. A package that is there twice has two records.
+/// A package at one location. A package that occurs twice has two records.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "package")]
 pub struct Package {
-    /// Its package URL, with what matching needs of a distribution's package:
-    /// `arch`, `distro`, `epoch`, `upstream`.
+    /// The package URL. For a distribution's package it has the qualifiers that matching needs: `arch`,
+    /// `distro`, `epoch`, `upstream`.
     pub purl: String,
-    /// Its kind.
+    /// The package type.
     #[serde(rename = "type")]
     pub kind: PackageType,
-    /// Its name as its kind writes it: `libssl3`, `@types/node`, `org.slf4j:slf4j-api`.
+    /// The name as its ecosystem writes it: `libssl3`, `@types/node`, `org.slf4j:slf4j-api`.
     pub name: String,
-    /// Its version, with epoch and release.
+    /// The version, including epoch and release.
     pub version: String,
-    /// The source package it was built from; null if its kind has none, or nobody says which.
+    /// The source package; null if the package type has none, or it is not recorded.
     pub source_name: Option<String>,
-    /// The version of the source package; null as its name is.
+    /// The version of the source package; null when `source_name` is.
     pub source_version: Option<String>,
-    /// The distribution and its release by their names in os-release, such as
-    /// `debian-12` or, if it has no number yet, `debian-trixie`; null for packages
-    /// of languages, and if the image does not say.
+    /// The distribution and release from os-release, such as `debian-12` or, for a release without a number
+    /// yet, `debian-trixie`; null for language packages, and if the image declares none.
     pub distro: Option<String>,
-    /// The file that says so, from the root without a slash; what is inside an
-    /// archive follows after `!/`.
+    /// The file that declares the package, relative to the root. A path inside an archive follows `!/`.
     pub location: String,
-    /// The layer that brought this version; null in a tree, which has none.
+    /// The layer that added this version; null for a directory tree.
     pub layer: Option<PackageLayer>,
-    /// How sure it is.
+    /// The confidence in the identification.
     pub confidence: Confidence,
-    /// The distribution's package that brought the file. Its maintainers mend faults
-    /// without a new version, so what is known against the version itself may not
-    /// hold. Null if there is none.
+    /// The distribution package that owns the file; null if there is none. Distributions backport fixes
+    /// without changing the upstream version, so advisories for that version may not apply.
     pub owner: Option<String>,
-    /// By what it stands in for another Go module, as go.mod writes it:
-    /// `example.com/a v1.0.0 => ../a`; null if it does not.
+    /// The replace directive by which this Go module replaces another, as in go.mod: `example.com/a v1.0.0 =>
+    /// ../a`; null if there is none.
     pub replace: Option<String>,
 }
 
 impl Package {
-    /// A package of which no more is known than its own metadata says, at a place.
+    /// Creates a package with high confidence, an empty purl and no optional fields.
     pub fn new(kind: PackageType, name: &str, version: &str, location: &str) -> Self {
         Self {
             purl: String::new(),
@@ -76,44 +73,45 @@ impl Package {
     }
 }
 
-/// A layer of an image, as records name it.
+/// The image layer that added a package.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PackageLayer {
-    /// Its place, from 0 at the bottom.
+    /// The layer's index, from 0 for the lowest.
     pub index: u32,
-    /// The digest of its tar file, uncompressed.
+    /// The digest of the layer's uncompressed tar file.
     pub diff_id: String,
-    /// The step that made it; null if the image does not say.
+    /// The build step that created the layer; null if the image does not record it.
     pub created_by: Option<String>,
 }
 
-/// What stands at the end of a list of packages. A list without it was cut off.
+/// The summary that ends a list of packages. If it is missing, the list was truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "package-list")]
 pub struct PackageList {
-    /// What was looked into, as it was named.
+    /// The inspected image or tree, as the user named it.
     pub target: String,
-    /// The digest of its manifest; null in a tree, which has none.
+    /// The digest of the image's manifest; null for a directory tree.
     pub digest: Option<String>,
     /// The distribution and its release, such as `debian-12`; null if there is none.
     pub distro: Option<String>,
-    /// How many packages of each kind there are.
+    /// Number of packages by type.
     pub packages: BTreeMap<PackageType, u64>,
-    /// What looks like packages but could not be read.
-    pub unread: Vec<Unread>,
-    /// What could not be read either, but would not have told of a package: a template.
+    /// Files that appear to describe packages but could not be read.
+    pub unread: Vec<UnreadableFile>,
+    /// Unreadable files that cannot hide a package, such as templates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub harmless: Vec<Unread>,
+    pub harmless: Vec<UnreadableFile>,
 }
 
-/// A file that should say something of packages, and could not be understood.
+/// A package metadata file that could not be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Unread {
+#[cfg_attr(feature = "schema", schemars(rename = "Unread"))]
+pub struct UnreadableFile {
     /// The file, as in [`Package::location`].
     pub location: String,
-    /// Why not.
+    /// The reason why the file could not be parsed.
     pub why: String,
 }

@@ -1,51 +1,51 @@
-//! Images on their way, and who vouches for them.
+//! Records of image pushes and signatures.
 
 use serde::{Deserialize, Serialize};
 
-/// An image that was copied to one place, with all its platforms.
+/// The result of copying an image, with all its platforms, to one destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "push")]
 pub struct Push {
-    /// Where it came from, as it was named.
+    /// The source, as the user named it.
     pub source: String,
-    /// Where it went.
+    /// The destination.
     #[serde(rename = "ref")]
     pub target: String,
-    /// The digest of its manifest or index; null if it was not found.
+    /// The digest of the image's manifest or index; null if the image was not found.
     pub digest: Option<String>,
-    /// How many blobs were sent: layers and configs, each counted once.
+    /// Number of distinct blobs (layers and configs) that were uploaded.
     pub uploaded: u64,
-    /// How many the registry took from another repository of its own.
+    /// Number of blobs that were mounted from another repository of the same registry.
     pub mounted: u64,
-    /// How many were there.
+    /// Number of blobs that the destination already had.
     pub skipped: u64,
-    /// What was sent of blobs, those sent twice counted twice, bytes.
+    /// Blob bytes sent, including those that were sent more than once.
     pub transferred_bytes: u64,
-    /// How long it took.
+    /// Duration of the push, in milliseconds.
     pub duration_ms: u64,
-    /// Why it is not there: `digest_mismatch`, `denied`, `not_found`, `timeout`,
-    /// `remote`, `unreadable`, …; null if it is.
+    /// Error code: `digest_mismatch`, `denied`, `not_found`, `timeout`, `remote`, `unreadable`, …; null on
+    /// success.
     pub error: Option<String>,
 }
 
-/// A signature of an image, made or judged.
+/// The result of signing an image or verifying its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "signature")]
 pub struct Signature {
-    /// The image, by its digest.
+    /// The image, by digest.
     #[serde(rename = "ref")]
     pub target: String,
-    /// The digest that is signed.
+    /// The signed digest.
     pub digest: String,
     /// The digest of the manifest that holds the signature; null if there is none.
     pub signature_digest: Option<String>,
-    /// The SHA-256 of the public key (DER), hex.
+    /// The SHA-256 of the public key (DER), in hex.
     pub key_id: String,
-    /// Whether the key vouches for the image.
+    /// Whether the image has a valid signature by this key.
     pub valid: bool,
-    /// Why not: `unsigned` if there is no signature, `invalid` if none of them is
-    /// this key's; null if it does.
+    /// Error code: `unsigned` if there is no signature, `invalid` if none was made by this key; null if
+    /// valid.
     pub error: Option<String>,
 }

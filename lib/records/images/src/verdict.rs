@@ -1,45 +1,47 @@
-//! What a gate says of an image.
+//! Records of the vulnerability gate's decisions.
 
 use records::Severity;
 use serde::{Deserialize, Serialize};
 
-/// Whether an image may go on.
+/// The vulnerability gate's decision for an image.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "verdict")]
 pub struct Verdict {
-    /// The image, as the scan named it; null if the scan was cut off before it said so.
+    /// The image, as the scan named it; null if the scan was truncated before naming it.
     pub target: Option<String>,
-    /// The digest of its manifest; null if it has none or the scan did not say.
+    /// The digest of the image's manifest; null if it has none or the scan did not report it.
     pub digest: Option<String>,
-    /// Whether it may go on; null if the scan does not tell enough, which `error` explains.
+    /// Whether the image passed; null if the scan is inconclusive, which `error` explains.
     pub pass: Option<bool>,
-    /// Why the scan does not tell enough, in one lower-case word, such as `truncated` or `no_data`; null if it does.
+    /// A lower-case error code if the scan is inconclusive, such as `truncated` or `no_data`; otherwise null.
     pub error: Option<String>,
-    /// The findings that are too many, too bad or too old.
-    pub violations: Vec<Judged>,
-    /// Those the policy gives some more time.
-    pub in_grace: Vec<Judged>,
-    /// Those somebody has taken the responsibility for.
-    pub waived: Vec<Judged>,
-    /// Those that do not count: below every limit, or without a fix where only the fixable count.
+    /// Findings that violate the policy by their number, severity or age.
+    pub violations: Vec<EvaluatedFinding>,
+    /// Findings that are still within the policy's grace period.
+    pub in_grace: Vec<EvaluatedFinding>,
+    /// Findings that have a waiver.
+    pub waived: Vec<EvaluatedFinding>,
+    /// Number of findings that do not count: those below every limit, and those without a fix if only fixable
+    /// ones count.
     pub tolerated: u64,
 }
 
-/// A finding, and what became of it.
+/// A finding with the policy's decision about it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Judged {
-    /// The vulnerability's best-known name.
+#[cfg_attr(feature = "schema", schemars(rename = "Judged"))]
+pub struct EvaluatedFinding {
+    /// The vulnerability's best-known ID.
     pub check: String,
-    /// The package's URL.
+    /// The package URL of the affected package.
     pub purl: String,
-    /// How bad it is.
+    /// The vulnerability's severity.
     pub severity: Severity,
-    /// The first version without it; null if there is none.
+    /// The first fixed version; null if there is none.
     pub want: Option<String>,
-    /// The rule or the reason.
+    /// The policy rule, or the reason for the decision.
     pub why: String,
-    /// Until when this holds, RFC 3339; null if it has no end.
+    /// Expiry time of the decision, RFC 3339; null if it does not expire.
     pub until: Option<String>,
 }

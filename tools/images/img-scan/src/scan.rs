@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
 use advisories::{Database, Harmless, Hit};
-use image_records::{Coverage, CoveredSet, DataState, Package, Unread, Vulnerability};
+use image_records::{Coverage, CoveredSet, DataState, Package, UnreadableFile, Vulnerability};
 use records::{Finding, PackageType, Severity, Status};
 use sbom::Bom;
 
@@ -99,7 +99,7 @@ impl Scan<'_> {
 
     /// Packages of distributions whose source a list does not name, where data speaks of sources and
     /// knows no such name: nothing could ever be found of them.
-    pub(crate) fn sourceless(&self, bom: &Bom) -> Result<Vec<Unread>, advisories::Error> {
+    pub(crate) fn sourceless(&self, bom: &Bom) -> Result<Vec<UnreadableFile>, advisories::Error> {
         let mut unread = Vec::new();
         for package in bom.packages.iter().filter(|package| package.source_name.is_none()) {
             let distro = package.distro.as_deref().unwrap_or_default();
@@ -110,7 +110,10 @@ impl Scan<'_> {
             let (data, _) = self.database.state(package.kind, Some(distro), self.now, self.max_age);
             if by_source && data != DataState::None && !self.database.names(package)? {
                 let location = format!("{} {}", package.name, package.version);
-                unread.push(Unread { location, why: "the list does not name its source package".to_owned() });
+                unread.push(UnreadableFile {
+                    location,
+                    why: "the list does not name its source package".to_owned(),
+                });
             }
         }
         Ok(unread)

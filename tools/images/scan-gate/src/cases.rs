@@ -1,7 +1,7 @@
 //! A verdict as test cases.
 
 use gate_options::{Case, Cause, Outcome};
-use image_records::{Judged, Verdict};
+use image_records::{EvaluatedFinding, Verdict};
 
 /// What may not pass fails; what has some more time, or somebody's word, is skipped.
 pub(crate) fn of(verdict: &Verdict) -> impl Iterator<Item = Case> {
@@ -11,7 +11,7 @@ pub(crate) fn of(verdict: &Verdict) -> impl Iterator<Item = Case> {
     failed.chain(skipped.map(|judged| case(target, judged, Outcome::Skipped)))
 }
 
-fn case(target: &str, judged: &Judged, outcome: fn(Cause) -> Outcome) -> Case {
+fn case(target: &str, judged: &EvaluatedFinding, outcome: fn(Cause) -> Outcome) -> Case {
     // A package's version changes with every build: the test stays the same.
     let package = judged.purl.split(['@', '?']).next().unwrap_or_default();
     let until = judged.until.as_ref().map(|until| format!(", until {until}")).unwrap_or_default();

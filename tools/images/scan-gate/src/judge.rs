@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use image_records::{Coverage, Judged, Verdict, Vulnerability};
+use image_records::{Coverage, EvaluatedFinding, Verdict, Vulnerability};
 use records::{Severity, Status};
 
 use crate::policy::{Policy, Rules};
@@ -28,7 +28,7 @@ pub(crate) fn verdict(
         waived: Vec::new(),
         tolerated: 0,
     };
-    let mut counted: BTreeMap<(bool, Severity), Vec<Judged>> = BTreeMap::new();
+    let mut counted: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
     for found in findings.iter().filter(|found| found.finding.status != Status::Pass) {
         let in_base = found.in_base == Some(true);
         let rules = if in_base { &policy.base } else { &policy.app };
@@ -91,15 +91,15 @@ fn incomplete(coverage: Option<&Coverage>, findings: usize) -> Option<String> {
 
 enum Fate {
     /// Somebody has taken the responsibility.
-    Waived(Judged),
+    Waived(EvaluatedFinding),
     /// It does not count.
     Tolerated,
     /// It will count later.
-    InGrace(Judged),
+    InGrace(EvaluatedFinding),
     /// One is too many.
-    Denied(Judged),
+    Denied(EvaluatedFinding),
     /// It counts among those of its severity.
-    Counts(Judged),
+    Counts(EvaluatedFinding),
 }
 
 fn fate(policy: &Policy, rules: &Rules, found: &Vulnerability, now: SystemTime) -> Fate {
@@ -107,7 +107,7 @@ fn fate(policy: &Policy, rules: &Rules, found: &Vulnerability, now: SystemTime) 
     // Scans of earlier releases lack the field.
     let is_malware =
         found.malware || advisories::is_malware(found.aliases.iter().chain([&finding.check]), &finding.why);
-    let mut judged = Judged {
+    let mut judged = EvaluatedFinding {
         check: finding.check.clone(),
         purl: found.package.purl.clone(),
         severity: if is_malware { Severity::Critical } else { finding.severity },

@@ -4,7 +4,7 @@
 mod graph;
 mod tags;
 
-use image_records::{PackageList, Unread};
+use image_records::{PackageList, UnreadableFile};
 use records::PackageType;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -227,7 +227,8 @@ fn bom(read: Read) -> Bom {
         let Some(url) = package.url() else {
             // Trivy's applications have none either: packages are listed beside them.
             if !package.is_system() && !is_target(&package) && !package.is_heading() {
-                list.unread.push(Unread { location: package.named(), why: "not a package URL".to_owned() });
+                list.unread
+                    .push(UnreadableFile { location: package.named(), why: "not a package URL".to_owned() });
             }
             continue;
         };
@@ -244,7 +245,7 @@ fn bom(read: Read) -> Bom {
             Ok(package) => found.push(package),
             // The image or project itself, as others write it.
             Err(_) if is_target(&package) || told.is_beside() => {}
-            Err(why) => list.unread.push(Unread { location: package.name.clone(), why }),
+            Err(why) => list.unread.push(UnreadableFile { location: package.name.clone(), why }),
         }
     }
     told::same_sources(&mut found, &creation_info.creators.join(" "));

@@ -8,7 +8,7 @@ mod header;
 mod ndb;
 mod sqlite;
 
-use image_records::{Package, Unread};
+use image_records::{Package, UnreadableFile};
 use records::PackageType;
 use sbom::Purl;
 
@@ -41,7 +41,8 @@ pub(crate) fn packages(path: &str, database: &[u8], log: &[u8], owners: &mut Own
         return Told::unread(path, "not an rpm database: neither SQLite nor Berkeley DB nor ndb");
     };
     if whole.is_none() {
-        told.unread.push(Unread { location: path.to_owned(), why: "a damaged rpm database".to_owned() });
+        told.unread
+            .push(UnreadableFile { location: path.to_owned(), why: "a damaged rpm database".to_owned() });
     }
     told
 }

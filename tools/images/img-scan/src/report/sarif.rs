@@ -115,7 +115,7 @@ fn score(severity: Severity) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use image_records::{Coverage, Unread};
+    use image_records::{Coverage, UnreadableFile};
 
     use super::*;
 
@@ -150,7 +150,7 @@ mod tests {
             target: "app".to_owned(),
             digest: None,
             sets: Vec::new(),
-            unread: vec![Unread { location: "app.jar".to_owned(), why: "no ZIP archive".to_owned() }],
+            unread: vec![UnreadableFile { location: "app.jar".to_owned(), why: "no ZIP archive".to_owned() }],
             findings: 0,
             error: Some("unreadable".to_owned()),
         };
