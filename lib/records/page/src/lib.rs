@@ -1,37 +1,41 @@
-//! Parts of a page for eyes.
+//! Input records of page-render, which divide a page into sections.
+//!
+//! The serialized form of [`PagePart`] is a public format, and its doc comments are the descriptions in the
+//! JSON Schemas.
 
 use records::Status;
 use serde::{Deserialize, Serialize};
 
-/// Begins a part of a page: the rows after it are its own, up to the next part.
+/// Starts a section of a page. The rows that follow belong to it, up to the next section.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "page-part")]
 pub struct PagePart {
-    /// What it is about.
+    /// The section's title.
     pub title: String,
     /// A sentence below the title; null if there is none.
     #[serde(default)]
     pub text: Option<String>,
-    /// How things are, as a colour; null if it does not say.
+    /// The section's status, shown as a colour; null if it has none.
     #[serde(default)]
     pub status: Option<Status>,
-    /// How its rows are drawn, above their table; null if they are not.
+    /// The chart to draw above the table of rows; null for no chart.
     #[serde(default)]
-    pub draw: Option<Drawing>,
+    pub draw: Option<ChartKind>,
 }
 
-/// How rows are drawn.
+/// A type of chart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
-pub enum Drawing {
-    /// Lines over times or numbers.
+#[cfg_attr(feature = "schema", schemars(rename = "Drawing"))]
+pub enum ChartKind {
+    /// A line chart over times or numbers.
     Line,
-    /// Bars.
+    /// A bar chart.
     Bar,
-    /// A colour for each pair of the first two fields.
+    /// A heat map, with a colour for each pair of values of the first two fields.
     Heat,
-    /// From one time to another.
+    /// A timeline of spans, each from a start time to an end time.
     Span,
 }

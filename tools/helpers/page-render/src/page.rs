@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use page_records::Drawing;
+use page_records::ChartKind;
 use plot::{ChartData, ChartType, ColumnKind, Value, escape_xml, group_thousands};
 use records::Status;
 
@@ -66,7 +66,7 @@ fn counted(rows: usize) -> String {
     if rows == 1 { "1 row".to_owned() } else { format!("{} rows", group_thousands(&rows.to_string())) }
 }
 
-fn drawn(part: &Part, drawing: Drawing) -> plot::Result<String> {
+fn drawn(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     let columns = part.columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect();
     let mut rows = ChartData::new("", columns);
     let value = |(cell, column): (&Cell, &Column)| match cell {
@@ -82,10 +82,10 @@ fn drawn(part: &Part, drawing: Drawing) -> plot::Result<String> {
         rows.push(row.iter().zip(&part.columns).map(value).collect());
     }
     rows.to_svg(match drawing {
-        Drawing::Line => ChartType::Line,
-        Drawing::Bar => ChartType::Bar,
-        Drawing::Heat => ChartType::Heat,
-        Drawing::Span => ChartType::Span,
+        ChartKind::Line => ChartType::Line,
+        ChartKind::Bar => ChartType::Bar,
+        ChartKind::Heat => ChartType::Heat,
+        ChartKind::Span => ChartType::Span,
     })
 }
 
