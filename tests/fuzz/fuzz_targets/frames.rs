@@ -2,7 +2,7 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|frame: &[u8]| {
-    if let Some((address, mac)) = arp_ndp::frame::claim(frame) {
-        assert!(mac.is_station() && !address.is_unspecified());
+    if let Some((address, mac)) = arp_ndp::frame::parse_claim(frame) {
+        assert!(mac.is_unicast() && !address.is_unspecified());
     }
 });

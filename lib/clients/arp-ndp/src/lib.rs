@@ -1,37 +1,36 @@
-//! Who holds an address: this machine's interfaces, and the neighbours.
+//! Finds the hosts that hold an IP address, using local interfaces, ARP and NDP.
 //!
-//! [`local`] looks an address up on this machine's interfaces. [`holders`]
-//! asks everybody on a link: ARP (RFC 826, probes as in RFC 5227) for IPv4,
-//! neighbour solicitations (RFC 4861) for IPv6, a few times over, and
-//! collects the distinct hardware addresses that answer: none, one, or more
-//! than one, which is a duplicate. The kernel does not answer its own
-//! questions, so this machine's own holding is added from its interfaces.
+//! [`find_local`] looks an address up on this host's interfaces. [`holders`] probes a link several times, as
+//! [`ProbeOptions`] specifies: with ARP (RFC 826, probes as in RFC 5227) for IPv4 and with neighbour
+//! solicitations (RFC 4861) for IPv6. It returns the distinct [`Mac`] addresses that reply; more than one
+//! means a duplicate address. The kernel does not reply to its own probes, so this host is added if one of
+//! its interfaces has the address.
 //!
 //! ```
-//! let here = arp_ndp::local("127.0.0.1".parse().unwrap()).unwrap().unwrap();
+//! let here = arp_ndp::find_local("127.0.0.1".parse().unwrap()).unwrap().unwrap();
 //! assert_eq!((here.interface.as_str(), here.prefix), ("lo", 8));
 //! ```
 
 pub mod frame;
 mod interface;
 mod mac;
-mod survey;
+mod probe;
 
-pub use interface::{Local, facing, local, locals, macs, remove};
+pub use interface::{LocalAddress, find_local, interface_for, local_addresses, local_macs, remove_address};
 pub use mac::Mac;
-pub use survey::{Survey, ask, holders};
+pub use probe::{ProbeOptions, holders, probe_all};
 
 use std::io;
 
 use fault::{Fault, FaultKind};
 
-/// Why nobody could be asked.
+/// An error from probing a link, or from reading or changing local addresses.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no such interface here.
+    /// The interface does not exist on this host.
     #[error("{0}: no such interface")]
     NoInterface(String),
-    /// The interface has no Ethernet address, so nobody can be asked on it.
+    /// The interface has no Ethernet address, so it cannot send probes.
     #[error("{0}: not an Ethernet interface")]
     NotEthernet(String),
     /// The interface is down.
@@ -40,26 +39,26 @@ pub enum Error {
     /// Packet sockets need `CAP_NET_RAW`.
     #[error("no raw socket: permission denied")]
     NotPermitted,
-    /// The system refused.
+    /// A system call failed.
     #[error(transparent)]
     Io(#[from] io::Error),
     /// `ip` could not be run.
     #[error(transparent)]
     Process(#[from] process::Error),
-    /// `ip` refused.
+    /// `ip` exited with an error.
     #[error("ip address: {0}")]
-    Refused(String),
+    IpFailed(String),
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::NoInterface(_) | Self::NotEthernet(_) => FaultKind::Invalid,
-            Self::Down(_) | Self::NotPermitted | Self::Io(_) | Self::Refused(_) => FaultKind::Unavailable,
+            Self::Down(_) | Self::NotPermitted | Self::Io(_) | Self::IpFailed(_) => FaultKind::Unavailable,
             Self::Process(error) => error.kind(),
         }
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -249,7 +249,7 @@ fn served<'s>(server: &HostPort, scan: &'s Scan) -> Option<(String, &'s Certific
 /// Whether a host is this machine: an interface has its address. One can
 /// listen at any, where a virtual address comes and goes.
 fn is_here(host: &str) -> bool {
-    let own = |address: IpAddr| address.is_loopback() || matches!(arp_ndp::local(address), Ok(Some(_)));
+    let own = |address: IpAddr| address.is_loopback() || matches!(arp_ndp::find_local(address), Ok(Some(_)));
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(own)
 }
 

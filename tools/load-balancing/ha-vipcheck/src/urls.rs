@@ -112,7 +112,7 @@ fn days(end: SystemTime, now: SystemTime) -> i64 {
 
 /// Whether an interface of this node carries exactly this address.
 pub(crate) fn is_here(address: IpAddr) -> cli::Result<bool> {
-    arp_ndp::local(address).doing("listing this node's addresses").map(|here| here.is_some())
+    arp_ndp::find_local(address).doing("listing this node's addresses").map(|here| here.is_some())
 }
 
 #[cfg(test)]

@@ -200,10 +200,10 @@ impl Service {
 
 /// How many stations hold an address on the link it belongs to.
 fn holders(vip: IpAddr) -> Result<usize, arp_ndp::Error> {
-    let Some(interface) = arp_ndp::facing(vip)? else {
+    let Some(interface) = arp_ndp::interface_for(vip)? else {
         return Err(arp_ndp::Error::NoInterface(format!("for {vip}")));
     };
-    Ok(arp_ndp::holders(&interface, vip, &arp_ndp::Survey::default())?.len())
+    Ok(arp_ndp::holders(&interface, vip, &arp_ndp::ProbeOptions::default())?.len())
 }
 
 /// The reload goes on in a thread of its own, so that a signal ends our waiting for it.

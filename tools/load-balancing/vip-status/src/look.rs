@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use arp_ndp::{Mac, Survey};
+use arp_ndp::{Mac, ProbeOptions};
 use cli::{Context, Error, Result};
 use load_balancing_records::{CheckFile, Vip, VipHolder, VipVerdict, VrrpEntry, VrrpScope, VrrpStates};
 
@@ -17,7 +17,7 @@ pub(crate) struct Question<'a> {
     pub(crate) vips: Vec<IpAddr>,
     pub(crate) interface: Option<&'a str>,
     pub(crate) ask: &'a Ask,
-    pub(crate) survey: Survey,
+    pub(crate) survey: ProbeOptions,
 }
 
 /// Looks once: one record an address, in their order.
@@ -58,9 +58,9 @@ fn interface(vip: IpAddr, given: Option<&str>, keepalived: &Keepalived) -> Resul
         return Ok(given.to_owned());
     }
     let doing = "reading this machine's addresses";
-    let facing = arp_ndp::facing(vip).doing(doing)?;
+    let facing = arp_ndp::interface_for(vip).doing(doing)?;
     let keepaliveds = || keepalived.instance(vip).and_then(|instance| instance.interface.clone());
-    let carrying = arp_ndp::local(vip).doing(doing)?.map(|local| local.interface);
+    let carrying = arp_ndp::find_local(vip).doing(doing)?.map(|local| local.interface);
     facing.or_else(keepaliveds).or(carrying).ok_or_else(|| {
         let why = format!("no interface here is in the network of {vip}");
         Error::invalid("reading arguments", why).hint("name one: --iface eth0")
@@ -71,12 +71,16 @@ fn interface(vip: IpAddr, given: Option<&str>, keepalived: &Keepalived) -> Resul
 ///
 /// An address that moves while it is asked for has two holders one after the
 /// other; only one that still has two when asked again has a duplicate.
-fn survey(interface: &str, addresses: &[IpAddr], survey: &Survey) -> Result<BTreeMap<IpAddr, Vec<Mac>>> {
+fn survey(
+    interface: &str,
+    addresses: &[IpAddr],
+    survey: &ProbeOptions,
+) -> Result<BTreeMap<IpAddr, Vec<Mac>>> {
     let doing = format!("asking on {interface}");
-    let mut found = arp_ndp::ask(interface, addresses, survey).doing(&doing)?;
+    let mut found = arp_ndp::probe_all(interface, addresses, survey).doing(&doing)?;
     for (address, macs) in found.iter_mut().filter(|(_, macs)| macs.len() > 1) {
-        *macs =
-            arp_ndp::holders(interface, *address, &Survey { enough: macs.len(), ..*survey }).doing(&doing)?;
+        *macs = arp_ndp::holders(interface, *address, &ProbeOptions { max_holders: macs.len(), ..*survey })
+            .doing(&doing)?;
     }
     Ok(found)
 }
@@ -85,7 +89,7 @@ fn survey(interface: &str, addresses: &[IpAddr], survey: &Survey) -> Result<BTre
 /// addresses on every card: cards that answer for a peer's own address together are the peer's.
 /// (For another virtual address two machines may answer.)
 fn stations(macs: &[Mac], found: &BTreeMap<IpAddr, Vec<Mac>>, ask: &Ask) -> Result<Vec<Mac>> {
-    let mut together = vec![arp_ndp::macs().doing("reading this machine's addresses")?];
+    let mut together = vec![arp_ndp::local_macs().doing("reading this machine's addresses")?];
     together.extend(ask.peers.iter().filter_map(|peer| found.get(&peer.address).cloned()));
     Ok(one_each(macs, &together))
 }
@@ -104,7 +108,7 @@ fn one_each(macs: &[Mac], together: &[Vec<Mac>]) -> Vec<Mac> {
 
 /// What was seen of one address, keepalived not yet heard.
 fn sighting(vip: IpAddr, interface: &str, found: &BTreeMap<IpAddr, Vec<Mac>>, ask: &Ask) -> Result<Vip> {
-    let local = arp_ndp::local(vip).doing("reading this machine's addresses")?;
+    let local = arp_ndp::find_local(vip).doing("reading this machine's addresses")?;
     let macs = found.get(&vip).into_iter().flatten();
     Ok(Vip {
         vip,

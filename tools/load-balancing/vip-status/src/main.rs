@@ -171,8 +171,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let wanted = release::Wanted { vips: &args.vips, interface: args.iface.as_deref() };
         return release::run(&wanted, matches!(verb, Release::Apply), keepalived, out);
     }
-    let survey =
-        arp_ndp::Survey { rounds: args.ask.rounds, interval: args.ask.wait.into(), enough: usize::MAX };
+    let survey = arp_ndp::ProbeOptions {
+        rounds: args.ask.rounds,
+        interval: args.ask.wait.into(),
+        max_holders: usize::MAX,
+    };
     if survey.interval * survey.rounds >= timeout {
         return Err(Error::invalid("reading arguments", "--rounds times --wait takes longer than --timeout"));
     }

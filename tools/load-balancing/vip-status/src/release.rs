@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use arp_ndp::Local;
+use arp_ndp::LocalAddress;
 use cli::{Answer, Context, Error, Out, Result};
 use records::{Action, Change, Step};
 
@@ -19,7 +19,7 @@ pub(crate) struct Wanted<'a> {
 /// Prints, and with `apply` makes, the changes.
 pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out: &mut Out) -> Result {
     let began = Instant::now();
-    let all = arp_ndp::locals().doing("reading this machine's addresses")?;
+    let all = arp_ndp::local_addresses().doing("reading this machine's addresses")?;
     let here = here(wanted, &all)?;
     if here.is_empty() {
         return Ok(Answer::Yes);
@@ -34,8 +34,8 @@ pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out:
     for local in &here {
         if apply {
             let doing = format!("removing {} from {}", local.address, local.interface);
-            arp_ndp::remove(local).doing(&doing)?;
-            if arp_ndp::locals().doing(&doing)?.contains(local) {
+            arp_ndp::remove_address(local).doing(&doing)?;
+            if arp_ndp::local_addresses().doing(&doing)?.contains(local) {
                 return Err(Error::unavailable(doing, "it is still there"));
             }
         }
@@ -45,18 +45,18 @@ pub(crate) fn run(wanted: &Wanted, apply: bool, mut keepalived: Keepalived, out:
 }
 
 /// Where this machine carries the addresses.
-fn here(wanted: &Wanted, all: &[Local]) -> Result<Vec<Local>> {
+fn here(wanted: &Wanted, all: &[LocalAddress]) -> Result<Vec<LocalAddress>> {
     if wanted.vips.is_empty() {
         let error = Error::invalid("reading arguments", "no --vip given");
         return Err(error.hint("name the address to release: --vip 10.77.0.100"));
     }
-    let there = |local: &Local| wanted.interface.is_none_or(|interface| local.interface == interface);
+    let there = |local: &LocalAddress| wanted.interface.is_none_or(|interface| local.interface == interface);
     Ok(all.iter().filter(|local| wanted.vips.contains(&local.address) && there(local)).cloned().collect())
 }
 
 /// Whether an interface has no address of this family left to speak from once `here` is gone.
-fn is_last(local: &Local, here: &[Local], all: &[Local]) -> bool {
-    let speaks = |other: &Local| match other.address {
+fn is_last(local: &LocalAddress, here: &[LocalAddress], all: &[LocalAddress]) -> bool {
+    let speaks = |other: &LocalAddress| match other.address {
         IpAddr::V4(_) => true,
         IpAddr::V6(address) => !address.is_unicast_link_local(),
     };
@@ -70,8 +70,12 @@ fn is_last(local: &Local, here: &[Local], all: &[Local]) -> bool {
 
 /// Returns an address that has to stay, and that is secondary to `local`. The primary IPv4 address of a
 /// network is listed first.
-fn secondary_of<'a>(local: &Local, here: &[Local], all: &'a [Local]) -> Option<&'a Local> {
-    let network = |one: &Local| match one.address {
+fn secondary_of<'a>(
+    local: &LocalAddress,
+    here: &[LocalAddress],
+    all: &'a [LocalAddress],
+) -> Option<&'a LocalAddress> {
+    let network = |one: &LocalAddress| match one.address {
         IpAddr::V4(address) => Some(u64::from(address.to_bits()) >> (32 - one.prefix.min(32))),
         IpAddr::V6(_) => None,
     };
@@ -94,7 +98,11 @@ fn promotes_secondaries(interface: &str) -> bool {
 ///
 /// One that has the address but is not its master counts as well: it may
 /// become master at any moment.
-fn guard(here: &[Local], all: &[Local], keepalived: &Keepalived) -> Option<(String, &'static str)> {
+fn guard(
+    here: &[LocalAddress],
+    all: &[LocalAddress],
+    keepalived: &Keepalived,
+) -> Option<(String, &'static str)> {
     if let Some(local) = here.iter().find(|local| local.address.is_loopback() || is_last(local, here, all)) {
         let hint = "a virtual IP is an extra address beside the machine's own";
         return Some((format!("{} is the only address of {}", local.address, local.interface), hint));
@@ -115,7 +123,7 @@ fn guard(here: &[Local], all: &[Local], keepalived: &Keepalived) -> Option<(Stri
     keepalived.heard().err().map(|error| (error.to_string(), hint))
 }
 
-fn change(local: &Local) -> Change {
+fn change(local: &LocalAddress) -> Change {
     Change {
         target: format!("{}/{} dev {}", local.address, local.prefix, local.interface),
         path: None,
@@ -130,8 +138,8 @@ fn change(local: &Local) -> Change {
 mod tests {
     use super::*;
 
-    fn at(interface: &str, address: &str) -> Local {
-        Local { interface: interface.into(), address: address.parse().unwrap(), prefix: 32 }
+    fn at(interface: &str, address: &str) -> LocalAddress {
+        LocalAddress { interface: interface.into(), address: address.parse().unwrap(), prefix: 32 }
     }
 
     #[test]
@@ -142,7 +150,7 @@ mod tests {
             at("eth0", "fd77::100"),
             at("eth0", "fe80::1"),
         ];
-        let last = |local: &Local| is_last(local, std::slice::from_ref(local), &all);
+        let last = |local: &LocalAddress| is_last(local, std::slice::from_ref(local), &all);
         assert!(!last(&all[1]));
         assert!(last(&all[2]), "the link-local one does not count");
         assert!(last(&at("eth1", "10.77.0.100")), "another interface");
