@@ -1,125 +1,129 @@
-//! The changes of a table, whatever database it is in.
+//! Change data capture (CDC): the database-independent interface to a table's change log.
 
 use std::time::Duration;
 
 use streaming_records::LogPosition;
 
-use crate::{Batch, Error, Result, Url, Wanted, Warning, json, mysql, postgres};
+use crate::{Batch, Error, ReadOptions, Result, Url, Warning, json, mysql, postgres};
 
-/// How a log of changes is followed.
+/// Settings and resume state for reading a change log.
 #[derive(Clone, Debug, Default)]
-pub struct Follow {
+pub struct CdcOptions {
     /// The replication slot (`PostgreSQL`).
     pub slot: String,
     /// The publication (`PostgreSQL`).
     pub publication: String,
-    /// Our number among the server's replicas (`MySQL`).
+    /// The server ID with which this client registers as a replica (`MySQL`).
     pub server_id: u32,
-    /// Where to go on; none if nothing was begun.
-    pub from: Option<LogPosition>,
-    /// The columns that were there until then, each with its type.
+    /// The log position to resume from; `None` on the first run.
+    pub resume_from: Option<LogPosition>,
+    /// The columns at the resume position, each as `NAME TYPE`.
     pub columns: Vec<String>,
-    /// Whether other columns are fine.
+    /// Whether to continue after a schema change.
     pub accept_schema: bool,
-    /// Whether it is fine that the log does not have all changes.
+    /// Whether to continue although the log omits some changes.
     pub accept_gaps: bool,
-    /// Ends where the log ends now.
+    /// Whether to stop at the end that the log had when the stream was opened.
     pub until_now: bool,
-    /// How often an idle table lets the log go.
+    /// The interval at which the position advances while the table is idle, so that the server can discard
+    /// old log data.
     pub heartbeat: Duration,
-    /// How much of the log may be held for us.
+    /// The maximum amount of WAL that the replication slot may retain.
     pub max_slot_bytes: Option<u64>,
 }
 
-/// Changes of a table that its log does not have.
+/// A class of changes to a table that are missing from the log.
 #[derive(Debug)]
 pub(crate) struct Gap {
-    weight: Weight,
+    severity: Severity,
     warning: Warning,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Weight {
-    /// Nothing, or too little, to follow a table by.
-    All,
-    /// Some of them: a table that is followed already goes on.
-    Some,
-    /// What may never happen.
-    Few,
+enum Severity {
+    /// The log has none of the changes, or too few to be usable.
+    Fatal,
+    /// The log lacks some changes. This blocks a first run, but a resumed run continues.
+    Partial,
+    /// The log lacks only changes that may never occur.
+    Minor,
 }
 
 impl Gap {
-    pub(crate) fn all(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { weight: Weight::All, warning: Warning::new(why, hint) }
+    pub(crate) fn fatal(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { severity: Severity::Fatal, warning: Warning::new(message, hint) }
     }
 
-    pub(crate) fn some(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { weight: Weight::Some, ..Self::all(why, hint) }
+    pub(crate) fn partial(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { severity: Severity::Partial, ..Self::fatal(message, hint) }
     }
 
-    pub(crate) fn few(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { weight: Weight::Few, ..Self::all(why, hint) }
+    pub(crate) fn minor(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { severity: Severity::Minor, ..Self::fatal(message, hint) }
     }
 }
 
-/// What came of asking for changes.
+/// The result of polling a [`ChangeStream`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Got {
-    /// There may be more.
+pub enum PollStatus {
+    /// More changes may be available immediately.
     More,
-    /// Nothing new.
+    /// No new changes are available.
     Idle,
-    /// Everything up to the end that was asked for.
+    /// The stream reached the end that [`CdcOptions::until_now`] requests.
     End,
-    /// Nothing new, and the log holds more for us than it may: so many bytes.
+    /// No new changes are available, and the slot retains this many bytes of WAL, more than
+    /// [`CdcOptions::max_slot_bytes`].
     OverLimit(u64),
 }
 
-/// What is another between columns and columns, in words; none if nothing is.
-pub fn difference(before: &[String], now: &[String]) -> Option<String> {
-    let missing = |of: &[String], from: &[String]| {
-        of.iter().filter(|column| !from.contains(column)).cloned().collect::<Vec<_>>().join(", ")
+/// Describes how two column lists differ, or returns `None` if they are equal.
+pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<String> {
+    let missing = |columns: &[String], other: &[String]| {
+        columns.iter().filter(|column| !other.contains(column)).cloned().collect::<Vec<_>>().join(", ")
     };
-    let (gone, new) = (missing(before, now), missing(now, before));
-    match (gone.is_empty(), new.is_empty()) {
-        _ if before == now => None,
+    let (removed, added) = (missing(before, after), missing(after, before));
+    match (removed.is_empty(), added.is_empty()) {
+        _ if before == after => None,
         (true, true) => Some("the columns are in another order".to_owned()),
-        (false, true) => Some(format!("gone: {gone}")),
-        (true, false) => Some(format!("new: {new}")),
-        (false, false) => Some(format!("was: {gone}; is: {new}")),
+        (false, true) => Some(format!("gone: {removed}")),
+        (true, false) => Some(format!("new: {added}")),
+        (false, false) => Some(format!("was: {removed}; is: {added}")),
     }
 }
 
-impl Follow {
-    /// Whether a table may go on with these columns; their order matters where the log tells them by
-    /// their place.
-    pub(crate) fn accepts(&self, columns: &[String], by_place: bool) -> Result<()> {
+impl CdcOptions {
+    /// Fails if `columns` differ from the stored ones, unless schema changes are accepted. Column order
+    /// matters only if the log identifies columns by position.
+    pub(crate) fn check_schema(&self, columns: &[String], is_positional: bool) -> Result<()> {
         let sorted = |columns: &[String]| {
             let mut columns = columns.to_vec();
-            if !by_place {
+            if !is_positional {
                 columns.sort();
             }
             columns
         };
-        let known = !self.columns.is_empty() && !self.accept_schema;
-        match difference(&sorted(&self.columns), &sorted(columns)).filter(|_| known) {
-            Some(why) => Err(Error::invalid(why).word("schema_changed").hint(ACCEPT)),
+        let should_check = !self.columns.is_empty() && !self.accept_schema;
+        match describe_schema_change(&sorted(&self.columns), &sorted(columns)).filter(|_| should_check) {
+            Some(message) => {
+                Err(Error::invalid(message).with_code("schema_changed").with_hint(ACCEPT_SCHEMA_HINT))
+            }
             None => Ok(()),
         }
     }
 }
 
-impl Follow {
-    /// Whether a log that leaves out changes can be followed; with what is to be said about it.
-    pub(crate) fn judge(&self, gaps: Vec<Gap>) -> Result<Vec<Warning>> {
-        let begins = self.from.as_ref().is_none_or(|place| place.at.is_none());
+impl CdcOptions {
+    /// Fails if a gap in the log rules out CDC; otherwise returns the warnings to report.
+    pub(crate) fn check_gaps(&self, gaps: Vec<Gap>) -> Result<Vec<Warning>> {
+        let is_first_run = self.resume_from.as_ref().is_none_or(|position| position.at.is_none());
         let mut warnings = Vec::new();
-        for Gap { weight, warning } in gaps {
-            let refused = weight == Weight::All || weight == Weight::Some && begins;
-            if refused && !self.accept_gaps {
-                return Err(Error::invalid(warning.why).word("log_gaps").hint(warning.hint));
+        for Gap { severity, warning } in gaps {
+            let is_blocking = severity == Severity::Fatal || severity == Severity::Partial && is_first_run;
+            if is_blocking && !self.accept_gaps {
+                return Err(Error::invalid(warning.message).with_code("log_gaps").with_hint(warning.hint));
             }
-            if begins || weight != Weight::Few && !self.accept_gaps {
+            if is_first_run || severity != Severity::Minor && !self.accept_gaps {
                 warnings.push(warning);
             }
         }
@@ -127,97 +131,97 @@ impl Follow {
     }
 }
 
-/// Rows that are there already, as changes that read them: of a database, a
-/// table, at a place in the log.
-pub(crate) fn of_rows(plain: &Batch, [db, table, at]: [&str; 3], batch: &mut Batch) {
-    let tail = format!(
+/// Appends snapshot rows to `batch` as change records with op `r`, at the given database, table and log
+/// position.
+pub(crate) fn append_snapshot_rows(snapshot: &Batch, [db, table, lsn]: [&str; 3], batch: &mut Batch) {
+    let suffix = format!(
         ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":null,\"seq\":null,\"ts\":null}}}}\n",
         json::quoted(db),
         json::quoted(table),
-        json::quoted(at),
+        json::quoted(lsn),
     );
-    for line in plain.lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
+    for line in snapshot.lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         batch.lines.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"r\",\"before\":null,\"after\":");
         batch.lines.extend_from_slice(line);
-        batch.lines.extend_from_slice(tail.as_bytes());
+        batch.lines.extend_from_slice(suffix.as_bytes());
     }
-    batch.rows = plain.rows;
-    batch.warnings.extend_from_slice(&plain.warnings);
+    batch.rows = snapshot.rows;
+    batch.warnings.extend_from_slice(&snapshot.warnings);
 }
 
-/// A table lost its rows at a place in the log, where that is told by no transaction.
-pub(crate) fn emptied([db, table, at]: [&str; 3], batch: &mut Batch) {
+/// Appends a truncate record (op `t`) that belongs to no transaction in the log.
+pub(crate) fn append_truncate([db, table, lsn]: [&str; 3], batch: &mut Batch) {
     let line = format!(
         "{{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null,\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":null,\"seq\":null,\"ts\":null}}}}\n",
         json::quoted(db),
         json::quoted(table),
-        json::quoted(at),
+        json::quoted(lsn),
     );
     batch.lines.extend_from_slice(line.as_bytes());
     batch.rows += 1;
 }
 
-/// A part of a table lost its rows, and the log does not say which they were.
-pub(crate) fn part_emptied(table: &str, part: &str) -> Warning {
-    let why = format!(
-        "{part}, a partition of {table}, was truncated or detached: one record `t` with its name stands for all its rows"
+/// Returns the warning for a truncated or detached partition, whose rows the log does not list.
+pub(crate) fn partition_truncated_warning(table: &str, partition: &str) -> Warning {
+    let message = format!(
+        "{partition}, a partition of {table}, was truncated or detached: one record `t` with its name stands for all its rows"
     );
-    Warning::new(why, "a reader that keeps the table's rows must remove those of the partition")
+    Warning::new(message, "a reader that keeps the table's rows must remove those of the partition")
 }
 
-/// What to do about other columns.
-pub const ACCEPT: &str =
+/// The hint for `schema_changed` errors.
+pub const ACCEPT_SCHEMA_HINT: &str =
     "continue with the current columns by --accept-schema, or remove the state to start over";
 
-/// A kind of log.
-pub(crate) trait Log: std::fmt::Debug {
+/// The database-specific implementation behind [`ChangeStream`].
+pub(crate) trait ChangeSource: std::fmt::Debug {
     fn columns(&self) -> &[String];
-    fn next(&mut self, batch: &mut Batch) -> Result<Got>;
-    fn confirm(&mut self, place: &LogPosition) -> Result<()>;
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus>;
+    fn confirm(&mut self, position: &LogPosition) -> Result<()>;
 }
 
-/// The rows of a table, then every change to it, in the order of commits.
+/// A snapshot of a table, followed by every change to it in commit order.
 #[derive(Debug)]
-pub struct Changes(Box<dyn Log>);
+pub struct ChangeStream(Box<dyn ChangeSource>);
 
-impl Changes {
-    /// Finds the table and the log. Nothing is changed yet: the first
-    /// [`next`](Self::next) makes the slot.
+impl ChangeStream {
+    /// Connects and checks the table and the log. The replication slot is not created until the first
+    /// [`next_batch`](Self::next_batch).
     ///
     /// # Errors
-    /// Fails if the database does, or the log no longer has what comes next.
-    pub fn open(url: &Url, password: Option<&str>, wanted: Wanted, follow: Follow) -> Result<Self> {
+    /// Fails on a database error, or if the log no longer contains the resume position.
+    pub fn open(url: &Url, password: Option<&str>, options: ReadOptions, cdc: CdcOptions) -> Result<Self> {
         Ok(Self(match url {
-            Url::Postgres(server) => Box::new(postgres::Changes::open(server, password, wanted, follow)?),
-            Url::Mysql(server) => Box::new(mysql::Changes::open(server, password, wanted, follow)?),
+            Url::Postgres(server) => Box::new(postgres::SlotSource::open(server, password, options, cdc)?),
+            Url::Mysql(server) => Box::new(mysql::BinlogSource::open(server, password, options, cdc)?),
             Url::Sqlite(_) => {
                 return Err(Error::invalid("SQLite has no log of changes: snapshot or incremental"));
             }
         }))
     }
 
-    /// The columns, each with its type.
+    /// Returns the columns, each as `NAME TYPE`.
     pub fn columns(&self) -> &[String] {
         self.0.columns()
     }
 
-    /// The next changes. Where a batch has a place in the log, its lines end
-    /// with a whole transaction.
+    /// Replaces the contents of `batch` with the next changes. A batch that has a log position ends on a
+    /// transaction boundary.
     ///
     /// # Errors
-    /// Fails if the database does.
-    pub fn next(&mut self, batch: &mut Batch) -> Result<Got> {
+    /// Fails on a database error.
+    pub fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         batch.lines.clear();
         *batch = Batch { lines: std::mem::take(&mut batch.lines), ..Batch::default() };
-        self.0.next(batch)
+        self.0.next_batch(batch)
     }
 
-    /// Everything up to a place is safe: the log may let it go.
+    /// Confirms that all changes up to `position` are stored durably, so that the server may discard them.
     ///
     /// # Errors
-    /// Fails if the database does.
-    pub fn confirm(&mut self, place: &LogPosition) -> Result<()> {
-        self.0.confirm(place)
+    /// Fails on a database error.
+    pub fn confirm(&mut self, position: &LogPosition) -> Result<()> {
+        self.0.confirm(position)
     }
 }
 
@@ -226,18 +230,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_with_gaps_is_refused_at_the_start_and_told_of_later() {
-        let follow = |at: Option<&str>, accept_gaps| Follow {
-            from: Some(LogPosition { at: at.map(str::to_owned), ..LogPosition::default() }),
+    fn gaps_fail_or_warn_by_severity_and_first_run() {
+        let cdc_at = |at: Option<&str>, accept_gaps| CdcOptions {
+            resume_from: Some(LogPosition { at: at.map(str::to_owned), ..LogPosition::default() }),
             accept_gaps,
-            ..Follow::default()
+            ..CdcOptions::default()
         };
-        let told = |follow: &Follow, gap| follow.judge(vec![gap]).map(|warnings| warnings.len()).ok();
-        let (first, later) = (follow(None, false), follow(Some("bin.1:4"), false));
-        assert_eq!([told(&first, Gap::all("", "")), told(&later, Gap::all("", ""))], [None, None]);
-        assert_eq!([told(&first, Gap::some("", "")), told(&later, Gap::some("", ""))], [None, Some(1)]);
-        assert_eq!([told(&first, Gap::few("", "")), told(&later, Gap::few("", ""))], [Some(1), Some(0)]);
-        let (first, later) = (follow(None, true), follow(Some("bin.1:4"), true));
-        assert_eq!([told(&first, Gap::some("", "")), told(&later, Gap::some("", ""))], [Some(1), Some(0)]);
+        let warning_count =
+            |cdc: &CdcOptions, gap| cdc.check_gaps(vec![gap]).map(|warnings| warnings.len()).ok();
+        let (first, resumed) = (cdc_at(None, false), cdc_at(Some("bin.1:4"), false));
+        assert_eq!(
+            [warning_count(&first, Gap::fatal("", "")), warning_count(&resumed, Gap::fatal("", ""))],
+            [None, None]
+        );
+        assert_eq!(
+            [warning_count(&first, Gap::partial("", "")), warning_count(&resumed, Gap::partial("", ""))],
+            [None, Some(1)]
+        );
+        assert_eq!(
+            [warning_count(&first, Gap::minor("", "")), warning_count(&resumed, Gap::minor("", ""))],
+            [Some(1), Some(0)]
+        );
+        let (first, resumed) = (cdc_at(None, true), cdc_at(Some("bin.1:4"), true));
+        assert_eq!(
+            [warning_count(&first, Gap::partial("", "")), warning_count(&resumed, Gap::partial("", ""))],
+            [Some(1), Some(0)]
+        );
     }
 }

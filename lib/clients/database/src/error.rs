@@ -1,56 +1,60 @@
-//! What went wrong, and whether another try could help.
+//! The error type, which records whether a retry can help.
 
 use fault::{Fault, FaultKind};
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why rows could not be read.
+/// An error from reading or loading rows.
 #[derive(Debug, thiserror::Error)]
-#[error("{}{why}", word.map(|word| format!("{word}: ")).unwrap_or_default())]
+#[error("{}{message}", code.map(|code| format!("{code}: ")).unwrap_or_default())]
 pub struct Error {
-    /// Whether another try could help.
+    /// Whether a retry can help.
     pub kind: FaultKind,
-    /// A lower-case word scripts can compare.
-    pub word: Option<&'static str>,
-    /// In words.
-    pub why: String,
-    /// The way out, where it is known.
+    /// A lower-case error code for scripts to match on.
+    pub code: Option<&'static str>,
+    /// The human-readable message.
+    pub message: String,
+    /// A suggested fix, if one is known.
     pub hint: Option<String>,
-    /// Where the server was, in its words: `COPY orders, line 3, column amount: "x"`.
+    /// The server's error context, such as `COPY orders, line 3, column amount: "x"`.
     pub context: Option<String>,
 }
 
 impl Error {
-    pub(crate) fn invalid(why: impl Into<String>) -> Self {
-        Self { kind: FaultKind::Invalid, word: None, why: why.into(), hint: None, context: None }
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self { kind: FaultKind::Invalid, code: None, message: message.into(), hint: None, context: None }
     }
 
-    pub(crate) fn unavailable(why: impl Into<String>) -> Self {
-        Self { kind: FaultKind::Unavailable, ..Self::invalid(why) }
+    pub(crate) fn unavailable(message: impl Into<String>) -> Self {
+        Self { kind: FaultKind::Unavailable, ..Self::invalid(message) }
     }
 
-    pub(crate) fn no_table(table: &str, there: &[String]) -> Self {
-        let there = if there.is_empty() { "nothing".into() } else { there.join(", ") };
+    pub(crate) fn no_such_table(table: &str, available: &[String]) -> Self {
+        let available = if available.is_empty() { "nothing".into() } else { available.join(", ") };
         Self::invalid(format!("there is no table `{table}`"))
-            .word("no_such_table")
-            .hint(format!("there are: {there}"))
+            .with_code("no_such_table")
+            .with_hint(format!("there are: {available}"))
     }
 
-    pub(crate) fn no_column<'a>(table: &str, name: &str, there: impl Iterator<Item = &'a str>) -> Self {
-        let there = there.collect::<Vec<_>>().join(", ");
+    pub(crate) fn no_such_column<'a>(
+        table: &str,
+        name: &str,
+        available: impl Iterator<Item = &'a str>,
+    ) -> Self {
+        let available = available.collect::<Vec<_>>().join(", ");
         Self::invalid(format!("{table} has no column `{name}`"))
-            .word("no_such_column")
-            .hint(format!("there are: {there}"))
+            .with_code("no_such_column")
+            .with_hint(format!("there are: {available}"))
     }
 
     #[must_use]
-    pub(crate) fn word(self, word: &'static str) -> Self {
-        Self { word: Some(word), ..self }
+    pub(crate) fn with_code(self, code: &'static str) -> Self {
+        Self { code: Some(code), ..self }
     }
 
     #[must_use]
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
+    pub(crate) fn with_hint(self, hint: impl Into<String>) -> Self {
         Self { hint: Some(hint.into()), ..self }
     }
 }

@@ -1,10 +1,10 @@
-//! Values as JSON, written by hand: this is where the time goes.
+//! Writes values as JSON directly, because encoding dominates the run time.
 
 use std::io::Write;
 
 use data_encoding::BASE64;
 
-/// What stands for a byte inside a JSON string; 0 for itself.
+/// Maps each byte to the character after the backslash of its JSON escape, or to 0 if it needs no escape.
 const ESCAPES: [u8; 256] = {
     let mut escapes = [0; 256];
     let mut byte = 0;
@@ -20,30 +20,30 @@ const ESCAPES: [u8; 256] = {
     escapes
 };
 
-/// A string: the text is UTF-8.
-pub(crate) fn text(text: &[u8], out: &mut Vec<u8>) {
+/// Writes UTF-8 text as a JSON string.
+pub(crate) fn write_string(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
-    inner(text, out);
+    write_escaped(text, out);
     out.push(b'"');
 }
 
-/// The same by itself.
-pub(crate) fn quoted(plain: &str) -> String {
-    let mut out = Vec::with_capacity(plain.len() + 2);
-    text(plain.as_bytes(), &mut out);
+/// Returns `raw` as a JSON string literal.
+pub(crate) fn quoted(raw: &str) -> String {
+    let mut out = Vec::with_capacity(raw.len() + 2);
+    write_string(raw.as_bytes(), &mut out);
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// A string without its quotes.
-pub(crate) fn inner(text: &[u8], out: &mut Vec<u8>) {
-    let mut plain = 0;
-    for (at, byte) in text.iter().enumerate() {
+/// Writes the escaped contents of a JSON string, without the quotes.
+pub(crate) fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
+    let mut run_start = 0;
+    for (index, byte) in text.iter().enumerate() {
         let escape = ESCAPES[usize::from(*byte)];
         if escape == 0 {
             continue;
         }
-        out.extend_from_slice(&text[plain..at]);
-        plain = at + 1;
+        out.extend_from_slice(&text[run_start..index]);
+        run_start = index + 1;
         match escape {
             b'u' => {
                 let _ = write!(out, "\\u{byte:04x}");
@@ -51,61 +51,61 @@ pub(crate) fn inner(text: &[u8], out: &mut Vec<u8>) {
             escape => out.extend_from_slice(&[b'\\', escape]),
         }
     }
-    out.extend_from_slice(&text[plain..]);
+    out.extend_from_slice(&text[run_start..]);
 }
 
-/// Text as a string; what is no UTF-8 as `{"b64":"…"}`.
-pub(crate) fn text_or_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+/// Writes valid UTF-8 as a JSON string, and other bytes as `{"b64":"…"}`.
+pub(crate) fn write_text_or_bytes(bytes: &[u8], out: &mut Vec<u8>) {
     if std::str::from_utf8(bytes).is_ok() {
-        text(bytes, out);
+        write_string(bytes, out);
     } else {
         out.extend_from_slice(b"{\"b64\":");
-        base64(bytes, out);
+        write_base64(bytes, out);
         out.push(b'}');
     }
 }
 
-/// JSON on one line; what is none as a string.
-pub(crate) fn json_or_text(text: &[u8], out: &mut Vec<u8>) {
+/// Writes valid JSON on one line, and other text as a string.
+pub(crate) fn write_json_or_text(text: &[u8], out: &mut Vec<u8>) {
     if serde_json::from_slice::<serde::de::IgnoredAny>(text).is_err() {
-        return text_or_bytes(text, out);
+        return write_text_or_bytes(text, out);
     }
-    // Line feeds of JSON stand between its parts, never inside.
-    let blank = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
-    out.extend(text.iter().map(blank));
+    // Valid JSON has raw line breaks only between tokens, so spaces can replace them.
+    let newline_to_space = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
+    out.extend(text.iter().map(newline_to_space));
 }
 
-pub(crate) fn base64(bytes: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn write_base64(bytes: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
     out.extend_from_slice(BASE64.encode(bytes).as_bytes());
     out.push(b'"');
 }
 
-/// The shortest number that reads back the same; JSON has no other way to say
-/// NaN and Infinity than as text.
-pub(crate) fn real(number: f64, out: &mut Vec<u8>) {
+/// Writes the shortest number that round-trips. NaN and the infinities become strings, since JSON has no such
+/// numbers.
+pub(crate) fn write_float(number: f64, out: &mut Vec<u8>) {
     if number.is_finite() {
         let _ = serde_json::to_writer(out, &number);
     } else {
-        let word: &[u8] = match () {
+        let literal: &[u8] = match () {
             () if number.is_nan() => b"\"NaN\"",
             () if number > 0.0 => b"\"Infinity\"",
             () => b"\"-Infinity\"",
         };
-        out.extend_from_slice(word);
+        out.extend_from_slice(literal);
     }
 }
 
-/// What stands before each value of a row: `{"id":`, `,"name":`.
-pub(crate) fn heads<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Vec<u8>> {
-    let mut heads = Vec::new();
+/// Returns the bytes that precede each value of a row: `{"id":`, `,"name":`.
+pub(crate) fn field_prefixes<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Vec<u8>> {
+    let mut prefixes = Vec::new();
     for name in names {
-        let mut head = vec![if heads.is_empty() { b'{' } else { b',' }];
-        text(name.as_bytes(), &mut head);
-        head.push(b':');
-        heads.push(head);
+        let mut prefix = vec![if prefixes.is_empty() { b'{' } else { b',' }];
+        write_string(name.as_bytes(), &mut prefix);
+        prefix.push(b':');
+        prefixes.push(prefix);
     }
-    heads
+    prefixes
 }
 
 #[cfg(test)]
@@ -115,26 +115,26 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_reads_back_the_same(any in ".*") {
+        fn strings_round_trip(input in ".*") {
             let mut out = Vec::new();
-            text(any.as_bytes(), &mut out);
-            prop_assert_eq!(serde_json::from_slice::<String>(&out).unwrap(), any);
+            write_string(input.as_bytes(), &mut out);
+            prop_assert_eq!(serde_json::from_slice::<String>(&out).unwrap(), input);
         }
 
         #[test]
-        fn any_number_reads_back_the_same(any: f64) {
+        fn floats_round_trip(input: f64) {
             let mut out = Vec::new();
-            real(any, &mut out);
-            let read: f64 = String::from_utf8(out).unwrap().trim_matches('"').parse().unwrap();
-            prop_assert!(read.to_bits() == any.to_bits() || (read.is_nan() && any.is_nan()));
+            write_float(input, &mut out);
+            let parsed: f64 = String::from_utf8(out).unwrap().trim_matches('"').parse().unwrap();
+            prop_assert!(parsed.to_bits() == input.to_bits() || (parsed.is_nan() && input.is_nan()));
         }
     }
 
     #[test]
-    fn control_characters_are_escaped_and_bytes_are_told_from_text() {
+    fn escapes_control_characters_and_encodes_invalid_utf8_as_base64() {
         let mut out = Vec::new();
-        text_or_bytes(b"a\0\n\"\\\x7f", &mut out);
-        text_or_bytes(b"\xff", &mut out);
+        write_text_or_bytes(b"a\0\n\"\\\x7f", &mut out);
+        write_text_or_bytes(b"\xff", &mut out);
         assert_eq!(out, b"\"a\\u0000\\n\\\"\\\\\x7f\"{\"b64\":\"/w==\"}");
     }
 }

@@ -1,23 +1,22 @@
-//! Databases: rows as lines of JSON, in an order that can be gone on from.
+//! Reads tables of PostgreSQL, `MySQL` and `SQLite` as NDJSON, in an order that allows resuming.
 //!
-//! A [`Reader`] gives one table batch by batch. Each [`Batch`] is a number of
-//! whole lines and the [`Scalar`]s to go on after. [`Overlap`] knows which
-//! rows were given before, where reading begins a little before the last row.
-//! [`Changes`] gives a table's rows, then every change to it. [`load`] is the
-//! way back: rows into a table.
+//! A [`Reader`] reads one table in batches. Each [`Batch`] holds complete lines and the position, a list of
+//! [`Scalar`]s, to resume after. [`Overlap`] drops rows that were already emitted when a run starts slightly
+//! before the last position. [`ChangeStream`] emits a snapshot of a table and then every change to it (change
+//! data capture, CDC). The [`load`] module writes rows into a PostgreSQL table.
 //!
-//! Values keep all they have: whole numbers and decimals are JSON numbers
-//! with every digit, bytes are base64, times are as the database gives them.
+//! Values are converted without loss: integers and decimals become JSON numbers with all their digits, bytes
+//! become base64, and times keep the value that the database returns.
 //!
 //! ```
 //! # let dir = tempfile::tempdir().unwrap();
 //! # let path = dir.path().join("a.db");
 //! # rusqlite::Connection::open(&path).unwrap().execute_batch("create table t(id integer primary key, n); insert into t values(1,9007199254740993)").unwrap();
 //! let url: database::Url = format!("sqlite:{}", path.display()).parse().unwrap();
-//! let wanted = database::Wanted { table: "t".into(), ..database::Wanted::default() };
-//! let mut reader = database::Reader::open(&url, None, wanted).unwrap();
+//! let options = database::ReadOptions { table: "t".into(), ..database::ReadOptions::default() };
+//! let mut reader = database::Reader::open(&url, None, options).unwrap();
 //! let mut batch = database::Batch::default();
-//! reader.next(&mut batch).unwrap();
+//! reader.next_batch(&mut batch).unwrap();
 //! assert_eq!(batch.lines, b"{\"id\":1,\"n\":9007199254740993}\n");
 //! ```
 
@@ -27,7 +26,6 @@ mod json;
 pub mod load;
 mod mysql;
 mod overlap;
-mod patience;
 mod postgres;
 mod reader;
 mod scalar;
@@ -35,11 +33,12 @@ mod sqlite;
 mod time;
 mod tls;
 mod url;
+mod wait;
 
-pub use changes::{ACCEPT, Changes, Follow, Got, difference};
+pub use changes::{ACCEPT_SCHEMA_HINT, CdcOptions, ChangeStream, PollStatus, describe_schema_change};
 pub use error::{Error, Result};
-pub use overlap::{Overlap, Seen};
-pub use patience::Patience;
-pub use reader::{Batch, Reader, Wanted, Warning};
+pub use overlap::{Overlap, SeenRow};
+pub use reader::{Batch, ReadOptions, Reader, Warning};
 pub use scalar::Scalar;
 pub use url::{Server, Tls, Url};
+pub use wait::WaitPolicy;

@@ -1,3 +1,3 @@
-//! Rows into a table of `PostgreSQL`: a transaction in which they are copied.
+//! Loads rows into a PostgreSQL table with `COPY`, inside a transaction.
 
-pub use crate::postgres::{Column, Copy, Holds, Session, Target, literal, quoted};
+pub use crate::postgres::{Column, CopyIn, Session, Target, ValueType, quote_identifier, quote_literal};

@@ -1,29 +1,29 @@
-//! A table, batch by batch, whatever database it is in.
+//! The database-independent interface for reading a table in batches.
 
-use crate::overlap::Begin;
+use crate::overlap::StartBound;
 use crate::scalar::Scalar;
-use crate::{Error, Overlap, Patience, Result, Url, mysql, postgres, sqlite};
+use crate::{Error, Overlap, Result, Url, WaitPolicy, mysql, postgres, sqlite};
 
-/// What is read.
+/// The table to read, the columns to select and the position to start from.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct ReadOptions {
     /// The table or view.
     pub table: String,
-    /// Its columns; none for all.
+    /// The columns to select; empty for all.
     pub columns: Vec<String>,
-    /// The columns new rows are told by; none for a snapshot in key order.
+    /// The columns that identify new rows in an incremental read; empty for a snapshot in key order.
     pub cursor: Vec<String>,
-    /// Where to go on; none to begin.
+    /// The position to resume after; `None` to start at the first row.
     pub after: Option<Vec<Scalar>>,
-    /// Rows given before, where reading goes back a little.
+    /// The rows already emitted, if the read should start slightly before `after`.
     pub overlap: Option<Overlap>,
-    /// How many rows make a batch.
+    /// The maximum number of rows in a batch.
     pub batch_rows: u32,
-    /// How long the database is waited for.
-    pub patience: Patience,
+    /// Decides when to stop waiting for the database.
+    pub wait_policy: WaitPolicy,
 }
 
-impl Default for Wanted {
+impl Default for ReadOptions {
     fn default() -> Self {
         Self {
             table: String::new(),
@@ -32,116 +32,120 @@ impl Default for Wanted {
             after: None,
             overlap: None,
             batch_rows: 10_000,
-            patience: Patience::default(),
+            wait_policy: WaitPolicy::default(),
         }
     }
 }
 
-impl Wanted {
-    /// Where reading begins, in the order of so many columns; none for the first row. `place` is that of
-    /// the [`Overlap`].
-    pub(crate) fn begin(&mut self, columns: usize, place: (usize, bool)) -> Result<Option<Begin>> {
+impl ReadOptions {
+    /// Returns the lower bound for a query with `columns` sort columns, or `None` to start at the first row.
+    /// `cursor_group` is passed to the [`Overlap`].
+    pub(crate) fn start_bound(
+        &mut self,
+        columns: usize,
+        cursor_group: (usize, bool),
+    ) -> Result<Option<StartBound>> {
         if self.after.as_ref().is_some_and(|position| position.len() != columns) {
-            return Err(Error::invalid("the position belongs to another key").word("schema_changed"));
+            return Err(Error::invalid("the position belongs to another key").with_code("schema_changed"));
         }
-        let begin = match &mut self.overlap {
-            Some(overlap) => overlap.begin(self.after.as_deref(), place)?,
-            None => Begin::Behind,
+        let start = match &mut self.overlap {
+            Some(overlap) => overlap.start_bound(self.after.as_deref(), cursor_group)?,
+            None => StartBound::AfterLastRow,
         };
         self.overlap.take_if(|overlap| !overlap.is_needed());
-        Ok(self.after.is_some().then_some(begin))
+        Ok(self.after.is_some().then_some(start))
     }
 }
 
-/// Something about the rows that whoever keeps them should know.
+/// A limitation of the emitted rows that the user should know about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// In words.
-    pub why: String,
-    /// The way out.
+    /// The human-readable message.
+    pub message: String,
+    /// A suggested fix.
     pub hint: String,
 }
 
 impl Warning {
-    pub(crate) fn new(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { why: why.into(), hint: hint.into() }
+    pub(crate) fn new(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { message: message.into(), hint: hint.into() }
     }
 }
 
-/// Some rows.
+/// A batch of rows or changes, with the position to resume from.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    /// The rows, one JSON object a line.
+    /// The rows, as one JSON object per line.
     pub lines: Vec<u8>,
-    /// How many they are.
+    /// The number of rows in `lines`.
     pub rows: u64,
-    /// How many more were read, and had been given before.
-    pub again: u64,
-    /// Where to go on once they are safe; none if that has not changed, or
-    /// nothing could go on there.
+    /// The number of rows that were read but dropped because they had already been emitted.
+    pub duplicates: u64,
+    /// The position to resume after once the rows are durable. `None` if it has not advanced or the table has
+    /// no resumable order.
     pub position: Option<Vec<Scalar>>,
-    /// The same for changes: a place in the log.
-    pub log: Option<streaming_records::LogPosition>,
-    /// What the rows do not say by themselves.
+    /// The log position to resume from, for a batch of changes.
+    pub log_position: Option<streaming_records::LogPosition>,
+    /// The warnings raised while reading this batch.
     pub warnings: Vec<Warning>,
 }
 
-/// A kind of database.
-pub(crate) trait Source: std::fmt::Debug {
+/// The database-specific implementation behind [`Reader`].
+pub(crate) trait RowSource: std::fmt::Debug {
     fn columns(&self) -> &[String];
     fn is_ordered(&self) -> bool;
     fn overlap(&self) -> Option<&Overlap>;
-    fn null_cursor(&mut self) -> Result<Option<String>>;
-    fn next(&mut self, batch: &mut Batch) -> Result<bool>;
+    fn find_null_cursor_column(&mut self) -> Result<Option<String>>;
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<bool>;
 }
 
-/// An open table.
+/// Reads one table in batches.
 #[derive(Debug)]
-pub struct Reader(Box<dyn Source>);
+pub struct Reader(Box<dyn RowSource>);
 
 impl Reader {
-    /// Opens a table.
+    /// Connects and opens a table.
     ///
     /// # Errors
-    /// Fails if there is no such database or table, or it does not let us in.
-    pub fn open(url: &Url, password: Option<&str>, wanted: Wanted) -> Result<Self> {
+    /// Fails if the database or table does not exist, or if access is denied.
+    pub fn open(url: &Url, password: Option<&str>, options: ReadOptions) -> Result<Self> {
         Ok(Self(match url {
-            Url::Sqlite(path) => Box::new(sqlite::Reader::open(path, wanted)?),
-            Url::Postgres(server) => Box::new(postgres::Reader::open(server, password, wanted)?),
-            Url::Mysql(server) => Box::new(mysql::Reader::open(server, password, wanted)?),
+            Url::Sqlite(path) => Box::new(sqlite::Reader::open(path, options)?),
+            Url::Postgres(server) => Box::new(postgres::Reader::open(server, password, options)?),
+            Url::Mysql(server) => Box::new(mysql::Reader::open(server, password, options)?),
         }))
     }
 
-    /// The columns that are read, each with its type: where one is another
-    /// than before, the rows are no longer what they were.
+    /// Returns the selected columns, each as `NAME TYPE`. A difference from an earlier run means that the
+    /// schema changed.
     pub fn columns(&self) -> &[String] {
         self.0.columns()
     }
 
-    /// Whether reading can go on in the middle: rows have an order.
+    /// Returns whether rows have a sort order, which is needed to resume.
     pub fn is_ordered(&self) -> bool {
         self.0.is_ordered()
     }
 
-    /// A column of the cursor that is null in some row: such rows are not seen.
+    /// Returns a cursor column that is NULL in some row. Such rows are never read.
     ///
     /// # Errors
-    /// Fails if the database does.
-    pub fn null_cursor(&mut self) -> Result<Option<String>> {
-        self.0.null_cursor()
+    /// Fails on a database error.
+    pub fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
+        self.0.find_null_cursor_column()
     }
 
-    /// The next rows; false if they are the last.
+    /// Replaces the contents of `batch` with the next rows. Returns false if this is the last batch.
     ///
     /// # Errors
-    /// Fails if the database does.
-    pub fn next(&mut self, batch: &mut Batch) -> Result<bool> {
+    /// Fails on a database error.
+    pub fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {
         batch.lines.clear();
         *batch = Batch { lines: std::mem::take(&mut batch.lines), ..Batch::default() };
-        self.0.next(batch)
+        self.0.next_batch(batch)
     }
 
-    /// Rows given before that must be known to the next run.
+    /// Returns the recently emitted rows, which the next run needs for deduplication.
     pub fn overlap(&self) -> Option<&Overlap> {
         self.0.overlap()
     }

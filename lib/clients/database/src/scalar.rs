@@ -1,35 +1,36 @@
-//! The value of a column rows are ordered by.
+//! Sort column values, and their stored JSON form.
 
 use data_encoding::BASE64;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-/// A value of a column rows are ordered by: where reading goes on.
+/// The value of a sort column. A resume position has one per sort column.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Scalar {
-    /// A whole number.
+    /// An integer.
     Int(i64),
     /// A floating-point number.
     Real(f64),
-    /// Text, or what only the database can read.
+    /// Text, or the text form of a type that only the database interprets.
     Text(String),
     /// Bytes.
     Bytes(Vec<u8>),
 }
 
 impl Scalar {
-    /// Whether a database may take them for equal, whatever it makes of case and of blanks at the end.
-    pub(crate) fn is_like(&self, other: &Self) -> bool {
+    /// Returns whether a database could treat the values as equal, given collations that ignore case and
+    /// trailing spaces.
+    pub(crate) fn may_equal(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Text(one), Self::Text(other)) => {
-                one == other || one.trim_end().to_lowercase() == other.trim_end().to_lowercase()
+            (Self::Text(left), Self::Text(right)) => {
+                left == right || left.trim_end().to_lowercase() == right.trim_end().to_lowercase()
             }
             _ => self == other,
         }
     }
 }
 
-/// Whole numbers and text as they are; `{"real":"0.1"}` and `{"b64":"…"}`.
+/// Serializes integers and text directly, and the other variants as `{"real":"0.1"}` and `{"b64":"…"}`.
 impl Serialize for Scalar {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
@@ -44,15 +45,15 @@ impl Serialize for Scalar {
 impl<'de> Deserialize<'de> for Scalar {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        let inner = |key: &str| value.get(key).and_then(Value::as_str);
-        let read = match &value {
+        let field = |key: &str| value.get(key).and_then(Value::as_str);
+        let parsed = match &value {
             Value::Number(number) => number.as_i64().map(Self::Int),
             Value::String(text) => Some(Self::Text(text.clone())),
-            _ => inner("real").and_then(|text| text.parse().ok().map(Self::Real)).or_else(|| {
-                inner("b64").and_then(|text| BASE64.decode(text.as_bytes()).ok().map(Self::Bytes))
+            _ => field("real").and_then(|text| text.parse().ok().map(Self::Real)).or_else(|| {
+                field("b64").and_then(|text| BASE64.decode(text.as_bytes()).ok().map(Self::Bytes))
             }),
         };
-        read.ok_or_else(|| serde::de::Error::custom(format!("`{value}` is not a position")))
+        parsed.ok_or_else(|| serde::de::Error::custom(format!("`{value}` is not a position")))
     }
 }
 
@@ -72,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_position_comes_back_as_it_was() {
+    fn round_trips_through_json() {
         for scalar in [
             Scalar::Int(i64::MIN),
             Scalar::Real(0.1 + 0.2),

@@ -1,10 +1,8 @@
-//! `SQLite`: a file.
+//! The `SQLite` backend.
 //!
-//! Rows are read page by page in the order of the key or the cursor. In WAL
-//! mode all pages are of one moment; otherwise a reader holds up writers, so
-//! that each page is a moment of its own, and short. Where nothing tells rows
-//! apart, as in a view, no page could begin where the last one ended: there
-//! one statement gives them all.
+//! Rows are read page by page in key or cursor order. In WAL mode, all pages come from one snapshot. In other
+//! modes a reader blocks writers, so each page is a separate, short transaction. Without a unique key, as in
+//! a view, a page cannot resume where the previous one ended, so a single statement streams all rows.
 
 use std::io::Write;
 use std::path::Path;
@@ -14,72 +12,72 @@ use std::time::Duration;
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Rows, ToSql, params_from_iter};
 
-use crate::overlap::{self, Begin, Ordered};
-use crate::reader::Source;
+use crate::overlap::{self, SortKey, StartBound};
+use crate::reader::RowSource;
 use crate::scalar::Scalar;
-use crate::{Batch, Error, Overlap, Result, Wanted, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
 
-/// How long somebody else's lock is waited for.
-const BUSY: Duration = Duration::from_secs(5);
+/// The longest wait for a lock that another connection holds.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How many steps `SQLite` does before it asks whether the answer is still wanted.
-const OPERATIONS: i32 = 1_000_000;
+/// The number of `SQLite` virtual machine steps between checks for cancellation.
+const STEPS_PER_CANCEL_CHECK: i32 = 1_000_000;
 
 #[derive(Debug)]
 pub(crate) struct Reader {
-    /// None while one statement gives all rows.
+    /// `None` once the connection has moved to the thread that streams all rows.
     connection: Option<Connection>,
     pages: Option<Receiver<Result<Page>>>,
-    wanted: Wanted,
-    /// Name and type of each column that is given.
+    options: ReadOptions,
+    /// The selected columns, each as `NAME TYPE`.
     columns: Vec<String>,
     names: Vec<String>,
-    form: Form,
-    /// The columns rows are ordered by, quoted; none if nothing tells two rows apart.
+    encoder: PageEncoder,
+    /// The quoted sort columns; empty if there is neither a cursor nor a key.
     order: Vec<String>,
     has_key: bool,
-    /// The columns of the cursor that may be null, quoted.
+    /// The quoted cursor columns that may be NULL.
     nullable: Vec<String>,
-    /// Where the next page begins, behind `wanted.after`; none at the start.
-    begin: Option<Begin>,
+    /// The lower bound of the next page, relative to `options.after`; `None` at the first row.
+    start: Option<StartBound>,
 }
 
-/// How rows are written.
+/// Encodes result rows as pages of JSON lines.
 #[derive(Clone, Debug)]
-struct Form {
-    heads: Vec<Vec<u8>>,
+struct PageEncoder {
+    prefixes: Vec<Vec<u8>>,
     is_json: Vec<bool>,
-    /// How many more columns say where a row stands.
-    keys: usize,
-    /// Whether that is wanted of each row.
-    all_places: bool,
-    rows: u32,
+    /// The number of sort columns that follow the output columns in a result row.
+    sort_columns: usize,
+    /// Whether to record the position of every row, which the overlap needs.
+    records_positions: bool,
+    max_rows: u32,
 }
 
-/// Some rows as lines.
+/// A page of rows, encoded as JSON lines.
 #[derive(Debug, Default)]
 struct Page {
     lines: Vec<u8>,
-    /// Where each ends.
-    ends: Vec<usize>,
-    /// Where each stands, if that is wanted.
-    places: Vec<Scalar>,
-    /// Where the last one stands.
-    last: Vec<Scalar>,
+    /// The end offset of each line.
+    line_ends: Vec<usize>,
+    /// The concatenated positions of all rows, if they are recorded.
+    positions: Vec<Scalar>,
+    /// The position of the last row.
+    last_position: Vec<Scalar>,
     is_last: bool,
 }
 
-/// Where a row stands.
-struct Here<'a>(&'a [Scalar]);
+/// The sort column values of one row.
+struct RowPosition<'a>(&'a [Scalar]);
 
-impl Ordered for Here<'_> {
-    fn scalar(&self, nth: usize) -> Result<Scalar> {
-        Ok(self.0[nth].clone())
+impl SortKey for RowPosition<'_> {
+    fn scalar(&self, index: usize) -> Result<Scalar> {
+        Ok(self.0[index].clone())
     }
 
-    fn bytes(&self, nth: usize, out: &mut Vec<u8>) {
-        match &self.0[nth] {
-            // Equal where the column is NOCASE; elsewhere no row stands between them.
+    fn append_bytes(&self, index: usize, out: &mut Vec<u8>) {
+        match &self.0[index] {
+            // A NOCASE column treats these as equal. In other collations, no row sorts between them.
             Scalar::Text(text) => out.extend_from_slice(text.to_ascii_lowercase().as_bytes()),
             Scalar::Bytes(bytes) => out.extend_from_slice(bytes),
             number => {
@@ -91,139 +89,172 @@ impl Ordered for Here<'_> {
 
 struct Column {
     name: String,
-    kind: String,
+    sql_type: String,
     not_null: bool,
-    /// Its place in the primary key, from 1; 0 if it has none.
-    key: i64,
+    /// The column's 1-based index in the primary key, or 0 if it is not part of it.
+    key_index: i64,
 }
 
 impl Reader {
-    pub(crate) fn open(path: &Path, mut wanted: Wanted) -> Result<Self> {
+    pub(crate) fn open(path: &Path, mut options: ReadOptions) -> Result<Self> {
         if !path.exists() {
             return Err(Error::invalid(format!("{}: no such file", path.display())));
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let mut connection = Connection::open_with_flags(path, flags)?;
-        connection.busy_timeout(BUSY)?;
-        let patience = wanted.patience.clone();
-        connection.progress_handler(OPERATIONS, Some(move || patience.over().is_some()))?;
-        let all = columns(&connection, &wanted.table)?;
-        let chosen = if wanted.columns.is_empty() {
-            all.iter().collect()
+        connection.busy_timeout(BUSY_TIMEOUT)?;
+        let wait_policy = options.wait_policy.clone();
+        connection
+            .progress_handler(STEPS_PER_CANCEL_CHECK, Some(move || wait_policy.cancel_reason().is_some()))?;
+        let table_columns = query_columns(&connection, &options.table)?;
+        let output_columns = if options.columns.is_empty() {
+            table_columns.iter().collect()
         } else {
-            wanted.columns.iter().map(|name| find(&all, name, &wanted.table)).collect::<Result<Vec<_>>>()?
+            options
+                .columns
+                .iter()
+                .map(|name| find_column(&table_columns, name, &options.table))
+                .collect::<Result<Vec<_>>>()?
         };
-        let columns = chosen.iter().map(|column| format!("{} {}", column.name, column.kind)).collect();
-        let names: Vec<_> = chosen.iter().map(|column| column.name.clone()).collect();
+        let columns =
+            output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let names: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
         let mut order = Vec::new();
         let mut nullable = Vec::new();
-        for name in &wanted.cursor {
-            let column = find(&all, name, &wanted.table)?;
-            order.push(quoted(&column.name));
+        for name in &options.cursor {
+            let column = find_column(&table_columns, name, &options.table)?;
+            order.push(quote_identifier(&column.name));
             if !column.not_null {
-                nullable.push(quoted(&column.name));
+                nullable.push(quote_identifier(&column.name));
             }
         }
-        let key = key(&connection, &wanted.table, &all)?;
-        let place = overlap::place(&order, &key);
+        let key = unique_key(&connection, &options.table, &table_columns)?;
+        let cursor_group = overlap::cursor_group(&order, &key);
         let has_key = !key.is_empty();
         for name in key {
             if !order.contains(&name) {
                 order.push(name);
             }
         }
-        let begin = wanted.begin(order.len(), place)?;
+        let start = options.start_bound(order.len(), cursor_group)?;
         let mode: String = connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
         if mode == "wal" {
             connection.execute_batch("BEGIN")?;
         }
-        let form = Form {
-            heads: json::heads(names.iter().map(String::as_str)),
-            is_json: chosen.iter().map(|column| column.kind.eq_ignore_ascii_case("json")).collect(),
-            keys: order.len(),
-            all_places: wanted.overlap.is_some(),
-            rows: wanted.batch_rows,
+        let encoder = PageEncoder {
+            prefixes: json::field_prefixes(names.iter().map(String::as_str)),
+            is_json: output_columns
+                .iter()
+                .map(|column| column.sql_type.eq_ignore_ascii_case("json"))
+                .collect(),
+            sort_columns: order.len(),
+            records_positions: options.overlap.is_some(),
+            max_rows: options.batch_rows,
         };
         let connection = Some(connection);
-        Ok(Self { connection, pages: None, wanted, columns, names, form, order, has_key, nullable, begin })
+        Ok(Self {
+            connection,
+            pages: None,
+            options,
+            columns,
+            names,
+            encoder,
+            order,
+            has_key,
+            nullable,
+            start,
+        })
     }
 
-    /// The question for the next page, or for all rows, and what stands for its marks.
-    fn query(&self) -> (String, Vec<Scalar>) {
+    /// Builds the query for the next page, or for all rows, and its parameter values.
+    fn build_query(&self) -> (String, Vec<Scalar>) {
         let selected: Vec<_> =
-            self.names.iter().map(|name| quoted(name)).chain(self.order.iter().cloned()).collect();
-        let after = self.wanted.after.as_deref().unwrap_or_default();
-        let (columns, than, values) = match &self.begin {
+            self.names.iter().map(|name| quote_identifier(name)).chain(self.order.iter().cloned()).collect();
+        let after = self.options.after.as_deref().unwrap_or_default();
+        let (columns, operator, values) = match &self.start {
             None => (0, "", Vec::new()),
-            Some(Begin::At(first)) => (1, ">=", vec![first.clone()]),
-            Some(Begin::Place(columns)) => (*columns, ">=", after[..*columns].to_vec()),
-            Some(Begin::Behind) => (after.len(), ">", after.to_vec()),
+            Some(StartBound::AtLeast(first)) => (1, ">=", vec![first.clone()]),
+            Some(StartBound::LastGroup(columns)) => (*columns, ">=", after[..*columns].to_vec()),
+            Some(StartBound::AfterLastRow) => (after.len(), ">", after.to_vec()),
         };
         let mut conditions: Vec<_> = self.nullable.iter().map(|name| format!("{name} IS NOT NULL")).collect();
         if columns > 0 {
-            let marks: Vec<_> = (1..=columns).map(|n| format!("?{n}")).collect();
-            conditions.push(format!("({}) {than} ({})", self.order[..columns].join(","), marks.join(",")));
+            let placeholders: Vec<_> = (1..=columns).map(|n| format!("?{n}")).collect();
+            conditions.push(format!(
+                "({}) {operator} ({})",
+                self.order[..columns].join(","),
+                placeholders.join(",")
+            ));
         }
-        let mut asked = format!("SELECT {} FROM {}", selected.join(","), quoted(&self.wanted.table));
+        let mut sql = format!("SELECT {} FROM {}", selected.join(","), quote_identifier(&self.options.table));
         if !conditions.is_empty() {
-            asked += &format!(" WHERE {}", conditions.join(" AND "));
+            sql += &format!(" WHERE {}", conditions.join(" AND "));
         }
         if !self.order.is_empty() {
-            asked += &format!(" ORDER BY {}", self.order.join(","));
+            sql += &format!(" ORDER BY {}", self.order.join(","));
         }
         if self.has_key {
-            asked += &format!(" LIMIT {}", self.wanted.batch_rows);
+            sql += &format!(" LIMIT {}", self.options.batch_rows);
         }
-        (asked, values)
+        (sql, values)
     }
 
-    /// The next page; `lines` is room for it.
-    fn page(&mut self, lines: Vec<u8>) -> Result<Page> {
+    /// Reads the next page, reusing the buffer `lines`.
+    fn next_page(&mut self, lines: Vec<u8>) -> Result<Page> {
         if let Some(connection) = self.connection.as_ref().filter(|_| self.has_key) {
-            let (asked, values) = self.query();
-            let mut statement = connection.prepare_cached(&asked)?;
-            return self.form.page(&mut statement.query(params_from_iter(values))?, lines);
+            let (sql, values) = self.build_query();
+            let mut statement = connection.prepare_cached(&sql)?;
+            return self.encoder.encode_page(&mut statement.query(params_from_iter(values))?, lines);
         }
         if let Some(connection) = self.connection.take() {
-            let (asked, values) = self.query();
-            self.pages = Some(all(connection, asked, values, self.form.clone()));
+            let (sql, values) = self.build_query();
+            self.pages = Some(stream_pages(connection, sql, values, self.encoder.clone()));
         }
         let page = self.pages.as_ref().and_then(|pages| pages.recv().ok());
         page.unwrap_or_else(|| Err(Error::unavailable("reading the database stopped early")))
     }
 
-    /// Takes out what was given before.
-    fn filter(&mut self, page: &mut Page, batch: &mut Batch) -> Result<()> {
-        let Some(overlap) = &mut self.wanted.overlap else {
+    /// Moves the rows of `page` into `batch`, dropping those that were already emitted.
+    fn fill_batch(&mut self, page: &mut Page, batch: &mut Batch) -> Result<()> {
+        let Some(overlap) = &mut self.options.overlap else {
             batch.lines = std::mem::take(&mut page.lines);
-            batch.rows = page.ends.len() as u64;
+            batch.rows = page.line_ends.len() as u64;
             return Ok(());
         };
         let mut start = 0;
-        for (end, place) in page.ends.iter().zip(page.places.chunks(self.form.keys)) {
-            let begun = batch.lines.len();
+        for (end, position) in page.line_ends.iter().zip(page.positions.chunks(self.encoder.sort_columns)) {
+            let line_start = batch.lines.len();
             batch.lines.extend_from_slice(&page.lines[start..*end]);
             start = *end;
-            if overlap.is_new(&Here(place), &batch.lines, begun)? {
+            if overlap.is_new(&RowPosition(position), &batch.lines, line_start)? {
                 batch.rows += 1;
             } else {
-                batch.again += 1;
-                batch.lines.truncate(begun);
+                batch.duplicates += 1;
+                batch.lines.truncate(line_start);
             }
         }
-        if page.last.is_empty() { Ok(()) } else { overlap.settle(&batch.lines, &page.last) }
+        if page.last_position.is_empty() {
+            Ok(())
+        } else {
+            overlap.commit_batch(&batch.lines, &page.last_position)
+        }
     }
 }
 
-/// All rows of one statement, a page at a time.
-fn all(connection: Connection, asked: String, values: Vec<Scalar>, form: Form) -> Receiver<Result<Page>> {
+/// Runs one statement on a new thread and sends its rows page by page.
+fn stream_pages(
+    connection: Connection,
+    sql: String,
+    values: Vec<Scalar>,
+    encoder: PageEncoder,
+) -> Receiver<Result<Page>> {
     let (sender, pages) = sync_channel(1);
     std::thread::spawn(move || {
         let read = || {
-            let mut statement = connection.prepare(&asked)?;
+            let mut statement = connection.prepare(&sql)?;
             let mut rows = statement.query(params_from_iter(values))?;
             loop {
-                let page = form.page(&mut rows, Vec::new())?;
+                let page = encoder.encode_page(&mut rows, Vec::new())?;
                 let is_last = page.is_last;
                 if sender.send(Ok(page)).is_err() || is_last {
                     return Ok(());
@@ -237,42 +268,42 @@ fn all(connection: Connection, asked: String, values: Vec<Scalar>, form: Form) -
     pages
 }
 
-impl Form {
-    /// The next rows of an answer.
-    fn page(&self, rows: &mut Rows, lines: Vec<u8>) -> Result<Page> {
+impl PageEncoder {
+    /// Encodes the next page of a result set.
+    fn encode_page(&self, rows: &mut Rows, lines: Vec<u8>) -> Result<Page> {
         let mut page = Page { lines, ..Page::default() };
-        let width = self.heads.len();
-        while page.ends.len() < self.rows as usize {
+        let width = self.prefixes.len();
+        while page.line_ends.len() < self.max_rows as usize {
             let Some(row) = rows.next()? else {
                 page.is_last = true;
                 break;
             };
-            self.write(row, &mut page.lines)?;
-            page.ends.push(page.lines.len());
-            page.last.clear();
-            for at in width..width + self.keys {
-                page.last.push(scalar(row.get_ref(at)?)?);
+            self.write_row(row, &mut page.lines)?;
+            page.line_ends.push(page.lines.len());
+            page.last_position.clear();
+            for index in width..width + self.sort_columns {
+                page.last_position.push(to_scalar(row.get_ref(index)?)?);
             }
-            if self.all_places {
-                page.places.extend_from_slice(&page.last);
+            if self.records_positions {
+                page.positions.extend_from_slice(&page.last_position);
             }
         }
         Ok(page)
     }
 
-    /// One row as a line.
-    fn write(&self, row: &Row, out: &mut Vec<u8>) -> Result<()> {
-        for (at, (head, is_json)) in self.heads.iter().zip(&self.is_json).enumerate() {
-            out.extend_from_slice(head);
-            match row.get_ref(at)? {
+    /// Writes one row as a JSON line.
+    fn write_row(&self, row: &Row, out: &mut Vec<u8>) -> Result<()> {
+        for (index, (prefix, is_json)) in self.prefixes.iter().zip(&self.is_json).enumerate() {
+            out.extend_from_slice(prefix);
+            match row.get_ref(index)? {
                 ValueRef::Null => out.extend_from_slice(b"null"),
                 ValueRef::Integer(number) => {
                     let _ = write!(out, "{number}");
                 }
-                ValueRef::Real(number) => json::real(number, out),
-                ValueRef::Text(text) if *is_json => json::json_or_text(text, out),
-                ValueRef::Text(text) => json::text_or_bytes(text, out),
-                ValueRef::Blob(bytes) => json::base64(bytes, out),
+                ValueRef::Real(number) => json::write_float(number, out),
+                ValueRef::Text(text) if *is_json => json::write_json_or_text(text, out),
+                ValueRef::Text(text) => json::write_text_or_bytes(text, out),
+                ValueRef::Blob(bytes) => json::write_base64(bytes, out),
             }
         }
         out.extend_from_slice(b"}\n");
@@ -280,7 +311,7 @@ impl Form {
     }
 }
 
-impl Source for Reader {
+impl RowSource for Reader {
     fn columns(&self) -> &[String] {
         &self.columns
     }
@@ -290,35 +321,36 @@ impl Source for Reader {
     }
 
     fn overlap(&self) -> Option<&Overlap> {
-        self.wanted.overlap.as_ref()
+        self.options.overlap.as_ref()
     }
 
-    fn null_cursor(&mut self) -> Result<Option<String>> {
+    fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
         let Some(connection) = &self.connection else { return Ok(None) };
-        let table = quoted(&self.wanted.table);
+        let table = quote_identifier(&self.options.table);
         for name in &self.nullable {
-            let asked = format!("SELECT EXISTS(SELECT 1 FROM {table} WHERE {name} IS NULL)");
-            if connection.query_row(&asked, [], |row| row.get(0))? {
+            let sql = format!("SELECT EXISTS(SELECT 1 FROM {table} WHERE {name} IS NULL)");
+            if connection.query_row(&sql, [], |row| row.get(0))? {
                 return Ok(Some(name.trim_matches('"').to_owned()));
             }
         }
         Ok(None)
     }
 
-    fn next(&mut self, batch: &mut Batch) -> Result<bool> {
-        let mut page = self.page(std::mem::take(&mut batch.lines))?;
-        self.filter(&mut page, batch)?;
-        if !page.last.is_empty() {
-            let behind = self.wanted.overlap.as_ref().is_some_and(|overlap| overlap.is_behind(&page.last[0]));
-            batch.position = (!behind).then(|| page.last.clone());
-            self.begin = Some(Begin::Behind);
-            self.wanted.after = Some(page.last);
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {
+        let mut page = self.next_page(std::mem::take(&mut batch.lines))?;
+        self.fill_batch(&mut page, batch)?;
+        if !page.last_position.is_empty() {
+            let is_late =
+                self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&page.last_position[0]));
+            batch.position = (!is_late).then(|| page.last_position.clone());
+            self.start = Some(StartBound::AfterLastRow);
+            self.options.after = Some(page.last_position);
         }
         Ok(!page.is_last)
     }
 }
 
-fn scalar(value: ValueRef) -> Result<Scalar> {
+fn to_scalar(value: ValueRef) -> Result<Scalar> {
     Ok(match value {
         ValueRef::Integer(number) => Scalar::Int(number),
         ValueRef::Real(number) => Scalar::Real(number),
@@ -342,49 +374,49 @@ impl ToSql for Scalar {
     }
 }
 
-fn find<'a>(columns: &'a [Column], name: &str, table: &str) -> Result<&'a Column> {
-    let there = || columns.iter().map(|column| column.name.as_str());
+fn find_column<'a>(columns: &'a [Column], name: &str, table: &str) -> Result<&'a Column> {
+    let available = || columns.iter().map(|column| column.name.as_str());
     let found = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-    found.ok_or_else(|| Error::no_column(table, name, there()))
+    found.ok_or_else(|| Error::no_such_column(table, name, available()))
 }
 
-fn quoted(name: &str) -> String {
+fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// The columns of a table or view, as `SELECT *` gives them.
-fn columns(connection: &Connection, table: &str) -> Result<Vec<Column>> {
-    let asked = "SELECT name, type, \"notnull\", pk FROM pragma_table_xinfo(?1) WHERE hidden <> 1";
-    let mut statement = connection.prepare(asked)?;
+/// Returns the columns of a table or view, in the order of `SELECT *`.
+fn query_columns(connection: &Connection, table: &str) -> Result<Vec<Column>> {
+    let sql = "SELECT name, type, \"notnull\", pk FROM pragma_table_xinfo(?1) WHERE hidden <> 1";
+    let mut statement = connection.prepare(sql)?;
     let columns = statement.query_map([table], |row| {
-        Ok(Column { name: row.get(0)?, kind: row.get(1)?, not_null: row.get(2)?, key: row.get(3)? })
+        Ok(Column { name: row.get(0)?, sql_type: row.get(1)?, not_null: row.get(2)?, key_index: row.get(3)? })
     })?;
     let columns = columns.collect::<rusqlite::Result<Vec<_>>>()?;
     if !columns.is_empty() {
         return Ok(columns);
     }
-    let asked = "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND name NOT LIKE 'sqlite_%' ORDER BY name";
-    let mut statement = connection.prepare(asked)?;
-    let there = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<String>>>()?;
-    Err(Error::no_table(table, &there))
+    let sql = "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND name NOT LIKE 'sqlite_%' ORDER BY name";
+    let mut statement = connection.prepare(sql)?;
+    let available = statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<Vec<String>>>()?;
+    Err(Error::no_such_table(table, &available))
 }
 
-/// What tells two rows apart: the primary key, else the row's number. Views have neither.
-fn key(connection: &Connection, table: &str, columns: &[Column]) -> Result<Vec<String>> {
-    let asked = "SELECT type, wr FROM pragma_table_list WHERE schema = 'main' AND name = ?1 COLLATE NOCASE";
-    let (kind, without_rowid): (String, bool) =
-        connection.query_row(asked, [table], |row| Ok((row.get(0)?, row.get(1)?)))?;
-    let mut keys: Vec<_> = columns.iter().filter(|column| column.key > 0).collect();
-    keys.sort_by_key(|column| column.key);
-    // A primary key may hold nulls here, unless it is the row's number.
-    let is_number = keys.len() == 1 && keys[0].kind.eq_ignore_ascii_case("integer");
-    let sure = without_rowid || is_number || keys.iter().all(|column| column.not_null);
-    if sure && !keys.is_empty() {
-        return Ok(keys.iter().map(|column| quoted(&column.name)).collect());
+/// Returns the columns that identify a row: the primary key, otherwise the rowid. A view has neither.
+fn unique_key(connection: &Connection, table: &str, columns: &[Column]) -> Result<Vec<String>> {
+    let sql = "SELECT type, wr FROM pragma_table_list WHERE schema = 'main' AND name = ?1 COLLATE NOCASE";
+    let (table_type, without_rowid): (String, bool) =
+        connection.query_row(sql, [table], |row| Ok((row.get(0)?, row.get(1)?)))?;
+    let mut keys: Vec<_> = columns.iter().filter(|column| column.key_index > 0).collect();
+    keys.sort_by_key(|column| column.key_index);
+    // In SQLite, a primary key may contain NULLs unless it is an alias of the rowid.
+    let is_rowid_alias = keys.len() == 1 && keys[0].sql_type.eq_ignore_ascii_case("integer");
+    let is_never_null = without_rowid || is_rowid_alias || keys.iter().all(|column| column.not_null);
+    if is_never_null && !keys.is_empty() {
+        return Ok(keys.iter().map(|column| quote_identifier(&column.name)).collect());
     }
-    let hides = |word: &&str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(word));
-    let number = ["rowid", "_rowid_", "oid"].into_iter().find(|word| !hides(word));
-    Ok(number.filter(|_| kind == "table").map(str::to_owned).into_iter().collect())
+    let is_shadowed = |alias: &&str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(alias));
+    let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(|alias| !is_shadowed(alias));
+    Ok(rowid.filter(|_| table_type == "table").map(str::to_owned).into_iter().collect())
 }
 
 impl From<rusqlite::Error> for Error {
@@ -392,10 +424,10 @@ impl From<rusqlite::Error> for Error {
         let text = error.to_string();
         match error.sqlite_error_code() {
             Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked) => {
-                Self::unavailable(text).word("locked")
+                Self::unavailable(text).with_code("locked")
             }
             Some(ErrorCode::OperationInterrupted) => {
-                Self::unavailable("the database has not answered yet").word("interrupted")
+                Self::unavailable("the database has not answered yet").with_code("interrupted")
             }
             Some(ErrorCode::SystemIoFailure | ErrorCode::OutOfMemory | ErrorCode::DiskFull) => {
                 Self::unavailable(text)
@@ -409,35 +441,35 @@ impl From<rusqlite::Error> for Error {
 mod tests {
     use super::*;
 
-    fn read(schema: &str, wanted: Wanted) -> Result<Vec<String>> {
+    fn read_all(schema: &str, options: ReadOptions) -> Result<Vec<String>> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.db");
         Connection::open(&path).unwrap().execute_batch(schema).unwrap();
-        let mut reader = Reader::open(&path, wanted)?;
+        let mut reader = Reader::open(&path, options)?;
         let mut lines = Vec::new();
         loop {
             let mut batch = Batch::default();
-            let more = reader.next(&mut batch)?;
+            let has_more = reader.next_batch(&mut batch)?;
             let text = String::from_utf8(batch.lines).unwrap();
             assert_eq!(text.lines().count() as u64, batch.rows);
             lines.extend(text.lines().map(str::to_owned));
-            if !more {
+            if !has_more {
                 return Ok(lines);
             }
         }
     }
 
-    fn wanted(batch_rows: u32) -> Wanted {
-        Wanted { table: "t".into(), batch_rows, ..Wanted::default() }
+    fn read_options(batch_rows: u32) -> ReadOptions {
+        ReadOptions { table: "t".into(), batch_rows, ..ReadOptions::default() }
     }
 
     #[test]
-    fn values_keep_all_they_have() {
-        let lines = read(
+    fn converts_values_without_loss() {
+        let lines = read_all(
             "CREATE TABLE t(id INTEGER PRIMARY KEY, v);
              INSERT INTO t(v) VALUES(9223372036854775807),(0.1),(1e999),(-1e999),('ä\"'||char(10)),(x'00ff'),(NULL),
                (CAST(x'ff' AS TEXT)),(12345678901234567890),(1.0)",
-            wanted(100),
+            read_options(100),
         );
         let values = [
             "9223372036854775807",
@@ -457,41 +489,44 @@ mod tests {
     }
 
     #[test]
-    fn pages_of_any_size_give_every_row_once_in_the_order_of_the_key() {
+    fn any_page_size_gives_each_row_once_in_key_order() {
         for schema in [
             "CREATE TABLE t(a TEXT NOT NULL COLLATE NOCASE, b INTEGER NOT NULL, PRIMARY KEY(a, b)) WITHOUT ROWID;",
             "CREATE TABLE t(a TEXT NOT NULL, b INTEGER NOT NULL, PRIMARY KEY(b, a));",
             "CREATE TABLE t(a TEXT, b INTEGER);",
             "CREATE TABLE s(a TEXT, b INTEGER); CREATE VIEW t AS SELECT * FROM s;",
         ] {
-            let into = if schema.contains("VIEW") { "s" } else { "t" };
-            let rows = format!("{schema} INSERT INTO {into} WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n WHERE i<20)
+            let table = if schema.contains("VIEW") { "s" } else { "t" };
+            let rows = format!("{schema} INSERT INTO {table} WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i+1 FROM n WHERE i<20)
                 SELECT char(65 + i % 7 + 32 * (i % 2)), i FROM n;");
-            let whole = read(&rows, wanted(1000)).unwrap();
-            assert_eq!(whole.len(), 21);
+            let single_page = read_all(&rows, read_options(1000)).unwrap();
+            assert_eq!(single_page.len(), 21);
             for size in [1, 2, 3, 20, 21, 22] {
-                assert_eq!(read(&rows, wanted(size)).unwrap(), whole, "{schema} by {size}");
+                assert_eq!(read_all(&rows, read_options(size)).unwrap(), single_page, "{schema} by {size}");
             }
         }
     }
 
     #[test]
-    fn rows_with_one_time_are_told_apart_by_their_key() {
+    fn key_orders_rows_with_equal_cursor_values() {
         let schema = "CREATE TABLE t(id INTEGER PRIMARY KEY, at TEXT);
             INSERT INTO t(at) VALUES('2026-01-01'),('2026-01-01'),('2026-01-01'),(NULL),('2025-01-01')";
-        let asked = Wanted { cursor: vec!["at".into()], columns: vec!["id".into()], ..wanted(2) };
+        let options =
+            ReadOptions { cursor: vec!["at".into()], columns: vec!["id".into()], ..read_options(2) };
         let order = ["{\"id\":5}", "{\"id\":1}", "{\"id\":2}", "{\"id\":3}"];
-        assert_eq!(read(schema, asked.clone()).unwrap(), order);
-        let later = Wanted { after: Some(vec![Scalar::Text("2026-01-01".into()), Scalar::Int(1)]), ..asked };
-        assert_eq!(read(schema, later).unwrap(), order[2..]);
+        assert_eq!(read_all(schema, options.clone()).unwrap(), order);
+        let resumed =
+            ReadOptions { after: Some(vec![Scalar::Text("2026-01-01".into()), Scalar::Int(1)]), ..options };
+        assert_eq!(read_all(schema, resumed).unwrap(), order[2..]);
     }
 
     #[test]
-    fn what_is_not_there_is_told_with_what_is() {
+    fn reports_missing_tables_and_columns() {
         let schema = "CREATE TABLE orders(id)";
-        assert_eq!(read(schema, wanted(1)).unwrap_err().hint.unwrap(), "there are: orders");
+        assert_eq!(read_all(schema, read_options(1)).unwrap_err().hint.unwrap(), "there are: orders");
         let schema = "CREATE TABLE t(id)";
-        let told = read(schema, Wanted { cursor: vec!["at".into()], ..wanted(1) }).unwrap_err();
-        assert_eq!(told.to_string(), "no_such_column: t has no column `at`");
+        let error =
+            read_all(schema, ReadOptions { cursor: vec!["at".into()], ..read_options(1) }).unwrap_err();
+        assert_eq!(error.to_string(), "no_such_column: t has no column `at`");
     }
 }

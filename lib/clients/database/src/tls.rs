@@ -1,4 +1,4 @@
-//! TLS by rustls, the server's certificate always verified.
+//! TLS for PostgreSQL with rustls. The server's certificate is always verified.
 
 use std::future::Future;
 use std::io;
@@ -17,55 +17,54 @@ use tokio_rustls::client::TlsStream;
 
 use crate::{Error, Result};
 
-const CA_BYTES: u64 = 4 << 20;
+const MAX_CA_FILE_BYTES: u64 = 4 << 20;
 
-/// Believes the authorities of a PEM file, or the system's.
-pub(crate) fn config(authorities: Option<&Path>) -> Result<ClientConfig> {
+/// Builds a client configuration that trusts the CAs in a PEM file, or the system's CAs.
+pub(crate) fn config(ca_file: Option<&Path>) -> Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
-    let wrong = |why: String| Error::invalid(why).word("tls");
-    if let Some(path) = authorities {
-        let pem = files::read(path, CA_BYTES).map_err(|error| wrong(error.to_string()))?;
+    let invalid = |message: String| Error::invalid(message).with_code("tls");
+    if let Some(path) = ca_file {
+        let pem = files::read(path, MAX_CA_FILE_BYTES).map_err(|error| invalid(error.to_string()))?;
         for certificate in CertificateDer::pem_slice_iter(&pem) {
-            let certificate = certificate.map_err(|error| wrong(format!("{}: {error}", path.display())))?;
-            roots.add(certificate).map_err(|error| wrong(format!("{}: {error}", path.display())))?;
+            let certificate = certificate.map_err(|error| invalid(format!("{}: {error}", path.display())))?;
+            roots.add(certificate).map_err(|error| invalid(format!("{}: {error}", path.display())))?;
         }
     } else {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     }
     if roots.is_empty() {
-        return Err(
-            wrong("no CA certificate to verify the server".into()).hint("give one with ?sslrootcert=FILE")
-        );
+        return Err(invalid("no CA certificate to verify the server".into())
+            .with_hint("give one with ?sslrootcert=FILE"));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| wrong(error.to_string()))?;
+        .map_err(|error| invalid(error.to_string()))?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
-/// For `tokio_postgres`.
+/// Creates rustls connectors for `tokio_postgres`.
 #[derive(Clone)]
-pub(crate) struct Maker(pub(crate) Arc<ClientConfig>);
+pub(crate) struct ConnectorFactory(pub(crate) Arc<ClientConfig>);
 
-/// A connection that is about to be made.
-pub(crate) struct Connect(TlsConnector, ServerName<'static>);
+/// A TLS connector for one server name.
+pub(crate) struct Connector(TlsConnector, ServerName<'static>);
 
-/// A connection.
+/// An established TLS stream.
 pub(crate) struct Stream<S>(TlsStream<S>);
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Maker {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for ConnectorFactory {
     type Stream = Stream<S>;
-    type TlsConnect = Connect;
+    type TlsConnect = Connector;
     type Error = rustls::pki_types::InvalidDnsNameError;
 
-    fn make_tls_connect(&mut self, host: &str) -> std::result::Result<Connect, Self::Error> {
+    fn make_tls_connect(&mut self, host: &str) -> std::result::Result<Connector, Self::Error> {
         let name = ServerName::try_from(host.to_owned())?;
-        Ok(Connect(TlsConnector::from(Arc::clone(&self.0)), name))
+        Ok(Connector(TlsConnector::from(Arc::clone(&self.0)), name))
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Connect {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Connector {
     type Stream = Stream<S>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;

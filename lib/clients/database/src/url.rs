@@ -1,11 +1,11 @@
-//! Where a database is.
+//! Parses and displays database URLs.
 
 use std::borrow::Cow;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// Where a database is.
+/// The location of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Url {
     /// A file: `sqlite:PATH`.
@@ -16,42 +16,41 @@ pub enum Url {
     Mysql(Server),
 }
 
-/// A database server.
+/// The connection settings for a database server.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Server {
-    /// Who we are.
+    /// The user name.
     pub user: String,
-    /// The password, where the URL holds one.
+    /// The password, if the URL contains one.
     pub password: Option<String>,
-    /// A name, an address, or the path of a socket (of its folder, for `PostgreSQL`).
+    /// A host name, an IP address, or the path of a Unix socket (for PostgreSQL, the socket's directory).
     pub host: String,
     /// The port.
     pub port: u16,
     /// The database.
     pub database: String,
-    /// Whose certificate is believed.
+    /// The TLS mode.
     pub tls: Tls,
 }
 
-/// Whose certificate is believed.
+/// The TLS mode of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tls {
-    /// None is asked for: the connection does not leave the machine, or
-    /// `sslmode=disable` says so.
+    /// No TLS, because the connection is local or the URL has `sslmode=disable`.
     Disable,
-    /// The server's, by the authorities of this PEM file, or by the system's.
+    /// Verifies the server's certificate against the CAs in this PEM file, or against the system's CAs.
     Verify(Option<PathBuf>),
 }
 
 impl FromStr for Url {
     type Err = String;
 
-    /// What stands there may hold a password: it is not repeated.
+    /// Errors never repeat the URL, because it may contain a password.
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once(':') {
             Some(("sqlite", path)) if !path.is_empty() => Ok(Self::Sqlite(path.into())),
-            Some(("postgres" | "postgresql", rest)) => server(rest, 5432).map(Self::Postgres),
-            Some(("mysql" | "mariadb", rest)) => server(rest, 3306).map(Self::Mysql),
+            Some(("postgres" | "postgresql", rest)) => parse_server(rest, 5432).map(Self::Postgres),
+            Some(("mysql" | "mariadb", rest)) => parse_server(rest, 3306).map(Self::Mysql),
             _ => {
                 Err("a database is sqlite:PATH, postgres://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE"
                     .into())
@@ -61,7 +60,7 @@ impl FromStr for Url {
 }
 
 impl Url {
-    /// Whether the password stands in it.
+    /// Returns whether the URL contains a password.
     pub fn has_password(&self) -> bool {
         match self {
             Self::Sqlite(_) => false,
@@ -70,69 +69,71 @@ impl Url {
     }
 }
 
-fn server(rest: &str, port: u16) -> Result<Server, String> {
-    let form = || "a server is postgres://USER@HOST:PORT/DATABASE, with mysql:// likewise".to_owned();
-    let rest = rest.strip_prefix("//").ok_or_else(form)?;
+fn parse_server(rest: &str, default_port: u16) -> Result<Server, String> {
+    let syntax_error = || "a server is postgres://USER@HOST:PORT/DATABASE, with mysql:// likewise".to_owned();
+    let rest = rest.strip_prefix("//").ok_or_else(syntax_error)?;
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let (authority, database) = rest.split_once('/').ok_or_else(form)?;
-    let (login, place) = authority.rsplit_once('@').ok_or_else(form)?;
-    let (user, password) = login.split_once(':').map_or((login, None), |(user, word)| (user, Some(word)));
-    let (host, number) = match place.strip_prefix('[').and_then(|inner| inner.split_once(']')) {
+    let (authority, database) = rest.split_once('/').ok_or_else(syntax_error)?;
+    let (user_info, host_port) = authority.rsplit_once('@').ok_or_else(syntax_error)?;
+    let (user, password) =
+        user_info.split_once(':').map_or((user_info, None), |(user, password)| (user, Some(password)));
+    let (host, port_text) = match host_port.strip_prefix('[').and_then(|inner| inner.split_once(']')) {
         Some((host, rest)) => (host, rest.strip_prefix(':')),
-        None => place.split_once(':').map_or((place, None), |(host, port)| (host, Some(port))),
+        None => host_port.split_once(':').map_or((host_port, None), |(host, port)| (host, Some(port))),
     };
-    let port =
-        number.map_or(Some(port), |text| text.parse().ok().filter(|port| *port > 0)).ok_or_else(form)?;
-    let mut found = Server {
-        user: decoded(user)?,
-        password: password.map(decoded).transpose()?,
-        host: decoded(host)?,
+    let port = port_text
+        .map_or(Some(default_port), |text| text.parse().ok().filter(|port| *port > 0))
+        .ok_or_else(syntax_error)?;
+    let mut server = Server {
+        user: percent_decode(user)?,
+        password: password.map(percent_decode).transpose()?,
+        host: percent_decode(host)?,
         port,
-        database: decoded(database)?,
+        database: percent_decode(database)?,
         tls: Tls::Disable,
     };
-    let (mut mode, mut root) = (None, None);
+    let (mut mode, mut ca_file) = (None, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        let value = decoded(value)?;
+        let value = percent_decode(value)?;
         match name {
-            "host" | "socket" => found.host = value,
+            "host" | "socket" => server.host = value,
             "sslmode" => mode = Some(value),
-            "sslrootcert" => root = Some(PathBuf::from(value)),
+            "sslrootcert" => ca_file = Some(PathBuf::from(value)),
             _ => return Err(format!("`{name}` is unknown; there are: host, sslmode, sslrootcert")),
         }
     }
-    if found.user.is_empty() || found.host.is_empty() || found.database.is_empty() {
-        return Err(form());
+    if server.user.is_empty() || server.host.is_empty() || server.database.is_empty() {
+        return Err(syntax_error());
     }
-    let near = found.host.starts_with('/')
-        || found.host == "localhost"
-        || found.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
-    found.tls = match mode.as_deref() {
+    let is_local = server.host.starts_with('/')
+        || server.host == "localhost"
+        || server.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
+    server.tls = match mode.as_deref() {
         Some("disable") => Tls::Disable,
-        None if near && root.is_none() => Tls::Disable,
-        None | Some("verify-full") => Tls::Verify(root),
+        None if is_local && ca_file.is_none() => Tls::Disable,
+        None | Some("verify-full") => Tls::Verify(ca_file),
         Some(other) => {
             return Err(format!(
                 "use sslmode verify-full or disable; {} does not verify the server",
-                shown(other)
+                truncate_for_error(other)
             ));
         }
     };
-    Ok(found)
+    Ok(server)
 }
 
-fn shown(text: &str) -> String {
+fn truncate_for_error(text: &str) -> String {
     text.chars().take(32).collect()
 }
 
-/// `%41` is `A`.
-fn decoded(text: &str) -> Result<String, String> {
+/// Percent-decodes a URL component.
+fn percent_decode(text: &str) -> Result<String, String> {
     let text = percent_encoding::percent_decode_str(text).decode_utf8();
     text.map(Cow::into_owned).map_err(|_| "a URL must be UTF-8".to_owned())
 }
 
-/// As it was given, but never with a password.
+/// Displays the URL without its password.
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, server) = match self {
@@ -169,9 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn a_url_names_user_host_port_and_database() {
-        let found = server("postgres://app@db.lan/shop");
-        assert_eq!((found.host.as_str(), found.port, found.database.as_str()), ("db.lan", 5432, "shop"));
+    fn parses_user_host_port_and_database() {
+        let parsed = server("postgres://app@db.lan/shop");
+        assert_eq!((parsed.host.as_str(), parsed.port, parsed.database.as_str()), ("db.lan", 5432, "shop"));
         assert_eq!(server("mysql://app@[::1]:3307/shop").port, 3307);
         assert_eq!(server("postgres://a%40b:p%2Fw@h/d").password.as_deref(), Some("p/w"));
         assert_eq!(server("postgres://app@localhost/shop?host=/run/pg").host, "/run/pg");
@@ -189,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_verified_unless_the_connection_stays_here() {
+    fn verifies_certificates_unless_the_host_is_local() {
         assert_eq!(server("postgres://a@db.lan/c").tls, Tls::Verify(None));
         assert_eq!(server("postgres://a@127.0.0.1/c").tls, Tls::Disable);
         assert_eq!(server("postgres://a@127.0.0.1/c?sslrootcert=ca").tls, Tls::Verify(Some("ca".into())));

@@ -1,7 +1,7 @@
 //! What is asked for, by arguments or by the document.
 
 use cli::Error;
-use database::{Follow, Url, Wanted};
+use database::{CdcOptions, ReadOptions, Url};
 use pipeline::{SecretRef, Span};
 
 use crate::{Args, Mode};
@@ -11,18 +11,18 @@ use crate::{Args, Mode};
 pub(crate) struct Job {
     pub(crate) url: Url,
     pub(crate) password: Option<String>,
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: ReadOptions,
     pub(crate) mode: Mode,
     pub(crate) overlap: Span,
     /// How changes are captured.
-    pub(crate) follow: Follow,
+    pub(crate) follow: CdcOptions,
 }
 
 /// What both arguments and documents say.
 struct Asked {
     url: String,
     password: Option<SecretRef>,
-    wanted: Wanted,
+    wanted: ReadOptions,
     mode: Mode,
     overlap: Span,
     slot: Option<String>,
@@ -73,11 +73,11 @@ impl Job {
                 _ => {}
             }
         }
-        let follow = Follow {
+        let follow = CdcOptions {
             slot,
             publication,
             server_id: asked.server_id.unwrap_or_default(),
-            from: None,
+            resume_from: None,
             columns: Vec::new(),
             accept_schema: args.accept_schema,
             accept_gaps: asked.accept_gaps,
@@ -85,13 +85,13 @@ impl Job {
             heartbeat: args.heartbeat.into(),
             max_slot_bytes: args.max_slot_bytes.map(|size| size.bytes),
         };
-        let wanted = Wanted { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..wanted };
+        let wanted = ReadOptions { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..wanted };
         Ok(Self { url, password, wanted, mode, overlap, follow })
     }
 
     /// What the state says it is of.
     pub(crate) fn words(&self) -> String {
-        let Wanted { table, columns, cursor, .. } = &self.wanted;
+        let ReadOptions { table, columns, cursor, .. } = &self.wanted;
         let list = |name: &str, of: &[String]| match of {
             [] => String::new(),
             of => format!(" {name} {}", of.join(",")),
@@ -112,11 +112,11 @@ fn of_arguments(args: &Args) -> Asked {
     Asked {
         url: args.url.clone().unwrap_or_default(),
         password: args.password.clone(),
-        wanted: Wanted {
+        wanted: ReadOptions {
             table: args.table.clone().unwrap_or_default(),
             columns: args.columns.clone(),
             cursor: args.cursor.clone(),
-            ..Wanted::default()
+            ..ReadOptions::default()
         },
         mode: args.mode,
         overlap: args.overlap,
@@ -142,8 +142,12 @@ fn of_document(document: &cli::Input, step: &str) -> cli::Result<Asked> {
     };
     let database = pipeline.databases.remove(&source.from);
     let database = database.ok_or_else(|| Error::invalid(doing, format!("no database {}", source.from)))?;
-    let wanted =
-        Wanted { table: source.table, columns: source.columns, cursor: source.cursor, ..Wanted::default() };
+    let wanted = ReadOptions {
+        table: source.table,
+        columns: source.columns,
+        cursor: source.cursor,
+        ..ReadOptions::default()
+    };
     Ok(Asked {
         url: database.url,
         password: database.password,

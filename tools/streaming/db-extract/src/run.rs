@@ -6,7 +6,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use batch_spool::Handover;
 use cli::{Answer, Context, Error, Kept, Out};
-use database::{Batch, Changes, Follow, Got, Overlap, Patience, Reader, Scalar, Wanted};
+use database::{
+    Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, WaitPolicy,
+};
 use process::StopSignal;
 use streaming_records::{Checkpoint, LogPosition};
 
@@ -90,12 +92,16 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     }
 }
 
-fn open(job: &Job, from: &Checkpoint, goes_on: bool, patience: Patience) -> database::Result<Reader> {
+fn open(job: &Job, from: &Checkpoint, goes_on: bool, patience: WaitPolicy) -> database::Result<Reader> {
     let scalar = |value: &serde_json::Value| serde_json::from_value(value.clone()).ok();
     let after = from.position.as_ref().and_then(|position| position.iter().map(scalar).collect());
     let remembers = job.mode == Mode::Incremental && (job.overlap.ms > 0 || goes_on);
     let overlap = remembers.then(|| Overlap::new(job.overlap.ms, &from.seen)).transpose()?;
-    Reader::open(&job.url, job.password.as_deref(), Wanted { after, overlap, patience, ..job.wanted.clone() })
+    Reader::open(
+        &job.url,
+        job.password.as_deref(),
+        ReadOptions { after, overlap, wait_policy: patience, ..job.wanted.clone() },
+    )
 }
 
 /// The database's own words.
@@ -107,9 +113,11 @@ fn told<T>(doing: &str, result: database::Result<T>) -> cli::Result<T> {
 /// Whether the columns are what they were.
 fn compare(before: &Checkpoint, now: &[String], accept: bool) -> cli::Result<()> {
     let known = !before.columns.is_empty() && !accept;
-    let Some(why) = database::difference(&before.columns, now).filter(|_| known) else { return Ok(()) };
+    let Some(why) = database::describe_schema_change(&before.columns, now).filter(|_| known) else {
+        return Ok(());
+    };
     let why = format!("schema_changed: {why}");
-    Err(Error::invalid("continuing from the state", why).hint(database::ACCEPT))
+    Err(Error::invalid("continuing from the state", why).hint(database::ACCEPT_SCHEMA_HINT))
 }
 
 const HANDING: &str = "keeping rows for --into";
@@ -147,7 +155,7 @@ impl Run<'_> {
                 Error::invalid(doing, why).hint("leave out --state, or give a --cursor of unique columns")
             );
         }
-        self.counts.unseen = told(&doing, reader.null_cursor())?;
+        self.counts.unseen = told(&doing, reader.find_null_cursor_column())?;
         let went = self.batches(job, &mut reader);
         if self.late > 0 && !self.out.is_closed() {
             self.keep_of(&reader)?;
@@ -178,7 +186,7 @@ impl Run<'_> {
         let doing = self.doing.clone();
         let mut batch = Batch::default();
         loop {
-            let more = told(&doing, reader.next(&mut batch))?;
+            let more = told(&doing, reader.next_batch(&mut batch))?;
             self.give(&batch)?;
             if self.out.is_closed() {
                 return Ok(());
@@ -218,10 +226,11 @@ impl Run<'_> {
     fn follow(&mut self, job: &Job) -> cli::Result {
         let doing = self.doing.clone();
         let from = self.checkpoint.log.clone();
-        let wanted = Wanted { patience: self.patience(), ..job.wanted.clone() };
+        let wanted = ReadOptions { wait_policy: self.patience(), ..job.wanted.clone() };
         let columns = self.checkpoint.columns.clone();
-        let follow = Follow { from: from.clone(), columns, ..job.follow.clone() };
-        let mut changes = told(&doing, Changes::open(&job.url, job.password.as_deref(), wanted, follow))?;
+        let follow = CdcOptions { resume_from: from.clone(), columns, ..job.follow.clone() };
+        let mut changes =
+            told(&doing, ChangeStream::open(&job.url, job.password.as_deref(), wanted, follow))?;
         if from.is_none() {
             // A slot that is made from here on is ours.
             self.checkpoint.log = Some(LogPosition::default());
@@ -233,18 +242,18 @@ impl Run<'_> {
         }
         let mut batch = Batch::default();
         loop {
-            let got = match changes.next(&mut batch) {
-                Err(error) if error.word == Some("interrupted") => return self.stopped(),
+            let got = match changes.next_batch(&mut batch) {
+                Err(error) if error.code == Some("interrupted") => return self.stopped(),
                 got => told(&doing, got)?,
             };
             self.give(&batch)?;
             if self.out.is_closed() {
                 return Ok(Answer::Yes);
             }
-            if got == Got::End {
+            if got == PollStatus::End {
                 self.hang_up()?;
             }
-            let kept = if let Some(place) = batch.log.take() {
+            let kept = if let Some(place) = batch.log_position.take() {
                 self.checkpoint.log = Some(place);
                 self.checkpoint.columns = changes.columns().to_vec();
                 let kept = self.keep()?;
@@ -261,8 +270,8 @@ impl Run<'_> {
                 return Ok(Answer::Yes);
             }
             match got {
-                Got::End => return Ok(Answer::Yes),
-                Got::OverLimit(bytes) => {
+                PollStatus::End => return Ok(Answer::Yes),
+                PollStatus::OverLimit(bytes) => {
                     cli::warn_hint(
                         format!(
                             "{doing}: slot_bytes: all changes are read, but the database still keeps {bytes} bytes of its log"
@@ -271,8 +280,8 @@ impl Run<'_> {
                     );
                     return Ok(Answer::No);
                 }
-                Got::More => self.pace(),
-                Got::Idle => drop(self.stop.sleep(IDLE)),
+                PollStatus::More => self.pace(),
+                PollStatus::Idle => drop(self.stop.sleep(IDLE)),
             }
             if self.stop.is_requested() {
                 return self.stopped();
@@ -291,9 +300,9 @@ impl Run<'_> {
     }
 
     /// The database is waited for until a signal comes or time is up.
-    fn patience(&self) -> Patience {
+    fn patience(&self) -> WaitPolicy {
         let stop = Arc::clone(&self.stop);
-        Patience::until(move || match (stop.is_requested(), stop.is_timed_out()) {
+        WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
             (false, _) => None,
             (true, false) => Some("interrupted"),
             (true, true) => Some("deadline"),
@@ -311,7 +320,7 @@ impl Run<'_> {
     /// Hands rows to whoever reads them, as safely as can be.
     fn give(&mut self, batch: &Batch) -> cli::Result<()> {
         for warning in &batch.warnings {
-            cli::warn_hint(format!("{}: {}", self.doing, warning.why), &warning.hint);
+            cli::warn_hint(format!("{}: {}", self.doing, warning.message), &warning.hint);
         }
         if let Some(into) = &mut self.into {
             into.write(&batch.lines, batch.rows).doing(HANDING)?;
@@ -331,7 +340,7 @@ impl Run<'_> {
             }
         }
         self.counts.out += batch.rows;
-        self.counts.again += batch.again;
+        self.counts.again += batch.duplicates;
         self.checkpoint.rows += batch.rows;
         self.checkpoint.bytes += batch.lines.len() as u64;
         Ok(())

@@ -1,7 +1,7 @@
-//! The changes of a table, by the binary log.
+//! Change data capture from the binary log (binlog).
 //!
-//! The rows that are there already come first; the server says which place in
-//! the log they are of. From there on the log is read as a replica reads it.
+//! The stream starts with a snapshot of the table, for which the server reports the matching binlog position.
+//! From that position on, it reads the binlog as a replica does.
 
 use std::time::{Duration, Instant};
 
@@ -13,182 +13,193 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
 use streaming_records::LogPosition;
 
-use super::connection::{Connection, purged, quoted};
-use super::gaps::{self, Nature};
-use super::place::{At, current};
-use super::statement::{Ours, Statement};
-use super::transaction::{Mark, Transaction};
-use super::value::{self, Charset, Column, Kind};
-use super::{packed, table};
-use crate::changes::{self, Follow, Got, Log};
-use crate::reader::Source;
+use super::connection::{Connection, binlog_purged_error, quote_identifier};
+use super::gaps::{self, TableInfo};
+use super::position::{BinlogPosition, current_position};
+use super::statement::{Statement, TargetTable};
+use super::transaction::{RollbackPoint, Transaction};
+use super::value::{self, Charset, Column, ValueType};
+use super::{compression, table};
+use crate::changes::{self, CdcOptions, ChangeSource, PollStatus};
+use crate::reader::RowSource;
 use crate::url::Server;
-use crate::{Batch, Error, Result, Wanted, Warning, json, time};
+use crate::{Batch, Error, ReadOptions, Result, Warning, json, time};
 
-/// From here on a batch ends with the next transaction.
-const BATCH_BYTES: usize = 8 << 20;
-/// And from here on in the middle of one.
-const PART_BYTES: usize = 64 << 20;
-/// How long the log is waited for at once.
-const WAIT: Duration = Duration::from_millis(200);
-/// How often the server says that there is nothing.
+/// A batch of this size ends at the next transaction boundary.
+const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
+/// A batch of this size ends even inside a transaction.
+const HARD_MAX_BATCH_BYTES: usize = 64 << 20;
+/// The longest single wait for the next binlog event.
+const POLL_TIMEOUT: Duration = Duration::from_millis(200);
+/// The interval at which an idle server sends heartbeat events.
 const HEARTBEAT_NS: u64 = 100_000_000;
-/// We know what `MariaDB`'s own events are.
-const CAPABILITY: u32 = 4;
+/// The value of `@mariadb_slave_capability` that declares support for `MariaDB`'s own event types.
+const MARIADB_REPLICA_CAPABILITY: u32 = 4;
 
-pub(crate) struct Changes {
+pub(crate) struct BinlogSource {
     server: Server,
     connection: Connection,
-    follow: Follow,
-    wanted: Wanted,
+    cdc: CdcOptions,
+    options: ReadOptions,
     schema: String,
     table: String,
-    /// Whether the server makes the names of tables lower case.
-    folds: bool,
+    /// Whether the server converts table names to lower case.
+    lowercases_names: bool,
     columns: Vec<String>,
-    /// The table's columns.
-    shape: Vec<Part>,
-    /// The number the log gives the table as `shape` has it.
-    known: Option<u64>,
+    /// All columns of the table, in binlog order.
+    layout: Vec<OutputColumn>,
+    /// The binlog's table ID for which `layout` is valid.
+    table_id: Option<u64>,
     phase: Phase,
-    /// Whether the log has said how its events end.
-    sums_known: bool,
-    at: At,
-    /// Where `until_now` ends.
-    end: At,
-    told_at: Instant,
-    told: (At, Option<String>),
-    /// What tells the log's file from another of its name.
-    file: Option<String>,
-    nature: Nature,
+    /// Set once the format description event, which declares the checksum algorithm, has been read.
+    has_format_description: bool,
+    position: BinlogPosition,
+    /// The position at which `until_now` stops.
+    end: BinlogPosition,
+    checkpointed_at: Instant,
+    /// The position and file identity of the last checkpoint.
+    last_checkpoint: (BinlogPosition, Option<String>),
+    /// The server ID and creation time of the binlog file, which distinguish it from another file of the same
+    /// name.
+    file_identity: Option<String>,
+    table_info: TableInfo,
     warnings: Vec<Warning>,
     transaction: Transaction,
 }
 
-/// A column, with what stands before its values if it is wanted.
-type Part = (Column, Option<Vec<u8>>);
+/// A column and, if it is selected, its JSON key prefix.
+type OutputColumn = (Column, Option<Vec<u8>>);
 
 enum Phase {
-    Begin,
-    Rows(Box<table::Reader>),
-    Open,
-    Log(Box<BinlogStream>),
+    StartSnapshot,
+    Snapshot(Box<table::Reader>),
+    OpenBinlog,
+    Streaming(Box<BinlogStream>),
 }
 
-impl Changes {
+impl BinlogSource {
     pub(crate) fn open(
         server: &Server,
         password: Option<&str>,
-        wanted: Wanted,
-        follow: Follow,
+        options: ReadOptions,
+        cdc: CdcOptions,
     ) -> Result<Self> {
-        let mut connection = Connection::open(server, password, &wanted.patience)?;
-        let (mut schema, mut table) = table::place(server, &wanted.table);
-        // Such a server finds `Orders`, too, but its log says `orders`.
-        let folds = connection.value("SELECT @@lower_case_table_names")?.as_deref() == Some("1");
-        if folds {
+        let mut connection = Connection::open(server, password, &options.wait_policy)?;
+        let (mut schema, mut table) = table::resolve_name(server, &options.table);
+        // Such a server accepts `Orders` in a query, but writes `orders` to the binlog.
+        let lowercases_names =
+            connection.query_value("SELECT @@lower_case_table_names")?.as_deref() == Some("1");
+        if lowercases_names {
             (schema, table) = (schema.to_lowercase(), table.to_lowercase());
         }
-        // Whether there is such a table at all.
-        table::columns(&mut connection, &schema, &table)?;
-        let nature = Nature::of(&mut connection, &schema, &table)?;
+        // Fails early if the table does not exist.
+        table::query_columns(&mut connection, &schema, &table)?;
+        let table_info = TableInfo::query(&mut connection, &schema, &table)?;
         check_settings(&mut connection)?;
-        let warnings = follow.judge(gaps::of(&mut connection, &schema, &table)?)?;
-        let end = current(&mut connection)?;
-        let from = follow.from.as_ref().and_then(|place| place.at.as_deref());
-        let at = from
-            .map(|at| At::parse(at).ok_or_else(|| Error::invalid("the state has no position in the log")));
-        let at = at.transpose()?;
-        if let Some(at) = &at {
-            let files = connection.rows("SHOW BINARY LOGS")?;
-            if !files.iter().any(|row| row.first().cloned().flatten().as_ref() == Some(&at.file)) {
-                return Err(purged(&format!("the server no longer has {}", at.file)));
+        let warnings = cdc.check_gaps(gaps::find(&mut connection, &schema, &table)?)?;
+        let end = current_position(&mut connection)?;
+        let stored = cdc.resume_from.as_ref().and_then(|resume| resume.at.as_deref());
+        let position = stored.map(|position| {
+            BinlogPosition::parse(position)
+                .ok_or_else(|| Error::invalid("the state has no position in the log"))
+        });
+        let position = position.transpose()?;
+        if let Some(position) = &position {
+            let files = connection.query_rows("SHOW BINARY LOGS")?;
+            if !files.iter().any(|row| row.first().cloned().flatten().as_ref() == Some(&position.file)) {
+                return Err(binlog_purged_error(&format!("the server no longer has {}", position.file)));
             }
         }
-        let mut this = Self {
+        let mut source = Self {
             server: server.clone(),
             connection,
             columns: Vec::new(),
-            shape: Vec::new(),
-            known: None,
-            sums_known: false,
-            phase: if at.is_some() { Phase::Open } else { Phase::Begin },
-            told: (at.clone().unwrap_or_default(), follow.from.as_ref().and_then(|place| place.file.clone())),
-            file: None,
-            nature,
+            layout: Vec::new(),
+            table_id: None,
+            has_format_description: false,
+            phase: if position.is_some() { Phase::OpenBinlog } else { Phase::StartSnapshot },
+            last_checkpoint: (
+                position.clone().unwrap_or_default(),
+                cdc.resume_from.as_ref().and_then(|resume| resume.file.clone()),
+            ),
+            file_identity: None,
+            table_info,
             warnings,
-            at: at.unwrap_or_default(),
+            position: position.unwrap_or_default(),
             end,
-            told_at: Instant::now(),
+            checkpointed_at: Instant::now(),
             transaction: Transaction::default(),
-            wanted,
-            follow,
+            options,
+            cdc,
             schema,
             table,
-            folds,
+            lowercases_names,
         };
-        this.learn()?;
-        if from_state(&this.follow) {
-            this.columns.clone_from(&this.follow.columns);
+        source.load_columns()?;
+        if is_resuming(&source.cdc) {
+            source.columns.clone_from(&source.cdc.columns);
         }
-        Ok(this)
+        Ok(source)
     }
 
-    /// The table's columns as the catalog has them.
-    fn learn(&mut self) -> Result<()> {
-        let all = table::columns(&mut self.connection, &self.schema, &self.table)?;
-        let chosen = |column: &Column| {
-            self.wanted.columns.is_empty()
-                || self.wanted.columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
+    /// Loads the table's current columns from `information_schema`.
+    fn load_columns(&mut self) -> Result<()> {
+        let table_columns = table::query_columns(&mut self.connection, &self.schema, &self.table)?;
+        let is_selected = |column: &Column| {
+            self.options.columns.is_empty()
+                || self.options.columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
         };
-        for name in &self.wanted.columns {
-            if !all.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
-                return Err(Error::no_column(&self.table, name, all.iter().map(|c| c.name.as_str())));
+        for name in &self.options.columns {
+            if !table_columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+                return Err(Error::no_such_column(
+                    &self.table,
+                    name,
+                    table_columns.iter().map(|c| c.name.as_str()),
+                ));
             }
         }
-        for column in all.iter().filter(|column| chosen(column)) {
-            if matches!(column.kind, Kind::Other(_) | Kind::Text(Charset::Other)) {
-                let why = format!(
+        for column in table_columns.iter().filter(|column| is_selected(column)) {
+            if matches!(column.value_type, ValueType::Other(_) | ValueType::Text(Charset::Other)) {
+                let message = format!(
                     "{} is {}, which the log stores in an unsupported form",
                     column.name, column.sql_type
                 );
-                return Err(
-                    Error::invalid(why).hint("leave it out with --columns, or use --mode incremental")
-                );
+                return Err(Error::invalid(message)
+                    .with_hint("leave it out with --columns, or use --mode incremental"));
             }
         }
-        self.columns = all
+        self.columns = table_columns
             .iter()
-            .filter(|column| chosen(column))
+            .filter(|column| is_selected(column))
             .map(|column| format!("{} {}", column.name, column.sql_type))
             .collect();
-        let head = |column: &Column| {
-            chosen(column).then(|| {
-                let mut head = Vec::new();
-                json::text(column.name.as_bytes(), &mut head);
-                head.push(b':');
-                head
+        let prefix_for = |column: &Column| {
+            is_selected(column).then(|| {
+                let mut prefix = Vec::new();
+                json::write_string(column.name.as_bytes(), &mut prefix);
+                prefix.push(b':');
+                prefix
             })
         };
-        let shape = all.iter().map(|column| (column.clone(), head(column))).collect();
-        self.shape = shape;
+        let layout = table_columns.iter().map(|column| (column.clone(), prefix_for(column))).collect();
+        self.layout = layout;
         Ok(())
     }
 
-    /// A transaction whose place in the log is known.
-    fn begin(&mut self) -> Result<()> {
-        let mut connection = self.connection_for_rows()?;
-        if !self.nature.is_transactional {
-            // Its rows are of one moment while nobody may write them.
-            let (schema, table) = (quoted(&self.schema), quoted(&self.table));
+    /// Starts a consistent snapshot and records its binlog position.
+    fn start_snapshot(&mut self) -> Result<()> {
+        let mut connection = self.detach_connection()?;
+        if !self.table_info.is_transactional {
+            // Without transactions, the rows are consistent only while writers are locked out.
+            let (schema, table) = (quote_identifier(&self.schema), quote_identifier(&self.table));
             connection.execute(&format!("LOCK TABLES {schema}.{table} READ"))?;
-            self.at = current(&mut connection)?;
-            return self.read(connection);
+            self.position = current_position(&mut connection)?;
+            return self.open_snapshot_reader(connection);
         }
         connection.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")?;
-        let consistent = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
-        connection.execute(consistent)?;
-        let status = connection.rows("SHOW STATUS LIKE 'binlog_snapshot_%'")?;
+        let start_transaction = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY";
+        connection.execute(start_transaction)?;
+        let status = connection.query_rows("SHOW STATUS LIKE 'binlog_snapshot_%'")?;
         let value = |name: &str| {
             let row =
                 status.iter().find(|row| row[0].as_deref().is_some_and(|n| n.eq_ignore_ascii_case(name)));
@@ -196,65 +207,72 @@ impl Changes {
         };
         let position = value("binlog_snapshot_position").and_then(|text| text.parse().ok());
         if let Some((file, position)) = value("binlog_snapshot_file").zip(position) {
-            self.at = At { file, position };
+            self.position = BinlogPosition { file, offset: position };
         } else {
-            // MySQL knows no place of a snapshot: nobody may write for a moment.
+            // MySQL does not report a snapshot's binlog position, so block writes briefly to read it.
             connection.execute("ROLLBACK")?;
             connection.execute("FLUSH TABLES WITH READ LOCK")?;
-            connection.execute(consistent)?;
-            self.at = current(&mut connection)?;
+            connection.execute(start_transaction)?;
+            self.position = current_position(&mut connection)?;
             connection.execute("UNLOCK TABLES")?;
         }
-        self.read(connection)
+        self.open_snapshot_reader(connection)
     }
 
-    fn read(&mut self, connection: Connection) -> Result<()> {
-        let wanted = Wanted { cursor: Vec::new(), after: None, overlap: None, ..self.wanted.clone() };
-        self.phase = Phase::Rows(Box::new(table::Reader::within(connection, &self.server, wanted)?));
+    fn open_snapshot_reader(&mut self, connection: Connection) -> Result<()> {
+        let options = ReadOptions { cursor: Vec::new(), after: None, overlap: None, ..self.options.clone() };
+        self.phase =
+            Phase::Snapshot(Box::new(table::Reader::in_transaction(connection, &self.server, options)?));
         Ok(())
     }
 
-    fn connection_for_rows(&mut self) -> Result<Connection> {
-        let other = Connection::like(&self.connection)?;
-        Ok(std::mem::replace(&mut self.connection, other))
+    fn detach_connection(&mut self) -> Result<Connection> {
+        let replacement = Connection::open_like(&self.connection)?;
+        Ok(std::mem::replace(&mut self.connection, replacement))
     }
 
-    /// Rows that are there already, as changes that read them.
-    fn rows(&mut self, mut reader: Box<table::Reader>, batch: &mut Batch) -> Result<Got> {
-        let mut plain = Batch::default();
-        let more = reader.next(&mut plain)?;
-        changes::of_rows(&plain, [&self.schema, &self.table, &self.at.text()], batch);
-        if more {
-            self.phase = Phase::Rows(reader);
+    /// Emits the next batch of snapshot rows as change records.
+    fn read_snapshot(&mut self, mut reader: Box<table::Reader>, batch: &mut Batch) -> Result<PollStatus> {
+        let mut snapshot = Batch::default();
+        let has_more = reader.next_batch(&mut snapshot)?;
+        changes::append_snapshot_rows(
+            &snapshot,
+            [&self.schema, &self.table, &self.position.to_text()],
+            batch,
+        );
+        if has_more {
+            self.phase = Phase::Snapshot(reader);
         } else {
-            self.phase = Phase::Open;
-            self.tell(batch);
+            self.phase = Phase::OpenBinlog;
+            self.checkpoint(batch);
         }
-        Ok(Got::More)
+        Ok(PollStatus::More)
     }
 
-    /// Where to go on once everything so far is safe.
-    fn tell(&mut self, batch: &mut Batch) {
-        self.told_at = Instant::now();
-        self.told = (self.at.clone(), self.file.clone());
-        let file = self.file.clone();
-        batch.log = Some(LogPosition { at: Some(self.at.text()), file, ..LogPosition::default() });
+    /// Stores the current position in `batch`, as the point to resume from once the batch is durable.
+    fn checkpoint(&mut self, batch: &mut Batch) {
+        self.checkpointed_at = Instant::now();
+        self.last_checkpoint = (self.position.clone(), self.file_identity.clone());
+        let file = self.file_identity.clone();
+        batch.log_position =
+            Some(LogPosition { at: Some(self.position.to_text()), file, ..LogPosition::default() });
     }
 
-    fn request(&mut self) -> Result<BinlogStream> {
-        self.known = None;
-        self.sums_known = false;
-        if !self.at.can_begin() {
-            let why = format!("{} is beyond 4 GiB, where MySQL cannot start a reader", self.at.text());
-            return Err(Error::invalid(why).hint("remove the state to start over with all rows"));
+    fn open_binlog(&mut self) -> Result<BinlogStream> {
+        self.table_id = None;
+        self.has_format_description = false;
+        if !self.position.is_resumable() {
+            let message =
+                format!("{} is beyond 4 GiB, where MySQL cannot start a reader", self.position.to_text());
+            return Err(Error::invalid(message).with_hint("remove the state to start over with all rows"));
         }
-        let mut conn = self.connection.another()?;
-        let request = BinlogStreamRequest::new(self.follow.server_id)
-            .with_filename(self.at.file.as_bytes())
-            .with_pos(self.at.position);
+        let mut conn = self.connection.connect()?;
+        let request = BinlogStreamRequest::new(self.cdc.server_id)
+            .with_filename(self.position.file.as_bytes())
+            .with_pos(self.position.offset);
         let settings = format!(
             "SET @master_heartbeat_period = {HEARTBEAT_NS}, @source_heartbeat_period = {HEARTBEAT_NS}, \
-             @mariadb_slave_capability = {CAPABILITY}"
+             @mariadb_slave_capability = {MARIADB_REPLICA_CAPABILITY}"
         );
         Ok(self.connection.wait(async move {
             conn.query_drop(settings).await?;
@@ -262,212 +280,241 @@ impl Changes {
         })??)
     }
 
-    fn log(&mut self, mut stream: Box<BinlogStream>, batch: &mut Batch) -> Result<Got> {
-        let mut got = Got::More;
+    fn read_binlog(&mut self, mut stream: Box<BinlogStream>, batch: &mut Batch) -> Result<PollStatus> {
+        let mut status = PollStatus::More;
         loop {
-            let next = self.connection.wait(async { tokio::time::timeout(WAIT, stream.next()).await })?;
+            let next =
+                self.connection.wait(async { tokio::time::timeout(POLL_TIMEOUT, stream.next()).await })?;
             match next {
-                // What is rolled back at its end must not have been given: it is waited for.
-                Err(_) if self.transaction.is_open() => self.connection.has_patience()?,
-                Err(_) => got = Got::Idle,
-                Ok(None) => return Err(Error::unavailable("the server ended the log").word("network")),
+                // The transaction may still end in a rollback, so wait for its end before emitting its
+                // changes.
+                Err(_) if self.transaction.is_open() => self.connection.check_cancelled()?,
+                Err(_) => status = PollStatus::Idle,
+                Ok(None) => return Err(Error::unavailable("the server ended the log").with_code("network")),
                 Ok(Some(event)) => {
                     let event = event?;
-                    let beat = event.header().event_type_raw() == HEARTBEAT;
-                    self.event(&stream, &event, batch)?;
-                    if beat && !self.transaction.is_open() {
-                        got = Got::Idle;
+                    let is_heartbeat = event.header().event_type_raw() == HEARTBEAT_EVENT;
+                    self.handle_event(&stream, &event, batch)?;
+                    if is_heartbeat && !self.transaction.is_open() {
+                        status = PollStatus::Idle;
                     }
                 }
             }
             let size = batch.lines.len();
-            let full = size >= PART_BYTES || size >= BATCH_BYTES && !self.transaction.is_open();
-            let enough = batch.rows >= u64::from(self.wanted.batch_rows) && !self.transaction.is_open();
-            let ended = self.follow.until_now && !self.transaction.is_open() && self.at.reached(&self.end);
-            if full || enough || ended || got == Got::Idle {
-                if ended {
-                    got = Got::End;
+            let is_full =
+                size >= HARD_MAX_BATCH_BYTES || size >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open();
+            let has_enough_rows =
+                batch.rows >= u64::from(self.options.batch_rows) && !self.transaction.is_open();
+            let reached_end =
+                self.cdc.until_now && !self.transaction.is_open() && self.position.has_reached(&self.end);
+            if is_full || has_enough_rows || reached_end || status == PollStatus::Idle {
+                if reached_end {
+                    status = PollStatus::End;
                 }
                 break;
             }
         }
-        self.phase = Phase::Log(stream);
+        self.phase = Phase::Streaming(stream);
         if self.transaction.is_open() {
-            self.transaction.parted();
+            self.transaction.split_batch();
         }
-        let is_told = self.told.0 == self.at && (self.told.1 == self.file || self.file.is_none());
-        if !self.transaction.is_open() && !is_told && self.at.can_begin() {
-            let due = self.told_at.elapsed() >= self.follow.heartbeat;
-            if batch.rows > 0 || !batch.lines.is_empty() || due || got == Got::End {
-                self.tell(batch);
+        let is_checkpointed = self.last_checkpoint.0 == self.position
+            && (self.last_checkpoint.1 == self.file_identity || self.file_identity.is_none());
+        if !self.transaction.is_open() && !is_checkpointed && self.position.is_resumable() {
+            let is_due = self.checkpointed_at.elapsed() >= self.cdc.heartbeat;
+            if batch.rows > 0 || !batch.lines.is_empty() || is_due || status == PollStatus::End {
+                self.checkpoint(batch);
             }
         }
-        Ok(got)
+        Ok(status)
     }
 
-    fn event(&mut self, stream: &BinlogStream, event: &Event, batch: &mut Batch) -> Result<()> {
+    fn handle_event(&mut self, stream: &BinlogStream, event: &Event, batch: &mut Batch) -> Result<()> {
         let header = event.header();
-        let strange =
+        let unreadable =
             |error: std::io::Error| Error::invalid(format!("cannot read an event of the log: {error}"));
-        self.transaction.payload.take(header).map_err(strange)?;
-        // MariaDB's transactions begin with an event of its own.
-        if header.event_type_raw() == MARIADB_GTID {
+        self.transaction.payload.consume(header).map_err(unreadable)?;
+        // MariaDB starts each transaction with its own GTID event type.
+        if header.event_type_raw() == MARIADB_GTID_EVENT {
             let data = event.data();
-            let number = data.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes)).unwrap_or_default();
+            let sequence =
+                data.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes)).unwrap_or_default();
             let domain =
                 data.get(8..12).and_then(|b| b.try_into().ok()).map(u32::from_le_bytes).unwrap_or_default();
-            let standalone = data.get(12).is_some_and(|flags| flags & 1 == 1);
-            let gtid = Some(format!("{domain}-{}-{number}", header.server_id()));
-            let (open, begun) = (!standalone, !standalone);
-            return self.start(Transaction { gtid, open, begun, ..Transaction::default() }, batch);
+            let is_standalone = data.get(12).is_some_and(|flags| flags & 1 == 1);
+            let gtid = Some(format!("{domain}-{}-{sequence}", header.server_id()));
+            let (open, is_explicit) = (!is_standalone, !is_standalone);
+            return self
+                .start_transaction(Transaction { gtid, open, is_explicit, ..Transaction::default() }, batch);
         }
-        if let Some(plain) = packed::unpacked(event).map_err(strange)? {
-            return self.event(stream, &plain, batch);
+        if let Some(decompressed) = compression::decompress_event(event).map_err(unreadable)? {
+            return self.handle_event(stream, &decompressed, batch);
         }
-        match event.read_data().map_err(strange)? {
+        match event.read_data().map_err(unreadable)? {
             Some(EventData::RotateEvent(rotate)) => {
-                // The first one comes before it is known that events end with a
-                // checksum, and takes it for a part of the name: it is the file asked for.
+                // The first rotate event precedes the format description, so its checksum is parsed as part
+                // of the file name. It always names the requested file.
                 let name = rotate.name();
-                let file = if self.sums_known { name.into_owned() } else { self.at.file.clone() };
-                self.at = At { file, position: rotate.position() };
-                self.file = None;
+                let file =
+                    if self.has_format_description { name.into_owned() } else { self.position.file.clone() };
+                self.position = BinlogPosition { file, offset: rotate.position() };
+                self.file_identity = None;
                 return Ok(());
             }
             Some(EventData::FormatDescriptionEvent(_)) => {
-                self.sums_known = true;
-                // A server that fell leaves its last transaction without an end.
-                self.start(Transaction::default(), batch)?;
-                return self.is_file(format!("{}@{}", header.server_id(), header.timestamp()));
+                self.has_format_description = true;
+                // After a server crash, the last transaction of the previous file has no end.
+                self.start_transaction(Transaction::default(), batch)?;
+                return self.check_file_identity(format!("{}@{}", header.server_id(), header.timestamp()));
             }
             Some(EventData::GtidEvent(gtid)) => {
                 let sid = data_encoding::HEXLOWER.encode(&gtid.sid());
                 let gtid = Some(format!("{sid}:{}", gtid.gno()));
-                self.start(Transaction { gtid, open: true, ..Transaction::default() }, batch)?;
+                self.start_transaction(Transaction { gtid, open: true, ..Transaction::default() }, batch)?;
             }
             Some(EventData::AnonymousGtidEvent(_)) => {
-                self.start(Transaction { open: true, ..Transaction::default() }, batch)?;
+                self.start_transaction(Transaction { open: true, ..Transaction::default() }, batch)?;
             }
             Some(EventData::QueryEvent(query)) => {
-                self.statement(&query.query(), &query.schema(), header.timestamp(), batch)?;
-                self.transaction.open &= self.transaction.begun;
+                self.handle_statement(&query.query(), &query.schema(), header.timestamp(), batch)?;
+                self.transaction.open &= self.transaction.is_explicit;
             }
-            // LOAD DATA, where the log has statements.
+            // LOAD DATA in statement-based logging.
             Some(EventData::ExecuteLoadQueryEvent(query)) => {
-                self.statement(&query.query(), &query.schema(), header.timestamp(), batch)?;
+                self.handle_statement(&query.query(), &query.schema(), header.timestamp(), batch)?;
             }
             Some(EventData::XidEvent(_)) => self.transaction.open = false,
-            Some(EventData::XaPrepareLogEvent(event)) => self.transaction.prepared(&event)?,
+            Some(EventData::XaPrepareLogEvent(event)) => self.transaction.handle_xa_prepare(&event)?,
             Some(EventData::TransactionPayloadEvent(payload)) => {
-                self.transaction.payload = packed::Payload::of(&payload);
+                self.transaction.payload = compression::PayloadTracker::new(&payload);
             }
             Some(EventData::TableMapEvent(map)) => {
-                let ours = map.database_name() == self.schema && map.table_name() == self.table;
-                if !ours && self.known == Some(map.table_id()) {
-                    self.known = None;
+                let is_target = map.database_name() == self.schema && map.table_name() == self.table;
+                if !is_target && self.table_id == Some(map.table_id()) {
+                    self.table_id = None;
                 }
-                if ours && self.known != Some(map.table_id()) {
-                    self.table_map(&map)?;
+                if is_target && self.table_id != Some(map.table_id()) {
+                    self.handle_table_map(&map)?;
                 }
             }
-            Some(EventData::RowsEvent(rows)) => self.row_events(stream, &rows, header.timestamp(), batch)?,
+            Some(EventData::RowsEvent(rows)) => {
+                self.handle_rows_event(stream, &rows, header.timestamp(), batch)?;
+            }
             _ => {}
         }
         if header.log_pos() > 0 {
-            self.at.pass(header.log_pos());
+            self.position.advance_to(header.log_pos());
         }
         Ok(())
     }
 
-    /// A transaction begins. One before it that has no end was never committed.
-    fn start(&mut self, transaction: Transaction, batch: &mut Batch) -> Result<()> {
-        if self.transaction.open && self.transaction.begun && self.nature.is_transactional {
-            self.transaction.start.back(batch)?;
+    /// Starts a transaction. An unfinished previous transaction was never committed, so its changes are
+    /// discarded.
+    fn start_transaction(&mut self, transaction: Transaction, batch: &mut Batch) -> Result<()> {
+        if self.transaction.open && self.transaction.is_explicit && self.table_info.is_transactional {
+            self.transaction.start.roll_back(batch)?;
         }
-        self.transaction = Transaction { start: Mark::here(batch, 0), ..transaction };
+        self.transaction = Transaction { start: RollbackPoint::at_end_of(batch, 0), ..transaction };
         Ok(())
     }
 
-    /// The file that is read; one that was begun at another time than the state's is another.
-    fn is_file(&mut self, file: String) -> Result<()> {
-        if self.at == self.told.0 && self.told.1.as_ref().is_some_and(|known| *known != file) {
-            return Err(purged(&format!("{} has changed, or is from another server", self.at.file)));
+    /// Records the identity of the current binlog file. Fails if it differs from the checkpoint's, which
+    /// means that another file has the same name.
+    fn check_file_identity(&mut self, identity: String) -> Result<()> {
+        if self.position == self.last_checkpoint.0
+            && self.last_checkpoint.1.as_ref().is_some_and(|stored| *stored != identity)
+        {
+            return Err(binlog_purged_error(&format!(
+                "{} has changed, or is from another server",
+                self.position.file
+            )));
         }
-        self.file = Some(file);
+        self.file_identity = Some(identity);
         Ok(())
     }
 
-    fn statement(&mut self, text: &str, here: &str, seconds: u32, batch: &mut Batch) -> Result<()> {
-        let text = if self.folds { text.to_lowercase() } else { text.to_owned() };
-        let again = "remove the state to start over with all rows";
-        match Statement::of(&text, Ours { schema: &self.schema, table: &self.table, here }) {
-            Statement::Begin => (self.transaction.open, self.transaction.begun) = (true, true),
-            Statement::End => self.transaction.open = false,
+    fn handle_statement(
+        &mut self,
+        text: &str,
+        default_schema: &str,
+        seconds: u32,
+        batch: &mut Batch,
+    ) -> Result<()> {
+        let text = if self.lowercases_names { text.to_lowercase() } else { text.to_owned() };
+        let restart_hint = "remove the state to start over with all rows";
+        match Statement::classify(
+            &text,
+            TargetTable { schema: &self.schema, table: &self.table, default_schema },
+        ) {
+            Statement::Begin => (self.transaction.open, self.transaction.is_explicit) = (true, true),
+            Statement::Commit => self.transaction.open = false,
             Statement::Rollback => {
-                if self.nature.is_transactional {
-                    self.transaction.start.back(batch)?;
+                if self.table_info.is_transactional {
+                    self.transaction.start.roll_back(batch)?;
                 }
                 self.transaction.open = false;
             }
             Statement::Savepoint(name) => {
-                let mark = Mark::here(batch, self.transaction.changes);
-                self.transaction.savepoints.retain(|(known, _)| *known != name);
+                let mark = RollbackPoint::at_end_of(batch, self.transaction.changes);
+                self.transaction.savepoints.retain(|(existing, _)| *existing != name);
                 self.transaction.savepoints.push((name, mark));
             }
-            Statement::BackTo(name) => {
-                let known = self.transaction.savepoints.iter().find(|(known, _)| *known == name);
-                // One before the first change is not in the log.
-                let mark = known.map_or(self.transaction.start, |(_, mark)| *mark);
-                if self.nature.is_transactional {
-                    mark.back(batch)?;
+            Statement::RollbackTo(name) => {
+                let savepoint = self.transaction.savepoints.iter().find(|(savepoint, _)| *savepoint == name);
+                // The binlog omits a savepoint that precedes the first change.
+                let mark = savepoint.map_or(self.transaction.start, |(_, mark)| *mark);
+                if self.table_info.is_transactional {
+                    mark.roll_back(batch)?;
                 }
             }
-            Statement::Emptied => self.change(b't', None, [None, None], seconds, batch)?,
-            Statement::PartsEmptied(names) => {
+            Statement::Truncate => self.write_change(b't', None, [None, None], seconds, batch)?,
+            Statement::TruncatePartitions(names) => {
                 for name in names {
-                    self.change(b't', Some(&name), [None, None], seconds, batch)?;
-                    batch.warnings.push(changes::part_emptied(&self.table, &name));
+                    self.write_change(b't', Some(&name), [None, None], seconds, batch)?;
+                    batch.warnings.push(changes::partition_truncated_warning(&self.table, &name));
                 }
             }
-            Statement::Replaced if self.follow.accept_schema => {}
-            Statement::Replaced => {
-                let why = format!("{} got rows of another table: {}", self.table, short(&text));
-                return Err(Error::invalid(why).word("schema_changed").hint(changes::ACCEPT));
+            Statement::ReplaceTable if self.cdc.accept_schema => {}
+            Statement::ReplaceTable => {
+                let message = format!("{} got rows of another table: {}", self.table, abbreviate(&text));
+                return Err(Error::invalid(message)
+                    .with_code("schema_changed")
+                    .with_hint(changes::ACCEPT_SCHEMA_HINT));
             }
-            Statement::Rows => {
+            Statement::ModifyRows => {
                 return Err(Error::invalid("the log has a statement instead of the changed rows")
-                    .hint(format!("SET GLOBAL binlog_format = 'ROW', {again}")));
+                    .with_hint(format!("SET GLOBAL binlog_format = 'ROW', {restart_hint}")));
             }
             Statement::Other => {}
         }
         Ok(())
     }
 
-    /// The catalog says what the table's columns are now; the log may speak of earlier ones.
-    fn table_map(&mut self, map: &TableMapEvent) -> Result<()> {
-        self.learn()?;
-        let names = names(map);
-        self.follow.accepts(&self.columns, names.is_none())?;
+    /// Matches a table map event to the catalog's current columns. The event may describe an older schema.
+    fn handle_table_map(&mut self, map: &TableMapEvent) -> Result<()> {
+        self.load_columns()?;
+        let names = logged_column_names(map);
+        self.cdc.check_schema(&self.columns, names.is_none())?;
         let count = usize::try_from(map.columns_count()).unwrap_or_default();
-        let types: Vec<_> = (0..count).map(|nth| map.get_column_type(nth).ok().flatten()).collect();
-        self.shape = as_logged(&self.shape, names.as_deref(), &types).ok_or_else(|| {
+        let types: Vec<_> = (0..count).map(|index| map.get_column_type(index).ok().flatten()).collect();
+        self.layout = match_logged_columns(&self.layout, names.as_deref(), &types).ok_or_else(|| {
             Error::invalid("the log has other columns than the table has now")
-                .word("schema_changed")
-                .hint("remove the state to start over with all rows")
+                .with_code("schema_changed")
+                .with_hint("remove the state to start over with all rows")
         })?;
-        self.follow.columns.clone_from(&self.columns);
-        self.known = Some(map.table_id());
+        self.cdc.columns.clone_from(&self.columns);
+        self.table_id = Some(map.table_id());
         Ok(())
     }
 
-    fn row_events(
+    fn handle_rows_event(
         &mut self,
         stream: &BinlogStream,
         rows: &RowsEventData,
         seconds: u32,
         batch: &mut Batch,
     ) -> Result<()> {
-        if self.known != Some(rows.table_id()) {
+        if self.table_id != Some(rows.table_id()) {
             return Ok(());
         }
         let map =
@@ -480,15 +527,15 @@ impl Changes {
                 (Some(_), None) => b'd',
                 _ => b'u',
             };
-            self.change(op, None, [before.as_ref(), after.as_ref()], seconds, batch)?;
+            self.write_change(op, None, [before.as_ref(), after.as_ref()], seconds, batch)?;
         }
         Ok(())
     }
 
-    fn change(
+    fn write_change(
         &mut self,
         op: u8,
-        part: Option<&str>,
+        partition: Option<&str>,
         [before, after]: [Option<&BinlogRow>; 2],
         seconds: u32,
         batch: &mut Batch,
@@ -497,35 +544,38 @@ impl Changes {
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
-        write(&self.shape, before, out)?;
+        write_row(&self.layout, before, out)?;
         out.extend_from_slice(b",\"after\":");
-        write(&self.shape, after, out)?;
+        write_row(&self.layout, after, out)?;
         self.transaction.changes += 1;
         let Transaction { gtid, changes, .. } = &self.transaction;
-        let tail = format!(
+        let suffix = format!(
             ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":{},\"seq\":{changes},\"ts\":\"{}\"}}}}\n",
             json::quoted(&self.schema),
-            json::quoted(&part.map_or(self.table.clone(), |part| format!("{}#P#{part}", self.table))),
-            json::quoted(&self.at.text()),
+            json::quoted(
+                &partition.map_or(self.table.clone(), |partition| format!("{}#P#{partition}", self.table))
+            ),
+            json::quoted(&self.position.to_text()),
             gtid.as_deref().map_or("null".to_owned(), json::quoted),
             time::rfc3339(i64::from(seconds) * 1_000_000),
         );
-        out.extend_from_slice(tail.as_bytes());
+        out.extend_from_slice(suffix.as_bytes());
         batch.rows += 1;
         Ok(())
     }
 }
 
-const HEARTBEAT: u8 = 27;
-const MARIADB_GTID: u8 = 162;
+const HEARTBEAT_EVENT: u8 = 27;
+const MARIADB_GTID_EVENT: u8 = 162;
 
-/// Whether the state has a place: its columns are those of the log, until the log says otherwise.
-fn from_state(follow: &Follow) -> bool {
-    follow.from.as_ref().is_some_and(|place| place.at.is_some())
+/// Returns whether there is a position to resume from. If so, the stored columns apply until the next table
+/// map event.
+fn is_resuming(cdc: &CdcOptions) -> bool {
+    cdc.resume_from.as_ref().is_some_and(|position| position.at.is_some())
 }
 
-/// The names the log gives a table's columns; none if it does not (`binlog_row_metadata`).
-fn names(map: &TableMapEvent) -> Option<Vec<String>> {
+/// Returns the column names of a table map event, or `None` if `binlog_row_metadata` omits them.
+fn logged_column_names(map: &TableMapEvent) -> Option<Vec<String>> {
     map.iter_optional_meta().find_map(|field| match field {
         Ok(OptionalMetadataField::ColumnName(names)) => {
             names.iter_names().map(|name| name.ok().map(|name| name.name().into_owned())).collect()
@@ -534,97 +584,102 @@ fn names(map: &TableMapEvent) -> Option<Vec<String>> {
     })
 }
 
-/// The columns in the order of the log: by their names, or else as they stand; none if they cannot be
-/// those it speaks of.
-fn as_logged(shape: &[Part], names: Option<&[String]>, types: &[Option<ColumnType>]) -> Option<Vec<Part>> {
-    let by_name = |name: &String| shape.iter().find(|(column, _)| column.name == *name).cloned();
-    let found: Vec<_> = match names {
+/// Orders the columns as in the binlog: by `names` if present, otherwise unchanged. Returns `None` if they do
+/// not match the logged names and types.
+fn match_logged_columns(
+    layout: &[OutputColumn],
+    names: Option<&[String]>,
+    types: &[Option<ColumnType>],
+) -> Option<Vec<OutputColumn>> {
+    let by_name = |name: &String| layout.iter().find(|(column, _)| column.name == *name).cloned();
+    let ordered: Vec<_> = match names {
         Some(names) => names.iter().map(by_name).collect::<Option<_>>()?,
-        None => shape.to_vec(),
+        None => layout.to_vec(),
     };
-    let fit = |((column, _), of): (&Part, &Option<ColumnType>)| of.is_none_or(|of| column.kind.fits(of));
-    (found.len() == types.len() && found.iter().zip(types).all(fit)).then_some(found)
+    let is_compatible = |((column, _), logged_type): (&OutputColumn, &Option<ColumnType>)| {
+        logged_type.is_none_or(|logged_type| column.value_type.is_compatible_with(logged_type))
+    };
+    (ordered.len() == types.len() && ordered.iter().zip(types).all(is_compatible)).then_some(ordered)
 }
 
-fn write(shape: &[Part], row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {
+fn write_row(layout: &[OutputColumn], row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {
     let Some(row) = row else {
         out.extend_from_slice(b"null");
         return Ok(());
     };
-    if row.len() != shape.len() {
-        return Err(
-            Error::invalid("the log only has parts of rows").hint("SET GLOBAL binlog_row_image = 'FULL'")
-        );
+    if row.len() != layout.len() {
+        return Err(Error::invalid("the log only has parts of rows")
+            .with_hint("SET GLOBAL binlog_row_image = 'FULL'"));
     }
-    let mut between = b'{';
-    for (nth, (column, head)) in shape.iter().enumerate() {
-        let (Some(head), Some(value)) = (head, row.as_ref(nth)) else { continue };
-        out.push(between);
-        between = b',';
-        out.extend_from_slice(head);
-        value::write_logged(&column.kind, value, out)?;
+    let mut separator = b'{';
+    for (index, (column, prefix)) in layout.iter().enumerate() {
+        let (Some(prefix), Some(value)) = (prefix, row.as_ref(index)) else { continue };
+        out.push(separator);
+        separator = b',';
+        out.extend_from_slice(prefix);
+        value::write_binlog_value(&column.value_type, value, out)?;
     }
-    if between == b'{' {
+    if separator == b'{' {
         out.push(b'{');
     }
     out.push(b'}');
     Ok(())
 }
 
-/// So much of a statement as fits into a message.
-fn short(text: &str) -> String {
+/// Shortens a statement to one line of at most 100 characters, for error messages.
+fn abbreviate(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(100).collect()
 }
 
-/// What the log must be for rows to be in it.
+/// Checks that the server writes a binlog with full row images.
 fn check_settings(connection: &mut Connection) -> Result<()> {
-    for (name, wanted) in [("log_bin", "1"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")] {
-        let found = connection.value(&format!("SELECT @@GLOBAL.{name}"))?.unwrap_or_default();
-        if !found.eq_ignore_ascii_case(wanted) {
-            let want = if name == "log_bin" {
+    for (name, required) in [("log_bin", "1"), ("binlog_format", "ROW"), ("binlog_row_image", "FULL")] {
+        let actual = connection.query_value(&format!("SELECT @@GLOBAL.{name}"))?.unwrap_or_default();
+        if !actual.eq_ignore_ascii_case(required) {
+            let hint = if name == "log_bin" {
                 "start the server with log_bin".to_owned()
             } else {
-                format!("SET GLOBAL {name} = '{wanted}'")
+                format!("SET GLOBAL {name} = '{required}'")
             };
             return Err(Error::invalid(format!(
-                "the server's log settings do not allow it: {name} is {found}"
+                "the server's log settings do not allow it: {name} is {actual}"
             ))
-            .hint(want));
+            .with_hint(hint));
         }
     }
     Ok(())
 }
 
-impl Log for Changes {
+impl ChangeSource for BinlogSource {
     fn columns(&self) -> &[String] {
         &self.columns
     }
 
-    fn next(&mut self, batch: &mut Batch) -> Result<Got> {
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         batch.warnings.append(&mut self.warnings);
-        match std::mem::replace(&mut self.phase, Phase::Open) {
-            Phase::Begin => {
-                self.begin()?;
-                Ok(Got::More)
+        match std::mem::replace(&mut self.phase, Phase::OpenBinlog) {
+            Phase::StartSnapshot => {
+                self.start_snapshot()?;
+                Ok(PollStatus::More)
             }
-            Phase::Rows(reader) => self.rows(reader, batch),
-            Phase::Open => {
-                let stream = Box::new(self.request()?);
-                self.log(stream, batch)
+            Phase::Snapshot(reader) => self.read_snapshot(reader, batch),
+            Phase::OpenBinlog => {
+                let stream = Box::new(self.open_binlog()?);
+                self.read_binlog(stream, batch)
             }
-            Phase::Log(stream) => self.log(stream, batch),
+            Phase::Streaming(stream) => self.read_binlog(stream, batch),
         }
     }
 
-    /// The server keeps its log by its own rules.
-    fn confirm(&mut self, _place: &LogPosition) -> Result<()> {
+    /// Does nothing: the server expires binlog files by its own settings.
+    fn confirm(&mut self, _position: &LogPosition) -> Result<()> {
         Ok(())
     }
 }
 
-impl std::fmt::Debug for Changes {
+impl std::fmt::Debug for BinlogSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Changes").field("at", &self.at).finish_non_exhaustive()
+        f.debug_struct("Changes").field("at", &self.position).finish_non_exhaustive()
     }
 }
 
@@ -633,22 +688,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_that_changed_places_since_are_found_by_name_or_refused() {
-        let part = |name: &str, kind| {
-            let column = Column { name: name.to_owned(), sql_type: String::new(), kind, not_null: false };
+    fn matches_reordered_columns_by_name_or_rejects_them() {
+        let output_column = |name: &str, kind| {
+            let column =
+                Column { name: name.to_owned(), sql_type: String::new(), value_type: kind, not_null: false };
             (column, Some(name.as_bytes().to_vec()))
         };
-        let now = [part("id", Kind::Int { bits: 64, unsigned: false }), part("price", Kind::Decimal)];
+        let layout = [
+            output_column("id", ValueType::Int { bits: 64, unsigned: false }),
+            output_column("price", ValueType::Decimal),
+        ];
         let (int, decimal) = (Some(ColumnType::MYSQL_TYPE_LONG), Some(ColumnType::MYSQL_TYPE_NEWDECIMAL));
         let logged = |names: Option<[&str; 2]>, types: &[_]| {
             let names = names.map(|names| names.map(str::to_owned));
-            let found = as_logged(&now, names.as_ref().map(<[String; 2]>::as_slice), types)?;
-            Some(found.into_iter().map(|(column, _)| column.name).collect::<Vec<_>>().join(" "))
+            let ordered = match_logged_columns(&layout, names.as_ref().map(<[String; 2]>::as_slice), types)?;
+            Some(ordered.into_iter().map(|(column, _)| column.name).collect::<Vec<_>>().join(" "))
         };
         assert_eq!(logged(Some(["price", "id"]), &[decimal, int]).as_deref(), Some("price id"));
         assert_eq!(logged(None, &[int, decimal]).as_deref(), Some("id price"));
         assert_eq!(logged(None, &[decimal, int]), None);
         assert_eq!(logged(None, &[int]), None);
-        assert_eq!(logged(Some(["id", "cost"]), &[int, decimal]), None, "nobody knows what it is called now");
+        assert_eq!(logged(Some(["id", "cost"]), &[int, decimal]), None, "a renamed column cannot be matched");
     }
 }

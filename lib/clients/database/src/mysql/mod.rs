@@ -1,14 +1,14 @@
-//! `MySQL` and `MariaDB`.
+//! The `MySQL` and `MariaDB` backend.
 
 mod changes;
+mod compression;
 mod connection;
 mod gaps;
-mod packed;
-mod place;
+mod position;
 mod statement;
 mod table;
 mod transaction;
 mod value;
 
-pub(crate) use changes::Changes;
+pub(crate) use changes::BinlogSource;
 pub(crate) use table::Reader;

@@ -1,194 +1,201 @@
-//! What the statements of the log do to a table: the server writes them as they came.
+//! Classifies the SQL statements in the binlog, which the server logs verbatim, by their effect on one table.
 
-/// What a statement is to us.
+/// The effect of a statement on the transaction or on the target table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
     Begin,
-    /// What the transaction did stays.
-    End,
-    /// It does not: the server logs such a transaction if something in it cannot be undone.
+    /// Commits the transaction.
+    Commit,
+    /// Rolls the transaction back. The server logs such a transaction only if part of it cannot be undone.
     Rollback,
     Savepoint(String),
-    /// What was done since the savepoint does not stay.
-    BackTo(String),
-    /// The table has no rows any more.
-    Emptied,
-    /// These partitions have no rows any more.
-    PartsEmptied(Vec<String>),
-    /// Another table has taken its place, or other rows theirs.
-    Replaced,
-    /// It changes rows of the table, and the log does not say which.
-    Rows,
+    /// Rolls back to the named savepoint.
+    RollbackTo(String),
+    /// Removes all rows of the table.
+    Truncate,
+    /// Removes all rows of the named partitions.
+    TruncatePartitions(Vec<String>),
+    /// Replaces the table, or some of its rows, with those of another table.
+    ReplaceTable,
+    /// Modifies rows of the table, and the binlog does not record which ones.
+    ModifyRows,
     Other,
 }
 
-/// The table, and the database a statement was made in.
+/// The table being captured, and the default database of the statement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ours<'a> {
+pub(crate) struct TargetTable<'a> {
     pub(crate) schema: &'a str,
     pub(crate) table: &'a str,
-    pub(crate) here: &'a str,
+    pub(crate) default_schema: &'a str,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Token {
-    /// A word, or a name without quotes.
+    /// A keyword or an unquoted identifier.
     Word(String),
     Quoted(String),
-    Sign(char),
+    Symbol(char),
 }
 
 impl Token {
-    fn is(&self, word: &str) -> bool {
-        matches!(self, Self::Word(text) if text.eq_ignore_ascii_case(word))
+    fn is_keyword(&self, keyword: &str) -> bool {
+        matches!(self, Self::Word(text) if text.eq_ignore_ascii_case(keyword))
     }
 
     fn name(&self) -> Option<&str> {
         match self {
             Self::Word(name) | Self::Quoted(name) => Some(name),
-            Self::Sign(_) => None,
+            Self::Symbol(_) => None,
         }
     }
 }
 
 impl Statement {
-    pub(crate) fn of(text: &str, ours: Ours) -> Self {
-        let tokens = tokens(text);
-        let mut words = Words { tokens: &tokens, ours };
+    pub(crate) fn classify(text: &str, target: TargetTable) -> Self {
+        let tokens = tokenize(text);
+        let mut parser = Parser { tokens: &tokens, target };
         // SET STATEMENT max_statement_time=1 FOR TRUNCATE t
-        if words.take(&["SET", "STATEMENT"]) {
-            while !words.tokens.is_empty() && !words.take(&["FOR"]) {
-                words.skip();
+        if parser.eat(&["SET", "STATEMENT"]) {
+            while !parser.tokens.is_empty() && !parser.eat(&["FOR"]) {
+                parser.skip();
             }
         }
-        words.statement()
+        parser.parse_statement()
     }
 }
 
-struct Words<'a> {
+struct Parser<'a> {
     tokens: &'a [Token],
-    ours: Ours<'a>,
+    target: TargetTable<'a>,
 }
 
-impl Words<'_> {
+impl Parser<'_> {
     fn skip(&mut self) {
         self.tokens = self.tokens.get(1..).unwrap_or_default();
     }
 
-    /// Takes these words, if they come next.
-    fn take(&mut self, words: &[&str]) -> bool {
-        let next = self.tokens.get(..words.len());
-        let there = next.is_some_and(|next| next.iter().zip(words).all(|(token, word)| token.is(word)));
-        if there {
-            self.tokens = &self.tokens[words.len()..];
+    /// Consumes the sequence `keywords` if it comes next, and returns whether it did.
+    fn eat(&mut self, keywords: &[&str]) -> bool {
+        let next = self.tokens.get(..keywords.len());
+        let is_match = next
+            .is_some_and(|next| next.iter().zip(keywords).all(|(token, keyword)| token.is_keyword(keyword)));
+        if is_match {
+            self.tokens = &self.tokens[keywords.len()..];
         }
-        there
+        is_match
     }
 
-    /// Takes one of these words, if it comes next.
-    fn any(&mut self, words: &[&str]) -> bool {
-        words.iter().any(|word| self.take(&[word]))
+    /// Consumes one of `keywords` if it comes next, and returns whether it did.
+    fn eat_any(&mut self, keywords: &[&str]) -> bool {
+        keywords.iter().any(|keyword| self.eat(&[keyword]))
     }
 
-    fn name(&mut self) -> String {
+    fn take_name(&mut self) -> String {
         let name = self.tokens.first().and_then(Token::name).unwrap_or_default().to_owned();
         self.skip();
         name
     }
 
-    /// Takes the name of a table, and says whether it is ours.
-    fn table(&mut self) -> bool {
-        let first = self.name();
-        if self.tokens.first() != Some(&Token::Sign('.')) {
-            return first == self.ours.table && self.ours.here == self.ours.schema;
+    /// Consumes a table name and returns whether it names the target table.
+    fn eat_table_name(&mut self) -> bool {
+        let first = self.take_name();
+        if self.tokens.first() != Some(&Token::Symbol('.')) {
+            return first == self.target.table && self.target.default_schema == self.target.schema;
         }
         self.skip();
-        first == self.ours.schema && self.name() == self.ours.table
+        first == self.target.schema && self.take_name() == self.target.table
     }
 
-    /// Whether the table is named anywhere in what is left.
-    fn names_ours(&self) -> bool {
-        let Ours { schema, table, here } = self.ours;
-        let of = |nth: usize| match nth.checked_sub(1).map(|before| &self.tokens[before]) {
-            Some(Token::Sign('.')) => nth > 1 && self.tokens[nth - 2].name() == Some(schema),
-            _ => here == schema,
+    /// Returns whether any remaining token names the target table.
+    fn mentions_target(&self) -> bool {
+        let TargetTable { schema, table, default_schema } = self.target;
+        let is_in_schema = |index: usize| match index.checked_sub(1).map(|before| &self.tokens[before]) {
+            Some(Token::Symbol('.')) => index > 1 && self.tokens[index - 2].name() == Some(schema),
+            _ => default_schema == schema,
         };
-        self.tokens.iter().enumerate().any(|(nth, token)| token.name() == Some(table) && of(nth))
+        self.tokens
+            .iter()
+            .enumerate()
+            .any(|(index, token)| token.name() == Some(table) && is_in_schema(index))
     }
 
-    fn statement(&mut self) -> Statement {
-        if self.any(&["BEGIN"]) || self.take(&["START", "TRANSACTION"]) || self.take(&["XA", "START"]) {
+    fn parse_statement(&mut self) -> Statement {
+        if self.eat_any(&["BEGIN"]) || self.eat(&["START", "TRANSACTION"]) || self.eat(&["XA", "START"]) {
             return Statement::Begin;
         }
-        if self.any(&["COMMIT"]) {
-            return Statement::End;
+        if self.eat_any(&["COMMIT"]) {
+            return Statement::Commit;
         }
-        if self.any(&["SAVEPOINT"]) {
-            return Statement::Savepoint(self.name());
+        if self.eat_any(&["SAVEPOINT"]) {
+            return Statement::Savepoint(self.take_name());
         }
-        if self.any(&["ROLLBACK"]) {
-            self.any(&["WORK"]);
-            if !self.any(&["TO"]) {
+        if self.eat_any(&["ROLLBACK"]) {
+            self.eat_any(&["WORK"]);
+            if !self.eat_any(&["TO"]) {
                 return Statement::Rollback;
             }
-            self.any(&["SAVEPOINT"]);
-            return Statement::BackTo(self.name());
+            self.eat_any(&["SAVEPOINT"]);
+            return Statement::RollbackTo(self.take_name());
         }
-        if self.any(&["TRUNCATE"]) {
-            self.any(&["TABLE"]);
-            self.take(&["IF", "EXISTS"]);
-            return if self.table() { Statement::Emptied } else { Statement::Other };
+        if self.eat_any(&["TRUNCATE"]) {
+            self.eat_any(&["TABLE"]);
+            self.eat(&["IF", "EXISTS"]);
+            return if self.eat_table_name() { Statement::Truncate } else { Statement::Other };
         }
-        if self.take(&["CREATE", "OR", "REPLACE"]) || self.any(&["DROP"]) {
-            return self.dropped();
+        if self.eat(&["CREATE", "OR", "REPLACE"]) || self.eat_any(&["DROP"]) {
+            return self.parse_drop();
         }
-        if self.any(&["RENAME"]) && self.any(&["TABLE", "TABLES"]) {
-            return self.renamed();
+        if self.eat_any(&["RENAME"]) && self.eat_any(&["TABLE", "TABLES"]) {
+            return self.parse_rename();
         }
-        if self.any(&["ALTER"]) {
-            self.any(&["ONLINE"]);
-            self.any(&["IGNORE"]);
-            return if self.any(&["TABLE"]) { self.altered() } else { Statement::Other };
+        if self.eat_any(&["ALTER"]) {
+            self.eat_any(&["ONLINE"]);
+            self.eat_any(&["IGNORE"]);
+            return if self.eat_any(&["TABLE"]) { self.parse_alter() } else { Statement::Other };
         }
-        if self.any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH"]) {
-            // So the server logs that a table in memory did not outlive it.
+        if self.eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH"]) {
+            // The server logs an unconditional DELETE for a MEMORY table that a restart emptied.
             let rest = self.tokens;
-            if self.any(&["FROM"]) && self.table() && self.tokens.iter().all(|t| *t == Token::Sign(';')) {
-                return Statement::Emptied;
+            if self.eat_any(&["FROM"])
+                && self.eat_table_name()
+                && self.tokens.iter().all(|t| *t == Token::Symbol(';'))
+            {
+                return Statement::Truncate;
             }
             self.tokens = rest;
-            return if self.names_ours() { Statement::Rows } else { Statement::Other };
+            return if self.mentions_target() { Statement::ModifyRows } else { Statement::Other };
         }
         Statement::Other
     }
 
-    /// `DROP …`, and `CREATE OR REPLACE …`, which drops first.
-    fn dropped(&mut self) -> Statement {
-        let mut is_ours = false;
-        if self.any(&["DATABASE", "SCHEMA"]) {
-            self.take(&["IF", "EXISTS"]);
-            is_ours = self.name() == self.ours.schema;
-        } else if self.any(&["TABLE", "TABLES"]) {
-            self.take(&["IF", "EXISTS"]);
-            is_ours = self.table();
-            while self.tokens.first() == Some(&Token::Sign(',')) {
+    /// Parses the rest of `DROP …`, or of `CREATE OR REPLACE …`, which drops first.
+    fn parse_drop(&mut self) -> Statement {
+        let mut is_target = false;
+        if self.eat_any(&["DATABASE", "SCHEMA"]) {
+            self.eat(&["IF", "EXISTS"]);
+            is_target = self.take_name() == self.target.schema;
+        } else if self.eat_any(&["TABLE", "TABLES"]) {
+            self.eat(&["IF", "EXISTS"]);
+            is_target = self.eat_table_name();
+            while self.tokens.first() == Some(&Token::Symbol(',')) {
                 self.skip();
-                is_ours |= self.table();
+                is_target |= self.eat_table_name();
             }
         }
-        if is_ours { Statement::Emptied } else { Statement::Other }
+        if is_target { Statement::Truncate } else { Statement::Other }
     }
 
-    fn renamed(&mut self) -> Statement {
-        self.take(&["IF", "EXISTS"]);
-        let (mut left, mut came) = (false, false);
+    fn parse_rename(&mut self) -> Statement {
+        self.eat(&["IF", "EXISTS"]);
+        let (mut is_old_name, mut is_new_name) = (false, false);
         loop {
-            left |= self.table();
-            while !self.tokens.is_empty() && !self.any(&["TO"]) {
+            is_old_name |= self.eat_table_name();
+            while !self.tokens.is_empty() && !self.eat_any(&["TO"]) {
                 self.skip();
             }
-            came |= self.table();
-            while !self.tokens.is_empty() && self.tokens[0] != Token::Sign(',') {
+            is_new_name |= self.eat_table_name();
+            while !self.tokens.is_empty() && self.tokens[0] != Token::Symbol(',') {
                 self.skip();
             }
             if self.tokens.is_empty() {
@@ -196,45 +203,45 @@ impl Words<'_> {
             }
             self.skip();
         }
-        match (left, came) {
-            (_, true) => Statement::Replaced,
-            (true, false) => Statement::Emptied,
+        match (is_old_name, is_new_name) {
+            (_, true) => Statement::ReplaceTable,
+            (true, false) => Statement::Truncate,
             (false, false) => Statement::Other,
         }
     }
 
-    fn altered(&mut self) -> Statement {
-        self.take(&["IF", "EXISTS"]);
-        let is_ours = self.table();
+    fn parse_alter(&mut self) -> Statement {
+        self.eat(&["IF", "EXISTS"]);
+        let is_target = self.eat_table_name();
         while !self.tokens.is_empty() {
-            let gone = self.take(&["DROP", "PARTITION"]) || self.take(&["TRUNCATE", "PARTITION"]);
-            if gone || self.take(&["CONVERT", "PARTITION"]) {
-                self.take(&["IF", "EXISTS"]);
-                let mut parts = vec![self.name()];
-                while self.tokens.first() == Some(&Token::Sign(',')) {
+            let removes_partition = self.eat(&["DROP", "PARTITION"]) || self.eat(&["TRUNCATE", "PARTITION"]);
+            if removes_partition || self.eat(&["CONVERT", "PARTITION"]) {
+                self.eat(&["IF", "EXISTS"]);
+                let mut partitions = vec![self.take_name()];
+                while self.tokens.first() == Some(&Token::Symbol(',')) {
                     self.skip();
-                    parts.push(self.name());
+                    partitions.push(self.take_name());
                 }
-                let all = parts[0].eq_ignore_ascii_case("ALL");
+                let is_all = partitions[0].eq_ignore_ascii_case("ALL");
                 return match () {
-                    () if is_ours && all => Statement::Emptied,
-                    () if is_ours => Statement::PartsEmptied(parts),
-                    () if self.names_ours() => Statement::Replaced,
+                    () if is_target && is_all => Statement::Truncate,
+                    () if is_target => Statement::TruncatePartitions(partitions),
+                    () if self.mentions_target() => Statement::ReplaceTable,
                     () => Statement::Other,
                 };
             }
-            let swapped = self.take(&["EXCHANGE", "PARTITION"]) || self.take(&["CONVERT", "TABLE"]);
-            let file = ["IMPORT", "DISCARD"]
+            let exchanges_rows = self.eat(&["EXCHANGE", "PARTITION"]) || self.eat(&["CONVERT", "TABLE"]);
+            let swaps_tablespace = ["IMPORT", "DISCARD"]
                 .iter()
-                .any(|word| self.take(&[word, "TABLESPACE"]) || self.take(&[word, "PARTITION"]));
-            if is_ours && (swapped || file) || swapped && self.names_ours() {
-                return Statement::Replaced;
+                .any(|keyword| self.eat(&[keyword, "TABLESPACE"]) || self.eat(&[keyword, "PARTITION"]));
+            if is_target && (exchanges_rows || swaps_tablespace) || exchanges_rows && self.mentions_target() {
+                return Statement::ReplaceTable;
             }
-            if self.any(&["RENAME"]) && !self.any(&["COLUMN", "INDEX", "KEY"]) {
-                self.any(&["TO", "AS"]);
-                match (is_ours, self.table()) {
-                    (false, true) => return Statement::Replaced,
-                    (true, false) => return Statement::Emptied,
+            if self.eat_any(&["RENAME"]) && !self.eat_any(&["COLUMN", "INDEX", "KEY"]) {
+                self.eat_any(&["TO", "AS"]);
+                match (is_target, self.eat_table_name()) {
+                    (false, true) => return Statement::ReplaceTable,
+                    (true, false) => return Statement::Truncate,
                     _ => {}
                 }
             }
@@ -244,24 +251,24 @@ impl Words<'_> {
     }
 }
 
-/// The words of a statement, without comments and texts. What stands in `/*! … */` is no comment to
-/// the server.
-fn tokens(text: &str) -> Vec<Token> {
+/// Splits a statement into tokens, dropping comments and string literals. The server executes the contents of
+/// `/*! … */`, so those are kept.
+fn tokenize(text: &str) -> Vec<Token> {
     let mut tokens = Vec::new();
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
-        let until = |end: &str| rest.find(end).map_or("", |at| &rest[at + end.len()..]);
+        let skip_past = |end: &str| rest.find(end).map_or("", |index| &rest[index + end.len()..]);
         let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
-        rest = if let Some(inner) = ["/*!", "/*M!"].iter().find_map(|mark| rest.strip_prefix(mark)) {
+        rest = if let Some(inner) = ["/*!", "/*M!"].iter().find_map(|opener| rest.strip_prefix(opener)) {
             inner.trim_start_matches(|c: char| c.is_ascii_digit())
         } else if let Some(after) = rest.strip_prefix("*/") {
             after
         } else if rest.starts_with("/*") {
-            until("*/")
+            skip_past("*/")
         } else if first == '#' || rest.starts_with("--") && !rest[2..].starts_with(|c: char| c > ' ') {
-            until("\n")
+            skip_past("\n")
         } else if matches!(first, '`' | '"' | '\'') {
-            let (inner, after) = quoted(&rest[1..], first);
+            let (inner, after) = split_quoted(&rest[1..], first);
             if first != '\'' {
                 tokens.push(Token::Quoted(inner));
             }
@@ -272,7 +279,7 @@ fn tokens(text: &str) -> Vec<Token> {
             &rest[end..]
         } else {
             if !first.is_whitespace() {
-                tokens.push(Token::Sign(first));
+                tokens.push(Token::Symbol(first));
             }
             &rest[first.len_utf8()..]
         };
@@ -280,17 +287,17 @@ fn tokens(text: &str) -> Vec<Token> {
     tokens
 }
 
-/// What stands before a closing quote, and what behind it.
-fn quoted(text: &str, quote: char) -> (String, &str) {
+/// Splits `text` at the closing `quote` into the unescaped contents and the remainder.
+fn split_quoted(text: &str, quote: char) -> (String, &str) {
     let mut inner = String::new();
     let mut chars = text.char_indices().peekable();
-    while let Some((at, c)) = chars.next() {
+    while let Some((index, c)) = chars.next() {
         if c == '\\' && quote != '`' {
             inner.extend(chars.next().map(|(_, c)| c));
         } else if c != quote || chars.next_if(|(_, next)| *next == quote).is_some() {
             inner.push(c);
         } else {
-            return (inner, &text[at + 1..]);
+            return (inner, &text[index + 1..]);
         }
     }
     (inner, "")
@@ -302,70 +309,71 @@ mod tests {
 
     use super::*;
 
-    fn of(text: &str, here: &str) -> Statement {
-        Statement::of(text, Ours { schema: "shop", table: "t", here })
+    fn classify(text: &str, default_schema: &str) -> Statement {
+        Statement::classify(text, TargetTable { schema: "shop", table: "t", default_schema })
     }
 
     #[test]
-    fn a_statement_is_told_from_others() {
-        use Statement::{Begin, Emptied, End, Other, Replaced, Rollback, Rows};
-        let parts = |names: &[&str]| Statement::PartsEmptied(names.iter().map(|n| (*n).to_owned()).collect());
-        for (text, what) in [
+    fn classifies_statements() {
+        use Statement::{Begin, Commit, ModifyRows, Other, ReplaceTable, Rollback, Truncate};
+        let partitions =
+            |names: &[&str]| Statement::TruncatePartitions(names.iter().map(|n| (*n).to_owned()).collect());
+        for (text, expected) in [
             ("BEGIN", Begin),
-            ("COMMIT", End),
+            ("COMMIT", Commit),
             ("ROLLBACK", Rollback),
-            ("ROLLBACK TO `a`", Statement::BackTo("a".into())),
+            ("ROLLBACK TO `a`", Statement::RollbackTo("a".into())),
             ("SAVEPOINT `a b`", Statement::Savepoint("a b".into())),
             ("XA START X'61',X'',1", Begin),
             ("XA END X'61',X'',1", Other),
             ("XA ROLLBACK X'61',X'',1", Other),
-            ("TRUNCATE TABLE `shop`.`t`", Emptied),
-            ("truncate t;", Emptied),
-            ("/* nightly */ TRUNCATE t", Emptied),
-            ("-- nightly\n# job 7\nTRUNCATE /* the */ TABLE t", Emptied),
-            ("/*!40000 TRUNCATE t */", Emptied),
-            ("SET STATEMENT max_statement_time=10 FOR TRUNCATE t", Emptied),
+            ("TRUNCATE TABLE `shop`.`t`", Truncate),
+            ("truncate t;", Truncate),
+            ("/* nightly */ TRUNCATE t", Truncate),
+            ("-- nightly\n# job 7\nTRUNCATE /* the */ TABLE t", Truncate),
+            ("/*!40000 TRUNCATE t */", Truncate),
+            ("SET STATEMENT max_statement_time=10 FOR TRUNCATE t", Truncate),
             ("TRUNCATE u", Other),
             ("/* TRUNCATE t */ TRUNCATE u", Other),
             ("TRUNCATE bookshop.t", Other),
             ("TRUNCATE stock.t", Other),
-            ("DROP TABLE IF EXISTS `u`,`t` /* generated by server */", Emptied),
+            ("DROP TABLE IF EXISTS `u`,`t` /* generated by server */", Truncate),
             ("DROP TEMPORARY TABLE IF EXISTS `t`", Other),
             ("DROP /*!40005 TEMPORARY */ TABLE IF EXISTS `t`", Other),
-            ("DROP DATABASE shop", Emptied),
+            ("DROP DATABASE shop", Truncate),
             ("DROP VIEW t", Other),
             ("CREATE TABLE t(id int)", Other),
-            ("CREATE OR REPLACE TABLE `t` (id int)", Emptied),
-            ("RENAME TABLE t TO old, new TO t", Replaced),
-            ("RENAME TABLE t TO old", Emptied),
+            ("CREATE OR REPLACE TABLE `t` (id int)", Truncate),
+            ("RENAME TABLE t TO old, new TO t", ReplaceTable),
+            ("RENAME TABLE t TO old", Truncate),
             ("RENAME TABLE u TO v", Other),
-            ("ALTER TABLE new RENAME TO t", Replaced),
+            ("ALTER TABLE new RENAME TO t", ReplaceTable),
             ("ALTER TABLE t RENAME COLUMN a TO b", Other),
             ("ALTER TABLE t ADD COLUMN x int", Other),
-            ("ALTER TABLE t DROP PARTITION p1, p2", parts(&["p1", "p2"])),
-            ("ALTER TABLE t TRUNCATE PARTITION ALL", Emptied),
+            ("ALTER TABLE t DROP PARTITION p1, p2", partitions(&["p1", "p2"])),
+            ("ALTER TABLE t TRUNCATE PARTITION ALL", Truncate),
             ("ALTER TABLE u DROP PARTITION p1", Other),
-            ("ALTER TABLE u EXCHANGE PARTITION p1 WITH TABLE t", Replaced),
-            ("ALTER TABLE t IMPORT TABLESPACE", Replaced),
-            ("DELETE FROM `shop`.`t`", Emptied),
-            ("DELETE FROM t WHERE id = 1", Rows),
-            ("insert into t(id) values(1)", Rows),
-            ("/* x */ UPDATE u JOIN t USING (id) SET u.a = 1", Rows),
+            ("ALTER TABLE u EXCHANGE PARTITION p1 WITH TABLE t", ReplaceTable),
+            ("ALTER TABLE t IMPORT TABLESPACE", ReplaceTable),
+            ("DELETE FROM `shop`.`t`", Truncate),
+            ("DELETE FROM t WHERE id = 1", ModifyRows),
+            ("insert into t(id) values(1)", ModifyRows),
+            ("/* x */ UPDATE u JOIN t USING (id) SET u.a = 1", ModifyRows),
             ("INSERT INTO u VALUES('t')", Other),
             ("", Other),
         ] {
-            assert_eq!(of(text, "shop"), what, "{text}");
+            assert_eq!(classify(text, "shop"), expected, "{text}");
         }
-        assert_eq!(of("TRUNCATE shop.t", "stock"), Emptied);
-        assert_eq!(of("TRUNCATE t", "stock"), Other);
-        assert_eq!(of("DELETE FROM t WHERE id = 1", "stock"), Other);
+        assert_eq!(classify("TRUNCATE shop.t", "stock"), Truncate);
+        assert_eq!(classify("TRUNCATE t", "stock"), Other);
+        assert_eq!(classify("DELETE FROM t WHERE id = 1", "stock"), Other);
     }
 
     proptest! {
         #[test]
-        fn any_text_is_a_statement(text in "[ -~ä\n]{0,60}") {
-            let _ = of(&text, "shop");
-            let _ = of(&format!("ALTER TABLE t {text}"), "shop");
+        fn arbitrary_text_does_not_panic(text in "[ -~ä\n]{0,60}") {
+            let _ = classify(&text, "shop");
+            let _ = classify(&format!("ALTER TABLE t {text}"), "shop");
         }
     }
 }

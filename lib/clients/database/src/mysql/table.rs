@@ -1,64 +1,64 @@
-//! A table, by one query whose answer is read as it comes. All rows are of
-//! one moment.
+//! Reads a table with one streaming query, from a consistent snapshot.
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use super::connection::{Connection, busy, literal, quoted};
+use super::connection::{Connection, in_use_error, quote_identifier, quote_literal};
 use super::gaps;
-use super::value::{self, Charset, Column, Kind};
-use crate::overlap::{self, Begin};
-use crate::reader::Source;
+use super::value::{self, Charset, Column, ValueType};
+use crate::overlap::{self, StartBound};
+use crate::reader::RowSource;
 use crate::scalar::Scalar;
 use crate::url::Server;
-use crate::{Batch, Error, Overlap, Result, Wanted, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
 
-/// Rows that are handed over at once, and how many times.
-const HANDFUL: usize = 512;
-const AHEAD: usize = 8;
+/// The number of rows in each chunk that the query task sends to the reader.
+const CHUNK_ROWS: usize = 512;
+/// The number of chunks that the query task may read ahead.
+const READ_AHEAD_CHUNKS: usize = 8;
 
 pub(crate) struct Reader {
     connection: Connection,
-    wanted: Wanted,
+    options: ReadOptions,
     columns: Vec<String>,
-    fields: Vec<(Vec<u8>, Kind)>,
-    order: Vec<Ordered>,
+    fields: Vec<(Vec<u8>, ValueType)>,
+    order: Vec<SortColumn>,
     table: String,
-    asked: String,
-    rows: Option<Rows>,
+    sql: String,
+    rows: Option<RowStream>,
 }
 
-/// An answer that is being read.
-struct Rows {
-    handfuls: mpsc::Receiver<mysql_async::Result<Vec<Row>>>,
+/// A result set that is being streamed.
+struct RowStream {
+    chunks: mpsc::Receiver<mysql_async::Result<Vec<Row>>>,
     task: JoinHandle<Conn>,
-    here: std::vec::IntoIter<Row>,
+    current_chunk: std::vec::IntoIter<Row>,
 }
 
 #[derive(Debug)]
-struct Ordered {
+struct SortColumn {
     column: Column,
     field: usize,
 }
 
-/// The row that was just read.
-struct Here<'a> {
-    order: &'a [Ordered],
+/// The sort key view of the row that was just read.
+struct CurrentRow<'a> {
+    order: &'a [SortColumn],
     row: &'a Row,
 }
 
-impl overlap::Ordered for Here<'_> {
-    fn scalar(&self, nth: usize) -> Result<Scalar> {
-        scalar(&self.order[nth], self.row)
+impl overlap::SortKey for CurrentRow<'_> {
+    fn scalar(&self, index: usize) -> Result<Scalar> {
+        sort_value(&self.order[index], self.row)
     }
 
-    fn bytes(&self, nth: usize, out: &mut Vec<u8>) {
-        let ordered = &self.order[nth];
-        match self.row.as_ref(ordered.field) {
-            // Most collations take these for equal.
-            Some(Value::Bytes(text)) if matches!(ordered.column.kind, Kind::Text(_)) => {
+    fn append_bytes(&self, index: usize, out: &mut Vec<u8>) {
+        let sort_column = &self.order[index];
+        match self.row.as_ref(sort_column.field) {
+            // Most collations ignore case and trailing spaces.
+            Some(Value::Bytes(text)) if matches!(sort_column.column.value_type, ValueType::Text(_)) => {
                 out.extend_from_slice(String::from_utf8_lossy(text).trim_end().to_lowercase().as_bytes());
             }
             Some(Value::Bytes(value)) => out.extend_from_slice(value),
@@ -68,34 +68,39 @@ impl overlap::Ordered for Here<'_> {
 }
 
 impl Reader {
-    pub(crate) fn open(server: &Server, password: Option<&str>, wanted: Wanted) -> Result<Self> {
-        let mut connection = Connection::open(server, password, &wanted.patience)?;
+    pub(crate) fn open(server: &Server, password: Option<&str>, options: ReadOptions) -> Result<Self> {
+        let mut connection = Connection::open(server, password, &options.wait_policy)?;
         connection.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")?;
         connection.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")?;
-        Self::within(connection, server, wanted)
+        Self::in_transaction(connection, server, options)
     }
 
-    /// In a transaction that is open.
-    pub(crate) fn within(mut connection: Connection, server: &Server, mut wanted: Wanted) -> Result<Self> {
-        let (schema, name) = place(server, &wanted.table);
-        let all = columns(&mut connection, &schema, &name)?;
+    /// Creates a reader on a connection that already has an open transaction.
+    pub(crate) fn in_transaction(
+        mut connection: Connection,
+        server: &Server,
+        mut options: ReadOptions,
+    ) -> Result<Self> {
+        let (schema, name) = resolve_name(server, &options.table);
+        let table_columns = query_columns(&mut connection, &schema, &name)?;
         let find = |name: &String| {
-            all.iter()
-                .find(|column| column.name.eq_ignore_ascii_case(name))
-                .ok_or_else(|| Error::no_column(&wanted.table, name, all.iter().map(|c| c.name.as_str())))
+            table_columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
+                Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
+            })
         };
-        let chosen: Vec<&Column> = if wanted.columns.is_empty() {
-            all.iter().collect()
+        let output_columns: Vec<&Column> = if options.columns.is_empty() {
+            table_columns.iter().collect()
         } else {
-            wanted.columns.iter().map(find).collect::<Result<_>>()?
+            options.columns.iter().map(find).collect::<Result<_>>()?
         };
-        let heads = json::heads(chosen.iter().map(|column| column.name.as_str()));
-        let fields = heads.into_iter().zip(chosen.iter().map(|column| column.kind.clone())).collect();
-        let mut selected: Vec<Column> = chosen.iter().map(|column| (*column).clone()).collect();
+        let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
+        let fields =
+            prefixes.into_iter().zip(output_columns.iter().map(|column| column.value_type.clone())).collect();
+        let mut selected: Vec<Column> = output_columns.iter().map(|column| (*column).clone()).collect();
         let mut names =
-            wanted.cursor.iter().map(|name| Ok(find(name)?.name.clone())).collect::<Result<Vec<_>>>()?;
-        let key = key(&mut connection, &schema, &name)?;
-        let place = overlap::place(&names, &key);
+            options.cursor.iter().map(|name| Ok(find(name)?.name.clone())).collect::<Result<Vec<_>>>()?;
+        let key = unique_key(&mut connection, &schema, &name)?;
+        let cursor_group = overlap::cursor_group(&names, &key);
         for name in key {
             if !names.contains(&name) {
                 names.push(name);
@@ -104,82 +109,89 @@ impl Reader {
         let mut order = Vec::new();
         for name in &names {
             let column = find(name)?.clone();
-            let field = selected.iter().position(|chosen| chosen.name == column.name).unwrap_or_else(|| {
-                selected.push(column.clone());
-                selected.len() - 1
-            });
-            order.push(Ordered { column, field });
+            let field =
+                selected.iter().position(|candidate| candidate.name == column.name).unwrap_or_else(|| {
+                    selected.push(column.clone());
+                    selected.len() - 1
+                });
+            order.push(SortColumn { column, field });
         }
-        let columns = chosen.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
-        let table = format!("{}.{}", quoted(&schema), quoted(&name));
-        let begin = wanted.begin(order.len(), place)?;
-        let asked = query(&wanted, begin.as_ref(), &table, &selected, &order);
-        Ok(Self { connection, wanted, columns, fields, order, table, asked, rows: None })
+        let columns =
+            output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let table = format!("{}.{}", quote_identifier(&schema), quote_identifier(&name));
+        let start = options.start_bound(order.len(), cursor_group)?;
+        let sql = build_query(&options, start.as_ref(), &table, &selected, &order);
+        Ok(Self { connection, options, columns, fields, order, table, sql, rows: None })
     }
 
-    fn start(&mut self) -> Result<Rows> {
-        let conn = self.connection.conn.take().ok_or_else(busy)?;
-        let (sender, handfuls) = mpsc::channel(AHEAD);
-        let task = self.connection.runtime.spawn(pump(conn, self.asked.clone(), sender));
-        Ok(Rows { handfuls, task, here: Vec::new().into_iter() })
+    fn start_query(&mut self) -> Result<RowStream> {
+        let conn = self.connection.conn.take().ok_or_else(in_use_error)?;
+        let (sender, chunks) = mpsc::channel(READ_AHEAD_CHUNKS);
+        let task = self.connection.runtime.spawn(stream_rows(conn, self.sql.clone(), sender));
+        Ok(RowStream { chunks, task, current_chunk: Vec::new().into_iter() })
     }
 
-    fn row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
-        let begun = batch.lines.len();
-        for (nth, (head, kind)) in self.fields.iter().enumerate() {
-            batch.lines.extend_from_slice(head);
-            match row.as_ref(nth) {
-                Some(Value::Bytes(text)) => value::write_sent(kind, text, &mut batch.lines),
+    fn write_row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
+        let line_start = batch.lines.len();
+        for (index, (prefix, kind)) in self.fields.iter().enumerate() {
+            batch.lines.extend_from_slice(prefix);
+            match row.as_ref(index) {
+                Some(Value::Bytes(text)) => value::write_query_value(kind, text, &mut batch.lines),
                 _ => batch.lines.extend_from_slice(b"null"),
             }
         }
         batch.lines.extend_from_slice(b"}\n");
         batch.rows += 1;
-        let Some(mut overlap) = self.wanted.overlap.take() else { return Ok(()) };
-        let new = overlap.is_new(&Here { order: &self.order, row }, &batch.lines, begun);
-        self.wanted.overlap = Some(overlap);
-        if !new? {
-            batch.lines.truncate(begun);
+        let Some(mut overlap) = self.options.overlap.take() else { return Ok(()) };
+        let is_new = overlap.is_new(&CurrentRow { order: &self.order, row }, &batch.lines, line_start);
+        self.options.overlap = Some(overlap);
+        if !is_new? {
+            batch.lines.truncate(line_start);
             batch.rows -= 1;
-            batch.again += 1;
+            batch.duplicates += 1;
         }
         Ok(())
     }
 
-    fn position(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
-        let position = self.order.iter().map(|ordered| scalar(ordered, row)).collect::<Result<Vec<_>>>()?;
-        if let Some(overlap) = &mut self.wanted.overlap {
-            overlap.settle(&batch.lines, &position)?;
+    fn finish_batch(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
+        let position =
+            self.order.iter().map(|sort_column| sort_value(sort_column, row)).collect::<Result<Vec<_>>>()?;
+        if let Some(overlap) = &mut self.options.overlap {
+            overlap.commit_batch(&batch.lines, &position)?;
         }
-        let behind = self.wanted.overlap.as_ref().is_some_and(|overlap| overlap.is_behind(&position[0]));
-        if !behind && !position.is_empty() {
+        let is_late = self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&position[0]));
+        if !is_late && !position.is_empty() {
             batch.position = Some(position);
         }
         Ok(())
     }
 }
 
-/// Reads an answer and hands it over; the connection comes back.
-async fn pump(mut conn: Conn, asked: String, to: mpsc::Sender<mysql_async::Result<Vec<Row>>>) -> Conn {
+/// Runs a query and sends its rows in chunks. Returns the connection for reuse.
+async fn stream_rows(
+    mut conn: Conn,
+    sql: String,
+    sender: mpsc::Sender<mysql_async::Result<Vec<Row>>>,
+) -> Conn {
     let read = async {
-        let mut answer = conn.query_iter(asked).await?;
-        let mut handful = Vec::with_capacity(HANDFUL);
-        while let Some(row) = answer.next().await? {
-            handful.push(row);
-            if handful.len() == HANDFUL && to.send(Ok(std::mem::take(&mut handful))).await.is_err() {
+        let mut result_set = conn.query_iter(sql).await?;
+        let mut chunk = Vec::with_capacity(CHUNK_ROWS);
+        while let Some(row) = result_set.next().await? {
+            chunk.push(row);
+            if chunk.len() == CHUNK_ROWS && sender.send(Ok(std::mem::take(&mut chunk))).await.is_err() {
                 return Ok(());
             }
         }
-        let _ = to.send(Ok(handful)).await;
+        let _ = sender.send(Ok(chunk)).await;
         Ok(())
     };
     if let Err(error) = read.await {
-        let _ = to.send(Err(error)).await;
+        let _ = sender.send(Err(error)).await;
     }
     conn
 }
 
-impl Source for Reader {
+impl RowSource for Reader {
     fn columns(&self) -> &[String] {
         &self.columns
     }
@@ -189,244 +201,258 @@ impl Source for Reader {
     }
 
     fn overlap(&self) -> Option<&Overlap> {
-        self.wanted.overlap.as_ref()
+        self.options.overlap.as_ref()
     }
 
-    fn null_cursor(&mut self) -> Result<Option<String>> {
+    fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
         let nullable: Vec<_> =
             self.order.iter().filter(|o| !o.column.not_null).map(|o| o.column.name.clone()).collect();
         for name in nullable {
-            let asked = format!("SELECT 1 FROM {} WHERE {} IS NULL LIMIT 1", self.table, quoted(&name));
-            if self.connection.value(&asked)?.is_some() {
+            let sql =
+                format!("SELECT 1 FROM {} WHERE {} IS NULL LIMIT 1", self.table, quote_identifier(&name));
+            if self.connection.query_value(&sql)?.is_some() {
                 return Ok(Some(name));
             }
         }
         Ok(None)
     }
 
-    fn next(&mut self, batch: &mut Batch) -> Result<bool> {
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {
         let mut rows = match self.rows.take() {
             Some(rows) => rows,
-            None => self.start()?,
+            None => self.start_query()?,
         };
-        let mut last = None;
-        for _ in 0..self.wanted.batch_rows {
+        let mut last_row = None;
+        for _ in 0..self.options.batch_rows {
             let row = loop {
-                if let Some(row) = rows.here.next() {
+                if let Some(row) = rows.current_chunk.next() {
                     break Some(row);
                 }
-                match self.connection.wait(rows.handfuls.recv())? {
-                    Some(handful) => rows.here = handful?.into_iter(),
+                match self.connection.wait(rows.chunks.recv())? {
+                    Some(chunk) => rows.current_chunk = chunk?.into_iter(),
                     None => break None,
                 }
             };
             let Some(row) = row else {
                 let conn = self.connection.wait(rows.task)?;
                 self.connection.conn = Some(conn.map_err(|error| Error::unavailable(error.to_string()))?);
-                if let Some(row) = last {
-                    self.position(&row, batch)?;
+                if let Some(row) = last_row {
+                    self.finish_batch(&row, batch)?;
                 }
                 return Ok(false);
             };
-            self.row(&row, batch)?;
-            last = Some(row);
+            self.write_row(&row, batch)?;
+            last_row = Some(row);
         }
-        if let Some(row) = last {
-            self.position(&row, batch)?;
+        if let Some(row) = last_row {
+            self.finish_batch(&row, batch)?;
         }
         self.rows = Some(rows);
         Ok(true)
     }
 }
 
-/// A value rows are ordered by.
-fn scalar(ordered: &Ordered, row: &Row) -> Result<Scalar> {
-    let Some(Value::Bytes(bytes)) = row.as_ref(ordered.field) else {
-        return Err(Error::invalid(format!("{} is null", ordered.column.name)));
+/// Extracts the value of a sort column from a row.
+fn sort_value(sort_column: &SortColumn, row: &Row) -> Result<Scalar> {
+    let Some(Value::Bytes(bytes)) = row.as_ref(sort_column.field) else {
+        return Err(Error::invalid(format!("{} is null", sort_column.column.name)));
     };
-    if matches!(ordered.column.kind, Kind::Bytes(_) | Kind::Bit) {
+    if matches!(sort_column.column.value_type, ValueType::Bytes(_) | ValueType::Bit) {
         return Ok(Scalar::Bytes(bytes.clone()));
     }
     let text = String::from_utf8_lossy(bytes).into_owned();
     Ok(match text.parse() {
-        Ok(number) if matches!(ordered.column.kind, Kind::Int { .. }) => Scalar::Int(number),
+        Ok(number) if matches!(sort_column.column.value_type, ValueType::Int { .. }) => Scalar::Int(number),
         _ => Scalar::Text(text),
     })
 }
 
-fn query(
-    wanted: &Wanted,
-    begin: Option<&Begin>,
+fn build_query(
+    options: &ReadOptions,
+    start: Option<&StartBound>,
     table: &str,
     selected: &[Column],
-    order: &[Ordered],
+    order: &[SortColumn],
 ) -> String {
-    // A float is sent with six digits, unless it is made a double.
-    let expression = |column: &Column| match column.kind {
-        Kind::Float => format!("{} + 0e0", quoted(&column.name)),
-        _ => quoted(&column.name),
+    // The server sends a FLOAT with only six digits unless it is converted to DOUBLE.
+    let expression = |column: &Column| match column.value_type {
+        ValueType::Float => format!("{} + 0e0", quote_identifier(&column.name)),
+        _ => quote_identifier(&column.name),
     };
-    let names: Vec<_> = order.iter().map(|ordered| quoted(&ordered.column.name)).collect();
-    let nullable = order.iter().filter(|ordered| !ordered.column.not_null);
-    let mut conditions: Vec<_> =
-        nullable.map(|ordered| format!("{} IS NOT NULL", quoted(&ordered.column.name))).collect();
-    let value = |(ordered, scalar): (&Ordered, &Scalar)| match scalar {
+    let names: Vec<_> = order.iter().map(|sort_column| quote_identifier(&sort_column.column.name)).collect();
+    let nullable = order.iter().filter(|sort_column| !sort_column.column.not_null);
+    let mut conditions: Vec<_> = nullable
+        .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
+        .collect();
+    let to_sql = |(sort_column, scalar): (&SortColumn, &Scalar)| match scalar {
         Scalar::Int(number) => number.to_string(),
         Scalar::Real(number) => format!("{number:?}"),
-        // A number held against text is a double there: of 17 digits two neighbours would be one.
+        // The server compares a number with a string as doubles, which cannot distinguish adjacent 17-digit
+        // values.
         Scalar::Text(text)
-            if matches!(ordered.column.kind, Kind::Int { .. } | Kind::Decimal) && is_number(text) =>
+            if matches!(sort_column.column.value_type, ValueType::Int { .. } | ValueType::Decimal)
+                && is_number(text) =>
         {
             text.clone()
         }
-        Scalar::Text(text) => match &ordered.column.kind {
-            Kind::Enum(labels) => {
-                (1_usize..).zip(labels).find(|(_, label)| *label == text).map_or(0, |(at, _)| at).to_string()
+        Scalar::Text(text) => match &sort_column.column.value_type {
+            ValueType::Enum(labels) => (1_usize..)
+                .zip(labels)
+                .find(|(_, label)| *label == text)
+                .map_or(0, |(number, _)| number)
+                .to_string(),
+            ValueType::Set(labels) => {
+                let is_member = |label: &String| text.split(',').any(|part| part == label);
+                let bits = (0..64).zip(labels).filter(|(_, label)| is_member(label));
+                bits.fold(0_u64, |mask, (bit, _)| mask | 1_u64 << bit).to_string()
             }
-            Kind::Set(labels) => {
-                let chosen = |label: &String| text.split(',').any(|part| part == label);
-                let bits = (0..64).zip(labels).filter(|(_, label)| chosen(label));
-                bits.fold(0_u64, |all, (bit, _)| all | 1_u64 << bit).to_string()
-            }
-            _ => literal(text),
+            _ => quote_literal(text),
         },
         Scalar::Bytes(bytes) => format!("x'{}'", data_encoding::HEXLOWER.encode(bytes)),
     };
-    // Labels are ordered by their numbers, but compared as text.
-    let compared = |ordered: &Ordered| match ordered.column.kind {
-        Kind::Enum(_) | Kind::Set(_) => format!("{} + 0", quoted(&ordered.column.name)),
-        _ => quoted(&ordered.column.name),
+    // ENUM and SET values sort by their numbers but compare as text, so compare the numbers.
+    let comparison_key = |sort_column: &SortColumn| match sort_column.column.value_type {
+        ValueType::Enum(_) | ValueType::Set(_) => {
+            format!("{} + 0", quote_identifier(&sort_column.column.name))
+        }
+        _ => quote_identifier(&sort_column.column.name),
     };
-    let after = wanted.after.as_deref().unwrap_or_default();
-    let (position, last) = match begin {
+    let after = options.after.as_deref().unwrap_or_default();
+    let (position, last_operator) = match start {
         None => (&[][..], ""),
-        Some(Begin::At(first)) => (std::slice::from_ref(first), ">="),
-        Some(Begin::Place(columns)) => (&after[..*columns], ">="),
-        Some(Begin::Behind) => (after, ">"),
+        Some(StartBound::AtLeast(first)) => (std::slice::from_ref(first), ">="),
+        Some(StartBound::LastGroup(columns)) => (&after[..*columns], ">="),
+        Some(StartBound::AfterLastRow) => (after, ">"),
     };
     if !position.is_empty() {
-        let values: Vec<_> = order.iter().zip(position).map(value).collect();
-        let compared: Vec<_> = order.iter().map(compared).collect();
-        // Spelt out: the server finds no index for (a,b) > (1,2).
-        let mut ways = Vec::new();
-        for nth in 0..values.len() {
-            let than = if nth + 1 == values.len() { last } else { ">" };
-            let mut way: Vec<_> = (0..nth).map(|n| format!("{} = {}", compared[n], values[n])).collect();
-            way.push(format!("{} {than} {}", compared[nth], values[nth]));
-            ways.push(format!("({})", way.join(" AND ")));
+        let values: Vec<_> = order.iter().zip(position).map(to_sql).collect();
+        let keys: Vec<_> = order.iter().map(comparison_key).collect();
+        // Expand the row comparison, because the server uses no index for (a,b) > (1,2).
+        let mut alternatives = Vec::new();
+        for index in 0..values.len() {
+            let operator = if index + 1 == values.len() { last_operator } else { ">" };
+            let mut terms: Vec<_> = (0..index).map(|n| format!("{} = {}", keys[n], values[n])).collect();
+            terms.push(format!("{} {operator} {}", keys[index], values[index]));
+            alternatives.push(format!("({})", terms.join(" AND ")));
         }
-        conditions.push(format!("{} >= {} AND ({})", names[0], values[0], ways.join(" OR ")));
+        conditions.push(format!("{} >= {} AND ({})", names[0], values[0], alternatives.join(" OR ")));
     }
     let selected: Vec<_> = selected.iter().map(expression).collect();
-    let mut asked = format!("SELECT {} FROM {table}", selected.join(","));
+    let mut sql = format!("SELECT {} FROM {table}", selected.join(","));
     if !conditions.is_empty() {
-        asked += &format!(" WHERE {}", conditions.join(" AND "));
+        sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
     if !names.is_empty() {
-        asked += &format!(" ORDER BY {}", names.join(","));
+        sql += &format!(" ORDER BY {}", names.join(","));
     }
-    asked
+    sql
 }
 
-/// Whether a text is a number and nothing else, so that it may stand in SQL.
+/// Returns whether `text` is a plain decimal number, and so safe to put into SQL unquoted.
 fn is_number(text: &str) -> bool {
-    let (whole, part) = text.split_once('.').unwrap_or((text, "0"));
-    let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    digits(whole.strip_prefix('-').unwrap_or(whole)) && digits(part)
+    let (integer, fraction) = text.split_once('.').unwrap_or((text, "0"));
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_digits(integer.strip_prefix('-').unwrap_or(integer)) && is_digits(fraction)
 }
 
-/// `orders` in the URL's database, `sales.orders` in another.
-pub(crate) fn place(server: &Server, table: &str) -> (String, String) {
+/// Splits a table name into database and table. An unqualified name is in the URL's database.
+pub(crate) fn resolve_name(server: &Server, table: &str) -> (String, String) {
     match table.split_once('.') {
         Some((schema, name)) => (schema.to_owned(), name.to_owned()),
         None => (server.database.clone(), table.to_owned()),
     }
 }
 
-pub(crate) fn columns(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Column>> {
-    let asked = format!(
+pub(crate) fn query_columns(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Column>> {
+    let sql = format!(
         "SELECT column_name, data_type, column_type, is_nullable, character_set_name, character_octet_length, datetime_precision
         FROM information_schema.columns WHERE table_schema = {} AND table_name = {} ORDER BY ordinal_position",
-        literal(schema),
-        literal(table)
+        quote_literal(schema),
+        quote_literal(table)
     );
-    let rows = connection.rows(&asked)?;
+    let rows = connection.query_rows(&sql)?;
     if rows.is_empty() {
-        let asked = format!(
+        let sql = format!(
             "SELECT table_name FROM information_schema.tables WHERE table_schema = {} ORDER BY 1 LIMIT 50",
-            literal(schema)
+            quote_literal(schema)
         );
-        let there: Vec<_> = connection.rows(&asked)?.into_iter().flatten().flatten().collect();
-        return Err(Error::no_table(table, &there));
+        let available: Vec<_> = connection.query_rows(&sql)?.into_iter().flatten().flatten().collect();
+        return Err(Error::no_such_table(table, &available));
     }
     let column = |row: Vec<Option<String>>| {
-        let text = |nth: usize| row.get(nth).cloned().flatten();
-        let full = text(2).unwrap_or_default();
-        let kind = value::kind(
+        let text = |index: usize| row.get(index).cloned().flatten();
+        let column_type = text(2).unwrap_or_default();
+        let kind = value::parse_type(
             &text(1).unwrap_or_default(),
-            &full,
+            &column_type,
             text(4).as_deref(),
             text(5).as_deref(),
             text(6).as_deref(),
         );
         Column {
             name: text(0).unwrap_or_default(),
-            sql_type: full,
-            kind,
+            sql_type: column_type,
+            value_type: kind,
             not_null: text(3).as_deref() == Some("NO"),
         }
     };
     let mut columns: Vec<_> = rows.into_iter().map(column).collect();
     if columns.iter().any(may_be_json) {
-        // Of a view nobody knows; who may not see how it is made reads text.
-        let made = gaps::made(connection, schema, table).unwrap_or_default();
-        for column in columns.iter_mut().filter(|column| may_be_json(column) && is_json(&made, &column.name))
+        // For a view, or without the privilege for SHOW CREATE TABLE, the columns remain text.
+        let ddl = gaps::show_create_table(connection, schema, table).unwrap_or_default();
+        for column in
+            columns.iter_mut().filter(|column| may_be_json(column) && has_json_check(&ddl, &column.name))
         {
-            column.kind = Kind::Json;
+            column.value_type = ValueType::Json;
         }
     }
     Ok(columns)
 }
 
-/// `MariaDB` keeps JSON as text, and checks it.
+/// Returns whether the column could be `MariaDB`'s JSON, which is `longtext` with a check constraint.
 fn may_be_json(column: &Column) -> bool {
-    column.kind == Kind::Text(Charset::Utf8) && column.sql_type == "longtext"
+    column.value_type == ValueType::Text(Charset::Utf8) && column.sql_type == "longtext"
 }
 
-fn is_json(made: &str, name: &str) -> bool {
-    let name = quoted(name);
+fn has_json_check(ddl: &str, name: &str) -> bool {
+    let name = quote_identifier(name);
     let check = format!("CHECK (json_valid({name}))");
-    let line = made.lines().map(str::trim).find(|line| line.starts_with(&name));
+    let line = ddl.lines().map(str::trim).find(|line| line.starts_with(&name));
     line.is_some_and(|line| line.trim_end_matches(',').ends_with(&check))
 }
 
-/// The primary key, else columns that are unique and never null; none if nothing is.
-fn key(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<String>> {
-    let asked = format!(
+/// Returns the primary key's columns, otherwise those of a unique index without nullable columns, otherwise
+/// an empty list.
+fn unique_key(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<String>> {
+    let sql = format!(
         "SELECT index_name, column_name, nullable = '' AND sub_part IS NULL FROM information_schema.statistics
         WHERE table_schema = {} AND table_name = {} AND non_unique = 0
         ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index",
-        literal(schema),
-        literal(table)
+        quote_literal(schema),
+        quote_literal(table)
     );
     let mut keys: Vec<(String, Vec<String>, bool)> = Vec::new();
-    for row in connection.rows(&asked)? {
-        let [Some(index), Some(column), sure] = &row[..] else { continue };
-        let sure = sure.as_deref() == Some("1");
+    for row in connection.query_rows(&sql)? {
+        let [Some(index), Some(column), is_usable] = &row[..] else { continue };
+        let is_usable = is_usable.as_deref() == Some("1");
         match keys.last_mut() {
-            Some((name, columns, all)) if name == index => {
+            Some((name, columns, all_usable)) if name == index => {
                 columns.push(column.clone());
-                *all &= sure;
+                *all_usable &= is_usable;
             }
-            _ => keys.push((index.clone(), vec![column.clone()], sure)),
+            _ => keys.push((index.clone(), vec![column.clone()], is_usable)),
         }
     }
-    Ok(keys.into_iter().find(|(_, _, sure)| *sure).map(|(_, columns, _)| columns).unwrap_or_default())
+    Ok(keys
+        .into_iter()
+        .find(|(_, _, is_usable)| *is_usable)
+        .map(|(_, columns, _)| columns)
+        .unwrap_or_default())
 }
 
 impl std::fmt::Debug for Reader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reader").field("asked", &self.asked).finish_non_exhaustive()
+        f.debug_struct("Reader").field("sql", &self.sql).finish_non_exhaustive()
     }
 }
 
@@ -435,35 +461,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reading_goes_on_in_the_order_of_labels_not_of_their_letters() {
+    fn resumes_enums_and_sets_by_numeric_order() {
         let labels = || vec!["small".into(), "large".into(), "huge".into()];
         for (kind, after, number) in [
-            (Kind::Enum(labels()), "small", 1),
-            (Kind::Set(labels()), "small,huge", 5),
-            (Kind::Set(labels()), "", 0),
+            (ValueType::Enum(labels()), "small", 1),
+            (ValueType::Set(labels()), "small,huge", 5),
+            (ValueType::Set(labels()), "", 0),
         ] {
-            let column = Column { name: "size".into(), sql_type: String::new(), kind, not_null: true };
-            let wanted = Wanted { after: Some(vec![Scalar::Text(after.into())]), ..Wanted::default() };
-            let order = [Ordered { column: column.clone(), field: 0 }];
-            let asked = query(&wanted, Some(&Begin::Behind), "t", &[column], &order);
-            assert!(asked.contains(&format!("(`size` + 0 > {number})")), "{asked}");
-            assert!(asked.ends_with("ORDER BY `size`"), "{asked}");
+            let column =
+                Column { name: "size".into(), sql_type: String::new(), value_type: kind, not_null: true };
+            let options =
+                ReadOptions { after: Some(vec![Scalar::Text(after.into())]), ..ReadOptions::default() };
+            let order = [SortColumn { column: column.clone(), field: 0 }];
+            let sql = build_query(&options, Some(&StartBound::AfterLastRow), "t", &[column], &order);
+            assert!(sql.contains(&format!("(`size` + 0 > {number})")), "{sql}");
+            assert!(sql.ends_with("ORDER BY `size`"), "{sql}");
         }
     }
 
     #[test]
-    fn reading_goes_on_behind_all_digits_of_a_number() {
-        let kind = Kind::Decimal;
-        let column = Column { name: "id".into(), sql_type: "decimal(20,0)".into(), kind, not_null: true };
-        let asked = |after: &str| {
+    fn resumes_large_decimals_without_losing_digits() {
+        let kind = ValueType::Decimal;
+        let column =
+            Column { name: "id".into(), sql_type: "decimal(20,0)".into(), value_type: kind, not_null: true };
+        let sql_after = |after: &str| {
             let after = Some(vec![Scalar::Text(after.to_owned())]);
-            let wanted = Wanted { after, ..Wanted::default() };
-            let order = [Ordered { column: column.clone(), field: 0 }];
-            query(&wanted, Some(&Begin::Behind), "t", std::slice::from_ref(&column), &order)
+            let options = ReadOptions { after, ..ReadOptions::default() };
+            let order = [SortColumn { column: column.clone(), field: 0 }];
+            build_query(&options, Some(&StartBound::AfterLastRow), "t", std::slice::from_ref(&column), &order)
         };
-        assert!(asked("12345678901234567891").contains("`id` > 12345678901234567891)"));
+        assert!(sql_after("12345678901234567891").contains("`id` > 12345678901234567891)"));
         for text in ["1 OR 1", "-", "1.", ""] {
-            assert!(asked(text).contains(&format!("`id` > '{text}'")), "{text}");
+            assert!(sql_after(text).contains(&format!("`id` > '{text}'")), "{text}");
         }
     }
 }

@@ -1,6 +1,6 @@
-//! The transaction that is being read, and what of it can be taken back.
+//! Tracks the binlog transaction being read, so that rolled-back changes can be removed from the batch.
 
-use super::packed;
+use super::compression;
 use crate::{Batch, Error, Result};
 
 #[derive(Debug, Default)]
@@ -8,68 +8,68 @@ pub(super) struct Transaction {
     pub(super) gtid: Option<String>,
     pub(super) changes: u64,
     pub(super) open: bool,
-    /// It ends by itself, as a change of the schema does, unless somebody said BEGIN.
-    pub(super) begun: bool,
-    pub(super) payload: packed::Payload,
-    /// Where its changes begin.
-    pub(super) start: Mark,
-    pub(super) savepoints: Vec<(String, Mark)>,
+    /// Whether the transaction started with BEGIN. Otherwise it ends with its single statement, as DDL does.
+    pub(super) is_explicit: bool,
+    pub(super) payload: compression::PayloadTracker,
+    /// The batch state at the start of the transaction.
+    pub(super) start: RollbackPoint,
+    pub(super) savepoints: Vec<(String, RollbackPoint)>,
 }
 
-/// A place in the batch, up to which changes can be taken back.
+/// A batch state that a rollback can return to.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Mark {
-    lines: usize,
+pub(super) struct RollbackPoint {
+    line_bytes: usize,
     rows: u64,
     pub(super) changes: u64,
-    /// Whether what came behind it was given already.
-    given: bool,
+    /// Whether changes after this point were already emitted in an earlier batch.
+    has_emitted_changes: bool,
 }
 
-impl Mark {
-    pub(super) fn here(batch: &Batch, changes: u64) -> Self {
-        Self { lines: batch.lines.len(), rows: batch.rows, changes, given: false }
+impl RollbackPoint {
+    pub(super) fn at_end_of(batch: &Batch, changes: u64) -> Self {
+        Self { line_bytes: batch.lines.len(), rows: batch.rows, changes, has_emitted_changes: false }
     }
 
-    /// What was done since was undone.
-    pub(super) fn back(self, batch: &mut Batch) -> Result<()> {
-        if self.given {
+    /// Removes the changes after this point from `batch`. Fails if some were already emitted.
+    pub(super) fn roll_back(self, batch: &mut Batch) -> Result<()> {
+        if self.has_emitted_changes {
             return Err(Error::invalid("a large transaction was rolled back after part of it was sent")
-                .hint("remove the state to start over with all rows"));
+                .with_hint("remove the state to start over with all rows"));
         }
-        batch.lines.truncate(self.lines);
+        batch.lines.truncate(self.line_bytes);
         batch.rows = self.rows;
         Ok(())
     }
 }
 
 impl Transaction {
-    /// The batch ends in its middle.
-    pub(super) fn parted(&mut self) {
-        let marks = self.savepoints.iter_mut().map(|(_, mark)| mark);
-        for mark in marks.chain([&mut self.start]) {
-            *mark = Mark {
-                given: mark.given || self.changes > mark.changes,
-                changes: mark.changes,
-                ..Mark::default()
+    /// Resets the rollback points when a batch ends inside the transaction.
+    pub(super) fn split_batch(&mut self) {
+        let points = self.savepoints.iter_mut().map(|(_, point)| point);
+        for point in points.chain([&mut self.start]) {
+            *point = RollbackPoint {
+                has_emitted_changes: point.has_emitted_changes || self.changes > point.changes,
+                changes: point.changes,
+                ..RollbackPoint::default()
             };
         }
     }
 
-    /// Whether more of it may come.
+    /// Returns whether more events of this transaction may follow.
     pub(super) fn is_open(&self) -> bool {
-        self.open || !self.payload.is_over()
+        self.open || !self.payload.is_finished()
     }
 
-    /// An XA transaction is in the log when it is prepared. Whether its rows stay is told later, unless
-    /// it was committed at once.
-    pub(super) fn prepared(&mut self, event: &[u8]) -> Result<()> {
+    /// Handles an XA prepare event. The binlog has an XA transaction's rows at prepare time but its outcome
+    /// only later, so a transaction that changed the table is an error unless it commits in one phase.
+    pub(super) fn handle_xa_prepare(&mut self, event: &[u8]) -> Result<()> {
         let in_one_phase = event.first() == Some(&1);
         if self.changes > 0 && !in_one_phase {
             return Err(Error::invalid(
                 "an XA transaction changed the table, and is not committed yet",
             )
-            .hint(
+            .with_hint(
                 "remove the state to start over with all rows; where this is common, use --mode incremental",
             ));
         }
@@ -83,10 +83,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_xa_transaction_ends_when_it_is_prepared_and_is_refused_if_its_rows_may_go_again() {
+    fn xa_prepare_ends_the_transaction_unless_its_changes_may_be_rolled_back() {
         for (changes, in_one_phase, passes) in [(0, 0, true), (1, 1, true), (1, 0, false)] {
             let mut transaction = Transaction { changes, open: true, ..Transaction::default() };
-            assert_eq!(transaction.prepared(&[in_one_phase, 1, 0, 0, 0]).is_ok(), passes);
+            assert_eq!(transaction.handle_xa_prepare(&[in_one_phase, 1, 0, 0, 0]).is_ok(), passes);
             assert_eq!(transaction.is_open(), !passes);
         }
     }

@@ -1,4 +1,5 @@
-//! Values as `MySQL` sends them and as its log has them, as JSON: the same.
+//! Converts `MySQL` values to JSON. A value gives the same JSON whether it comes from a query or from the
+//! binlog.
 
 use std::io::Write;
 
@@ -9,41 +10,42 @@ use mysql_async::consts::ColumnType;
 
 use crate::{Error, Result, json, time};
 
-/// How a column's values become JSON.
+/// A column type, as far as it determines the JSON encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum ValueType {
     Int {
         bits: u32,
         unsigned: bool,
     },
-    /// Every digit, as many behind the point as the column has.
+    /// Written with all digits, at the column's scale.
     Decimal,
     Float,
     Double,
     Bit,
     Text(Charset),
-    /// Base64; so many bytes, where the column has a fixed length.
+    /// Written as base64. Holds the length of a fixed-length column.
     Bytes(Option<usize>),
     Enum(Vec<String>),
     Set(Vec<String>),
     Date,
-    /// With so many digits behind the point.
+    /// Holds the number of fractional digits.
     DateTime(usize),
-    /// The same in UTC.
+    /// Written in UTC. Holds the number of fractional digits.
     Timestamp(usize),
     Time(usize),
     Year,
     Json,
-    /// The log has it in a form of its own.
+    /// A type whose binlog encoding is not supported.
     Other(String),
 }
 
-impl Kind {
-    /// Whether the log may hold such a column as that type.
-    pub(crate) fn fits(&self, logged: ColumnType) -> bool {
-        // A whole number may have been made longer since; of one without a sign the log has the bits alone.
-        let int = |of| matches!(self, Self::Int { bits, unsigned } if !unsigned || *bits == of);
-        let fits = match logged {
+impl ValueType {
+    /// Returns whether the binlog can store a column of this type as `logged`.
+    pub(crate) fn is_compatible_with(&self, logged: ColumnType) -> bool {
+        // An integer column may have been widened since. An unsigned one must keep its width, because the
+        // binlog has only the raw bits.
+        let int = |width| matches!(self, Self::Int { bits, unsigned } if !unsigned || *bits == width);
+        let is_compatible = match logged {
             ColumnType::MYSQL_TYPE_TINY => int(8),
             ColumnType::MYSQL_TYPE_SHORT => int(16),
             ColumnType::MYSQL_TYPE_INT24 => int(24),
@@ -60,83 +62,86 @@ impl Kind {
             ColumnType::MYSQL_TYPE_VARCHAR | ColumnType::MYSQL_TYPE_STRING | ColumnType::MYSQL_TYPE_BLOB => {
                 matches!(self, Self::Text(_) | Self::Bytes(_) | Self::Json)
             }
-            // Of the others a value itself shows it.
+            // For other types, a mismatch is detected when a value is decoded.
             _ => true,
         };
-        fits || matches!(self, Self::Other(_))
+        is_compatible || matches!(self, Self::Other(_))
     }
 }
 
-/// How text stands in the log.
+/// The encoding of a text column in the binlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Charset {
     Utf8,
     Latin1,
-    /// Another: the log's bytes are not understood.
+    /// A character set that cannot be decoded from the binlog.
     Other,
 }
 
-/// What the catalog says of a column.
+/// A column as described by `information_schema`.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// In the words of SQL.
+    /// The type in SQL syntax.
     pub(crate) sql_type: String,
-    pub(crate) kind: Kind,
+    pub(crate) value_type: ValueType,
     pub(crate) not_null: bool,
 }
 
-/// `int(10) unsigned`, and what goes with it.
-pub(crate) fn kind(
-    data: &str,
-    full: &str,
+/// Derives the value type from a row of `information_schema.columns`. `column_type` is the full type, such as
+/// `int(10) unsigned`.
+pub(crate) fn parse_type(
+    data_type: &str,
+    column_type: &str,
     charset: Option<&str>,
     length: Option<&str>,
     digits: Option<&str>,
-) -> Kind {
-    let unsigned = full.contains("unsigned") || full.contains("zerofill");
+) -> ValueType {
+    let unsigned = column_type.contains("unsigned") || column_type.contains("zerofill");
     let digits = digits.and_then(|digits| digits.parse().ok()).unwrap_or(0);
-    let bits = match data {
+    let bits = match data_type {
         "tinyint" => 8,
         "smallint" => 16,
         "mediumint" => 24,
         "int" => 32,
         _ => 64,
     };
-    match data {
-        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Kind::Int { bits, unsigned },
-        "decimal" => Kind::Decimal,
-        "float" => Kind::Float,
-        "double" => Kind::Double,
-        "bit" => Kind::Bit,
-        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => Kind::Text(match charset {
-            Some("utf8mb4" | "utf8mb3" | "utf8" | "ascii") => Charset::Utf8,
-            Some("latin1") => Charset::Latin1,
-            _ => Charset::Other,
-        }),
-        "binary" => Kind::Bytes(length.and_then(|length| length.parse().ok())),
+    match data_type {
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => ValueType::Int { bits, unsigned },
+        "decimal" => ValueType::Decimal,
+        "float" => ValueType::Float,
+        "double" => ValueType::Double,
+        "bit" => ValueType::Bit,
+        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => {
+            ValueType::Text(match charset {
+                Some("utf8mb4" | "utf8mb3" | "utf8" | "ascii") => Charset::Utf8,
+                Some("latin1") => Charset::Latin1,
+                _ => Charset::Other,
+            })
+        }
+        "binary" => ValueType::Bytes(length.and_then(|length| length.parse().ok())),
         "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" | "geometry" | "point"
         | "linestring" | "polygon" | "multipoint" | "multilinestring" | "multipolygon"
-        | "geometrycollection" => Kind::Bytes(None),
-        "enum" => Kind::Enum(labels(full)),
-        "set" => Kind::Set(labels(full)),
-        "date" => Kind::Date,
-        "datetime" => Kind::DateTime(digits),
-        "timestamp" => Kind::Timestamp(digits),
-        "time" => Kind::Time(digits),
-        "year" => Kind::Year,
-        "json" => Kind::Json,
-        other => Kind::Other(other.to_owned()),
+        | "geometrycollection" => ValueType::Bytes(None),
+        "enum" => ValueType::Enum(parse_labels(column_type)),
+        "set" => ValueType::Set(parse_labels(column_type)),
+        "date" => ValueType::Date,
+        "datetime" => ValueType::DateTime(digits),
+        "timestamp" => ValueType::Timestamp(digits),
+        "time" => ValueType::Time(digits),
+        "year" => ValueType::Year,
+        "json" => ValueType::Json,
+        other => ValueType::Other(other.to_owned()),
     }
 }
 
-/// The labels of `enum('a','it''s')`.
-fn labels(full: &str) -> Vec<String> {
-    let inner = full.split_once('(').map_or("", |(_, rest)| rest);
+/// Parses the labels of a type such as `enum('a','it''s')`.
+fn parse_labels(column_type: &str) -> Vec<String> {
+    let inner = column_type.split_once('(').map_or("", |(_, rest)| rest);
     let mut labels = Vec::new();
     let mut rest = inner.chars().peekable();
-    while let Some(begin) = rest.next() {
-        if begin != '\'' {
+    while let Some(opener) = rest.next() {
+        if opener != '\'' {
             continue;
         }
         let mut label = String::new();
@@ -151,34 +156,34 @@ fn labels(full: &str) -> Vec<String> {
     labels
 }
 
-/// A value as the server sends it in an answer: text.
-pub(crate) fn write_sent(kind: &Kind, text: &[u8], out: &mut Vec<u8>) {
-    match kind {
-        Kind::Int { .. } | Kind::Decimal | Kind::Year => number(text, out),
-        Kind::Float | Kind::Double => {
+/// Writes a value from a query result (text protocol) as JSON.
+pub(crate) fn write_query_value(value_type: &ValueType, text: &[u8], out: &mut Vec<u8>) {
+    match value_type {
+        ValueType::Int { .. } | ValueType::Decimal | ValueType::Year => write_number(text, out),
+        ValueType::Float | ValueType::Double => {
             let parsed = std::str::from_utf8(text).ok().and_then(|text| text.parse::<f64>().ok());
             match parsed {
-                Some(value) => real(kind, value, out),
-                None => json::text_or_bytes(text, out),
+                Some(value) => write_float(value_type, value, out),
+                None => json::write_text_or_bytes(text, out),
             }
         }
-        Kind::Bit => bits(text, out),
-        Kind::Bytes(_) => json::base64(text, out),
-        Kind::DateTime(_) => moment(text, "", out),
-        Kind::Timestamp(_) => moment(text, "Z", out),
-        Kind::Json => json::json_or_text(text, out),
-        _ => json::text_or_bytes(text, out),
+        ValueType::Bit => write_bits(text, out),
+        ValueType::Bytes(_) => json::write_base64(text, out),
+        ValueType::DateTime(_) => write_datetime(text, "", out),
+        ValueType::Timestamp(_) => write_datetime(text, "Z", out),
+        ValueType::Json => json::write_json_or_text(text, out),
+        _ => json::write_text_or_bytes(text, out),
     }
 }
 
-/// Digits without the zeros ZEROFILL puts before them.
-fn number(text: &[u8], out: &mut Vec<u8>) {
+/// Writes a number without the leading zeros that ZEROFILL adds.
+fn write_number(text: &[u8], out: &mut Vec<u8>) {
     let (sign, digits) = match text.strip_prefix(b"-") {
         Some(digits) => (&b"-"[..], digits),
         None => (&b""[..], text),
     };
     if digits.is_empty() || !digits.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
-        return json::text_or_bytes(text, out);
+        return json::write_text_or_bytes(text, out);
     }
     let zeros = digits.iter().take_while(|byte| **byte == b'0').count();
     let digits = &digits[zeros..];
@@ -189,35 +194,39 @@ fn number(text: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(digits);
 }
 
-fn real(kind: &Kind, value: f64, out: &mut Vec<u8>) {
-    if *kind == Kind::Float {
-        #[expect(clippy::cast_possible_truncation, reason = "it was one before the server made it a double")]
+fn write_float(value_type: &ValueType, value: f64, out: &mut Vec<u8>) {
+    if *value_type == ValueType::Float {
+        #[expect(clippy::cast_possible_truncation, reason = "the query converted this FLOAT to a double")]
         let _ = serde_json::to_writer(out, &(value as f32));
     } else {
-        json::real(value, out);
+        json::write_float(value, out);
     }
 }
 
-fn bits(bytes: &[u8], out: &mut Vec<u8>) {
+fn write_bits(bytes: &[u8], out: &mut Vec<u8>) {
     let value = bytes.iter().fold(0_u64, |value, byte| value << 8 | u64::from(*byte));
     let _ = write!(out, "{value}");
 }
 
-/// `2026-01-01 12:00:00` with a T; a zero date stays what it is.
-fn moment(text: &[u8], zone: &str, out: &mut Vec<u8>) {
+/// Writes `2026-01-01 12:00:00` with a `T` separator and `zone` appended. A zero date is written unchanged.
+fn write_datetime(text: &[u8], zone: &str, out: &mut Vec<u8>) {
     if text.starts_with(b"0000-00-00") || text.get(10) != Some(&b' ') {
-        return json::text_or_bytes(text, out);
+        return json::write_text_or_bytes(text, out);
     }
     out.push(b'"');
     let start = out.len();
-    json::inner(text, out);
+    json::write_escaped(text, out);
     out[start + 10] = b'T';
     out.extend_from_slice(zone.as_bytes());
     out.push(b'"');
 }
 
-/// A value as the log has it.
-pub(crate) fn write_logged(kind: &Kind, value: &BinlogValue, out: &mut Vec<u8>) -> Result<()> {
+/// Writes a value from a binlog rows event as JSON.
+pub(crate) fn write_binlog_value(
+    value_type: &ValueType,
+    value: &BinlogValue,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let value = match value {
         BinlogValue::Value(Value::NULL) => {
             out.extend_from_slice(b"null");
@@ -231,101 +240,103 @@ pub(crate) fn write_logged(kind: &Kind, value: &BinlogValue, out: &mut Vec<u8>) 
         }
         BinlogValue::JsonDiff(_) => {
             return Err(Error::invalid("the log only has parts of JSON values")
-                .hint("SET GLOBAL binlog_row_value_options = ''"));
+                .with_hint("SET GLOBAL binlog_row_value_options = ''"));
         }
     };
-    let strange = || Error::invalid(format!("the log has {value:?} for a {kind:?}")).word("schema_changed");
-    match (kind, value) {
-        (Kind::Int { bits, unsigned: true }, Value::Int(number)) if *number < 0 => {
+    let mismatch =
+        || Error::invalid(format!("the log has {value:?} for a {value_type:?}")).with_code("schema_changed");
+    match (value_type, value) {
+        (ValueType::Int { bits, unsigned: true }, Value::Int(number)) if *number < 0 => {
             let _ = write!(out, "{}", i128::from(*number) + (1_i128 << bits));
         }
-        (Kind::Int { .. }, Value::Int(number)) => {
+        (ValueType::Int { .. }, Value::Int(number)) => {
             let _ = write!(out, "{number}");
         }
-        (Kind::Int { .. }, Value::UInt(number)) => {
+        (ValueType::Int { .. }, Value::UInt(number)) => {
             let _ = write!(out, "{number}");
         }
-        (Kind::Float, Value::Float(value)) => {
+        (ValueType::Float, Value::Float(value)) => {
             let _ = serde_json::to_writer(out, value);
         }
-        (Kind::Double, Value::Double(value)) => json::real(*value, out),
-        (Kind::Bit, Value::Bytes(bytes)) => bits(bytes, out),
-        (Kind::Year, Value::Bytes(text)) if text == b"1900" => out.push(b'0'),
-        (Kind::Decimal | Kind::Year, Value::Bytes(text)) => number(text, out),
-        (Kind::Text(Charset::Utf8), Value::Bytes(text)) => json::text_or_bytes(text, out),
-        (Kind::Json, Value::Bytes(text)) => json::json_or_text(text, out),
-        (Kind::Text(Charset::Latin1), Value::Bytes(text)) => {
-            let text: String = text.iter().map(|byte| latin1(*byte)).collect();
-            json::text(text.as_bytes(), out);
+        (ValueType::Double, Value::Double(value)) => json::write_float(*value, out),
+        (ValueType::Bit, Value::Bytes(bytes)) => write_bits(bytes, out),
+        (ValueType::Year, Value::Bytes(text)) if text == b"1900" => out.push(b'0'),
+        (ValueType::Decimal | ValueType::Year, Value::Bytes(text)) => write_number(text, out),
+        (ValueType::Text(Charset::Utf8), Value::Bytes(text)) => json::write_text_or_bytes(text, out),
+        (ValueType::Json, Value::Bytes(text)) => json::write_json_or_text(text, out),
+        (ValueType::Text(Charset::Latin1), Value::Bytes(text)) => {
+            let text: String = text.iter().map(|byte| decode_latin1(*byte)).collect();
+            json::write_string(text.as_bytes(), out);
         }
-        (Kind::Bytes(length), Value::Bytes(bytes)) => {
+        (ValueType::Bytes(length), Value::Bytes(bytes)) => {
             let mut bytes = bytes.clone();
             bytes.resize(length.unwrap_or(bytes.len()).max(bytes.len()), 0);
-            json::base64(&bytes, out);
+            json::write_base64(&bytes, out);
         }
-        (Kind::Enum(labels), Value::Int(number)) => {
-            let nth = usize::try_from(*number).map_err(|_| strange())?;
-            let label = if nth == 0 { "" } else { labels.get(nth - 1).ok_or_else(strange)? };
-            json::text(label.as_bytes(), out);
+        (ValueType::Enum(labels), Value::Int(number)) => {
+            let index = usize::try_from(*number).map_err(|_| mismatch())?;
+            let label = if index == 0 { "" } else { labels.get(index - 1).ok_or_else(mismatch)? };
+            json::write_string(label.as_bytes(), out);
         }
-        (Kind::Set(labels), Value::Bytes(bytes)) => {
-            let is_in = |nth: usize| bytes.get(nth / 8).is_some_and(|byte| byte >> (nth % 8) & 1 == 1);
-            let chosen: Vec<_> = labels
+        (ValueType::Set(labels), Value::Bytes(bytes)) => {
+            let is_set = |index: usize| bytes.get(index / 8).is_some_and(|byte| byte >> (index % 8) & 1 == 1);
+            let members: Vec<_> = labels
                 .iter()
                 .enumerate()
-                .filter(|(nth, _)| is_in(*nth))
+                .filter(|(index, _)| is_set(*index))
                 .map(|(_, label)| label.as_str())
                 .collect();
-            json::text(chosen.join(",").as_bytes(), out);
+            json::write_string(members.join(",").as_bytes(), out);
         }
-        (Kind::Date, Value::Date(year, month, day, ..)) => {
+        (ValueType::Date, Value::Date(year, month, day, ..)) => {
             let _ = write!(out, "\"{year:04}-{month:02}-{day:02}\"");
         }
-        (Kind::DateTime(digits), Value::Date(year, month, day, hour, minute, second, us)) => {
+        (ValueType::DateTime(digits), Value::Date(year, month, day, hour, minute, second, micros)) => {
             let text = format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}");
-            moment(fraction(text, *us, *digits).as_bytes(), "", out);
+            write_datetime(with_fraction(text, *micros, *digits).as_bytes(), "", out);
         }
-        (Kind::Timestamp(digits), Value::Bytes(text)) => {
-            let text = std::str::from_utf8(text).map_err(|_| strange())?;
-            let (seconds, us) = text.split_once('.').unwrap_or((text, "0"));
-            let (seconds, us): (i64, u32) = seconds.parse().ok().zip(us.parse().ok()).ok_or_else(strange)?;
-            timestamp(seconds, us, *digits, out);
+        (ValueType::Timestamp(digits), Value::Bytes(text)) => {
+            let text = std::str::from_utf8(text).map_err(|_| mismatch())?;
+            let (seconds, micros) = text.split_once('.').unwrap_or((text, "0"));
+            let (seconds, micros): (i64, u32) =
+                seconds.parse().ok().zip(micros.parse().ok()).ok_or_else(mismatch)?;
+            write_timestamp(seconds, micros, *digits, out);
         }
-        (Kind::Timestamp(digits), Value::Int(seconds)) => timestamp(*seconds, 0, *digits, out),
-        (Kind::Time(digits), Value::Time(negative, days, hours, minutes, seconds, us)) => {
+        (ValueType::Timestamp(digits), Value::Int(seconds)) => write_timestamp(*seconds, 0, *digits, out),
+        (ValueType::Time(digits), Value::Time(negative, days, hours, minutes, seconds, micros)) => {
             let sign = if *negative { "-" } else { "" };
             let hours = days * 24 + u32::from(*hours);
-            let text = fraction(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"), *us, *digits);
-            json::text(text.as_bytes(), out);
+            let text = with_fraction(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"), *micros, *digits);
+            json::write_string(text.as_bytes(), out);
         }
-        _ => return Err(strange()),
+        _ => return Err(mismatch()),
     }
     Ok(())
 }
 
-/// JSON with every digit of its decimals.
+/// Writes a binary JSON document as text, keeping all digits of its decimals.
 fn write_json(value: &JsonDom, out: &mut Vec<u8>) {
     match value {
         JsonDom::Container(JsonContainer::Array(items)) => {
             out.push(b'[');
-            for (nth, item) in items.iter().enumerate() {
-                out.extend_from_slice(if nth == 0 { b"" } else { b"," });
+            for (index, item) in items.iter().enumerate() {
+                out.extend_from_slice(if index == 0 { b"" } else { b"," });
                 write_json(item, out);
             }
             out.push(b']');
         }
         JsonDom::Container(JsonContainer::Object(fields)) => {
             out.push(b'{');
-            for (nth, (name, field)) in fields.iter().enumerate() {
-                out.extend_from_slice(if nth == 0 { b"" } else { b"," });
-                json::text(name.as_bytes(), out);
+            for (index, (name, field)) in fields.iter().enumerate() {
+                out.extend_from_slice(if index == 0 { b"" } else { b"," });
+                json::write_string(name.as_bytes(), out);
                 out.push(b':');
                 write_json(field, out);
             }
             out.push(b'}');
         }
         JsonDom::Scalar(JsonScalar::Number(JsonNumber::Decimal(decimal))) => {
-            number(decimal.to_string().as_bytes(), out);
+            write_number(decimal.to_string().as_bytes(), out);
         }
         JsonDom::Scalar(other) => {
             let _ = serde_json::to_writer(out, &serde_json::Value::from(other.clone()));
@@ -333,25 +344,28 @@ fn write_json(value: &JsonDom, out: &mut Vec<u8>) {
     }
 }
 
-fn timestamp(seconds: i64, us: u32, digits: usize, out: &mut Vec<u8>) {
-    if seconds == 0 && us == 0 {
-        return json::text(fraction("0000-00-00 00:00:00".to_owned(), 0, digits).as_bytes(), out);
+fn write_timestamp(seconds: i64, micros: u32, digits: usize, out: &mut Vec<u8>) {
+    if seconds == 0 && micros == 0 {
+        return json::write_string(
+            with_fraction("0000-00-00 00:00:00".to_owned(), 0, digits).as_bytes(),
+            out,
+        );
     }
     let text = time::rfc3339(seconds.saturating_mul(1_000_000));
-    let text = fraction(text.get(..19).unwrap_or_default().to_owned(), us, digits);
-    json::text(format!("{text}Z").as_bytes(), out);
+    let text = with_fraction(text.get(..19).unwrap_or_default().to_owned(), micros, digits);
+    json::write_string(format!("{text}Z").as_bytes(), out);
 }
 
-/// With so many digits behind the point.
-fn fraction(text: String, us: u32, digits: usize) -> String {
+/// Appends `digits` fractional digits of `micros` to `text`.
+fn with_fraction(text: String, micros: u32, digits: usize) -> String {
     match digits {
         0 => text,
-        digits => format!("{text}.{}", &format!("{us:06}")[..digits.min(6)]),
+        digits => format!("{text}.{}", &format!("{micros:06}")[..digits.min(6)]),
     }
 }
 
-/// What `MySQL` calls latin1 is Windows-1252.
-fn latin1(byte: u8) -> char {
+/// Decodes a byte of `MySQL`'s latin1, which is really Windows-1252.
+fn decode_latin1(byte: u8) -> char {
     const HIGH: [char; 32] = [
         '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
         '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
@@ -366,20 +380,20 @@ fn latin1(byte: u8) -> char {
 mod tests {
     use super::*;
 
-    fn sent(kind: &Kind, text: &str) -> String {
+    fn query_json(value_type: &ValueType, text: &str) -> String {
         let mut out = Vec::new();
-        write_sent(kind, text.as_bytes(), &mut out);
+        write_query_value(value_type, text.as_bytes(), &mut out);
         String::from_utf8(out).unwrap()
     }
 
-    fn logged(kind: &Kind, value: Value) -> String {
+    fn binlog_json(value_type: &ValueType, value: Value) -> String {
         let mut out = Vec::new();
-        write_logged(kind, &BinlogValue::Value(value), &mut out).unwrap();
+        write_binlog_value(value_type, &BinlogValue::Value(value), &mut out).unwrap();
         String::from_utf8(out).unwrap()
     }
 
     #[test]
-    fn numbers_keep_their_digits_and_lose_the_zeros_before_them() {
+    fn numbers_keep_all_digits_except_leading_zeros() {
         for (text, number) in [
             ("00042", "42"),
             ("0", "0"),
@@ -387,31 +401,31 @@ mod tests {
             ("000.50", "0.50"),
             ("18446744073709551615", "18446744073709551615"),
         ] {
-            assert_eq!(sent(&Kind::Decimal, text), number);
+            assert_eq!(query_json(&ValueType::Decimal, text), number);
         }
-        assert_eq!(sent(&Kind::Float, "0.10000000149011612"), "0.1");
+        assert_eq!(query_json(&ValueType::Float, "0.10000000149011612"), "0.1");
     }
 
     #[test]
-    fn what_is_sent_and_what_is_logged_is_the_same() {
+    fn query_and_binlog_values_give_the_same_json() {
         let bytes = |text: &str| Value::Bytes(text.as_bytes().to_vec());
-        for (kind, text, value) in [
-            (Kind::Int { bits: 64, unsigned: true }, "18446744073709551615", Value::Int(-1)),
-            (Kind::Int { bits: 8, unsigned: true }, "255", Value::Int(-1)),
-            (Kind::DateTime(3), "2026-01-02 03:04:05.600", Value::Date(2026, 1, 2, 3, 4, 5, 600_000)),
-            (Kind::DateTime(0), "0000-00-00 00:00:00", Value::Date(0, 0, 0, 0, 0, 0, 0)),
-            (Kind::Timestamp(0), "2026-01-01 00:00:00", bytes("1767225600")),
-            (Kind::Timestamp(1), "2026-01-01 00:00:00.5", bytes("1767225600.500000")),
-            (Kind::Timestamp(0), "0000-00-00 00:00:00", bytes("0")),
-            (Kind::Time(0), "-838:59:59", Value::Time(true, 34, 22, 59, 59, 0)),
-            (Kind::Year, "0000", bytes("1900")),
-            (Kind::Enum(labels("enum('a','it''s')")), "it's", Value::Int(2)),
-            (Kind::Set(labels("set('a','b','c')")), "a,c", Value::Bytes(vec![5])),
-            (Kind::Text(Charset::Latin1), "ä€", Value::Bytes(vec![0xe4, 0x80])),
-            (Kind::Double, "1e22", Value::Double(1e22)),
+        for (value_type, text, value) in [
+            (ValueType::Int { bits: 64, unsigned: true }, "18446744073709551615", Value::Int(-1)),
+            (ValueType::Int { bits: 8, unsigned: true }, "255", Value::Int(-1)),
+            (ValueType::DateTime(3), "2026-01-02 03:04:05.600", Value::Date(2026, 1, 2, 3, 4, 5, 600_000)),
+            (ValueType::DateTime(0), "0000-00-00 00:00:00", Value::Date(0, 0, 0, 0, 0, 0, 0)),
+            (ValueType::Timestamp(0), "2026-01-01 00:00:00", bytes("1767225600")),
+            (ValueType::Timestamp(1), "2026-01-01 00:00:00.5", bytes("1767225600.500000")),
+            (ValueType::Timestamp(0), "0000-00-00 00:00:00", bytes("0")),
+            (ValueType::Time(0), "-838:59:59", Value::Time(true, 34, 22, 59, 59, 0)),
+            (ValueType::Year, "0000", bytes("1900")),
+            (ValueType::Enum(parse_labels("enum('a','it''s')")), "it's", Value::Int(2)),
+            (ValueType::Set(parse_labels("set('a','b','c')")), "a,c", Value::Bytes(vec![5])),
+            (ValueType::Text(Charset::Latin1), "ä€", Value::Bytes(vec![0xe4, 0x80])),
+            (ValueType::Double, "1e22", Value::Double(1e22)),
         ] {
-            assert_eq!(sent(&kind, text), logged(&kind, value), "{kind:?}");
+            assert_eq!(query_json(&value_type, text), binlog_json(&value_type, value), "{value_type:?}");
         }
-        assert_eq!(logged(&Kind::Bytes(Some(3)), Value::Bytes(vec![1])), "\"AQAA\"");
+        assert_eq!(binlog_json(&ValueType::Bytes(Some(3)), Value::Bytes(vec![1])), "\"AQAA\"");
     }
 }

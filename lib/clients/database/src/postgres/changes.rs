@@ -1,10 +1,9 @@
-//! The changes of a table, by logical decoding.
+//! Change data capture by logical decoding.
 //!
-//! A slot is asked what it holds (`pg_logical_slot_peek_binary_changes`), and
-//! told how far that is safe (`pg_replication_slot_advance`): an ordinary
-//! connection is enough. The rows that are there already come first. The
-//! snapshot says which transactions it saw; these are passed over in the slot,
-//! so that each change is in the rows or behind them, never both.
+//! Changes are read with `pg_logical_slot_peek_binary_changes` and confirmed with
+//! `pg_replication_slot_advance`, so an ordinary connection is enough. The stream starts with a snapshot of
+//! the table. Transactions that were visible to the snapshot are skipped in the slot, so each change appears
+//! either in the snapshot or after it, never in both.
 
 use std::collections::{HashMap, HashSet};
 use std::pin::Pin;
@@ -14,66 +13,68 @@ use futures_util::StreamExt;
 use streaming_records::LogPosition;
 use tokio_postgres::RowStream;
 
-use super::connection::{Connection, literal};
-use super::pgoutput::{self, Message, Old, Relation, Saw, Tuple};
-use super::publication::{self, Part};
-use super::shape::Shape;
-use super::slot::{Slot, lost};
+use super::connection::{Connection, quote_literal};
+use super::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple};
+use super::publication::{self, Partition};
+use super::row_writer::RowWriter;
+use super::slot::{Slot, map_slot_error};
 use super::table::{self, Column, Table};
-use super::value::Types;
-use crate::changes::{self, Follow, Gap, Got, Log};
-use crate::reader::Source;
+use super::value::TypeCatalog;
+use crate::changes::{self, CdcOptions, ChangeSource, Gap, PollStatus};
+use crate::reader::RowSource;
 use crate::url::Server;
-use crate::{Batch, Error, Result, Wanted, Warning, json, time};
+use crate::{Batch, Error, ReadOptions, Result, Warning, json, time};
 
-/// From here on a batch ends with the next transaction.
-const BATCH_BYTES: usize = 8 << 20;
-/// And from here on in the middle of one.
-const PART_BYTES: usize = 64 << 20;
+/// A batch of this size ends at the next transaction boundary.
+const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
+/// A batch of this size ends even inside a transaction.
+const HARD_MAX_BATCH_BYTES: usize = 64 << 20;
 
-pub(crate) struct Changes {
+pub(crate) struct SlotSource {
     server: Server,
     password: Option<String>,
     connection: Option<Connection>,
-    follow: Follow,
-    wanted: Wanted,
+    cdc: CdcOptions,
+    options: ReadOptions,
     table: Table,
-    /// Columns that the log does not have.
-    hidden: Vec<String>,
+    /// The columns that the WAL stream omits.
+    unpublished_columns: Vec<String>,
     warnings: Vec<Warning>,
-    /// Partitions that left the table, and how far the log is to be read before that is told.
-    gone: Vec<(String, String)>,
-    gone_until: u64,
-    watched_at: Instant,
-    /// Its partitions, and whether they have rows themselves.
-    parts: HashMap<u32, bool>,
-    /// What is in the log and is neither.
-    others: HashSet<u32>,
+    /// The OIDs and names of partitions that left the table and are not reported yet.
+    detached: Vec<(String, String)>,
+    /// The LSN that reading must reach before `detached` is reported.
+    detached_lsn: u64,
+    partitions_checked_at: Instant,
+    /// Maps the OID of each partition to whether it is a leaf.
+    partitions: HashMap<u32, bool>,
+    /// The OIDs of relations in the stream that were already looked up as possible partitions.
+    checked_oids: HashSet<u32>,
     columns: Vec<String>,
-    /// The columns as they are now; the log may speak of earlier ones.
+    /// The columns in the catalog. The WAL may describe an older schema.
     catalog: Vec<Column>,
-    types: Types,
-    relations: HashMap<u32, Shape>,
+    types: TypeCatalog,
+    relations: HashMap<u32, RowWriter>,
     phase: Phase,
-    place: LogPosition,
-    /// What the snapshot saw, and until where that matters.
-    saw: Option<(Saw, u64)>,
-    /// How far changes were given.
-    given: u64,
-    /// How far they are safe, and how far the slot was told so.
-    safe: u64,
-    confirmed: u64,
-    /// Where `until_now` ends.
-    end: u64,
+    position: LogPosition,
+    /// The initial snapshot, and the LSN up to which its transactions can appear in the slot.
+    snapshot: Option<(Snapshot, u64)>,
+    /// The LSN up to which changes were emitted.
+    emitted_lsn: u64,
+    /// The LSN up to which the caller has stored changes durably.
+    durable_lsn: u64,
+    /// The LSN to which the slot was advanced.
+    confirmed_lsn: u64,
+    /// The LSN at which `until_now` stops.
+    end_lsn: u64,
     idle_since: Instant,
     transaction: Transaction,
 }
 
 enum Phase {
-    Begin,
-    Rows(Box<table::Reader>),
-    Ask,
-    Answer(Pin<Box<RowStream>>),
+    StartSnapshot,
+    Snapshot(Box<table::Reader>),
+    Peek,
+    Streaming(Pin<Box<RowStream>>),
 }
 
 /// The transaction that is being read.
@@ -81,592 +82,630 @@ enum Phase {
 struct Transaction {
     xid: u32,
     commit_lsn: String,
-    at: String,
+    committed_at: String,
     changes: u64,
-    /// The rows had it already.
-    passed_over: bool,
-    open: bool,
-    /// Behind the last one that is complete.
-    end: Option<u64>,
+    /// Whether the snapshot or an earlier batch already contained this transaction.
+    should_skip: bool,
+    is_open: bool,
+    /// The end LSN of the last complete transaction.
+    end_lsn: Option<u64>,
 }
 
-impl Changes {
+impl SlotSource {
     pub(crate) fn open(
         server: &Server,
         password: Option<&str>,
-        wanted: Wanted,
-        follow: Follow,
+        options: ReadOptions,
+        cdc: CdcOptions,
     ) -> Result<Self> {
-        let connection = Connection::open(server, password, &wanted.patience)?;
-        let level = connection.rows("SELECT current_setting('wal_level')", &[])?;
+        let connection = Connection::open(server, password, &options.wait_policy)?;
+        let level = connection.query_rows("SELECT current_setting('wal_level')", &[])?;
         if level.first().is_some_and(|row| row.get::<_, String>(0) != "logical") {
             return Err(Error::invalid(
                 "the server's log settings do not allow it: wal_level is not logical",
             )
-            .hint("ALTER SYSTEM SET wal_level = logical, then restart the server"));
+            .with_hint("ALTER SYSTEM SET wal_level = logical, then restart the server"));
         }
-        let table = table::find_table(&connection, &wanted.table)?;
-        let all = table::columns(&connection, table.oid)?;
-        for name in &wanted.columns {
-            if !all.iter().any(|column| column.name == *name) {
-                return Err(Error::no_column(&wanted.table, name, all.iter().map(|c| c.name.as_str())));
+        let table = table::find_table(&connection, &options.table)?;
+        let table_columns = table::query_columns(&connection, table.oid)?;
+        for name in &options.columns {
+            if !table_columns.iter().any(|column| column.name == *name) {
+                return Err(Error::no_such_column(
+                    &options.table,
+                    name,
+                    table_columns.iter().map(|c| c.name.as_str()),
+                ));
             }
         }
-        let parts = publication::parts(&connection, table.oid)?;
-        let published = publication::judge(&connection, &follow.publication, &table, &all, &parts)?;
-        let hidden = published.hidden;
+        let partitions = publication::partition_tree(&connection, table.oid)?;
+        let published =
+            publication::check(&connection, &cdc.publication, &table, &table_columns, &partitions)?;
+        let unpublished_columns = published.unpublished_columns;
         let mut gaps = published.gaps;
-        if let Some(name) = wanted.columns.iter().find(|name| hidden.contains(name)) {
+        if let Some(name) = options.columns.iter().find(|name| unpublished_columns.contains(name)) {
             return Err(Error::invalid(format!(
                 "the log does not have {name}: it is generated or not published"
             ))
-            .hint("leave it out of --columns"));
+            .with_hint("leave it out of --columns"));
         }
-        if wanted.columns.is_empty() && !hidden.is_empty() {
-            let why =
-                format!("left out of all rows, because the log does not have them: {}", hidden.join(", "));
-            gaps.push(Gap::few(why, "use --mode snapshot for generated and unpublished columns"));
+        if options.columns.is_empty() && !unpublished_columns.is_empty() {
+            let message = format!(
+                "left out of all rows, because the log does not have them: {}",
+                unpublished_columns.join(", ")
+            );
+            gaps.push(Gap::minor(message, "use --mode snapshot for generated and unpublished columns"));
         }
-        let warnings = follow.judge(gaps)?;
-        let is_chosen = |column: &&Column| {
-            !hidden.contains(&column.name)
-                && (wanted.columns.is_empty() || wanted.columns.contains(&column.name))
+        let warnings = cdc.check_gaps(gaps)?;
+        let is_selected = |column: &&Column| {
+            !unpublished_columns.contains(&column.name)
+                && (options.columns.is_empty() || options.columns.contains(&column.name))
         };
-        let chosen = all.iter().filter(is_chosen);
-        let columns = chosen.map(|column| format!("{} {}", column.name, column.sql_type)).collect();
-        let types = connection.types()?;
-        let place = follow.from.clone().unwrap_or_default();
-        let mut this = Self {
+        let selected = table_columns.iter().filter(is_selected);
+        let columns = selected.map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let types = connection.load_types()?;
+        let position = cdc.resume_from.clone().unwrap_or_default();
+        let mut source = Self {
             server: server.clone(),
             password: password.map(str::to_owned),
             connection: None,
-            wanted,
-            parts: leaves(&parts, table.oid),
+            options,
+            partitions: partition_map(&partitions, table.oid),
             table,
-            hidden,
+            unpublished_columns,
             warnings,
-            gone: Vec::new(),
-            gone_until: 0,
-            watched_at: Instant::now(),
-            others: HashSet::new(),
+            detached: Vec::new(),
+            detached_lsn: 0,
+            partitions_checked_at: Instant::now(),
+            checked_oids: HashSet::new(),
             columns,
-            catalog: all,
+            catalog: table_columns,
             types,
             relations: HashMap::new(),
-            phase: Phase::Begin,
-            saw: None,
-            given: 0,
-            safe: 0,
-            confirmed: 0,
-            end: 0,
+            phase: Phase::StartSnapshot,
+            snapshot: None,
+            emitted_lsn: 0,
+            durable_lsn: 0,
+            confirmed_lsn: 0,
+            end_lsn: 0,
             idle_since: Instant::now(),
             transaction: Transaction::default(),
-            place,
-            follow,
+            position,
+            cdc,
         };
-        this.watch(&connection, &parts)?;
-        this.resume(&connection)?;
-        this.connection = Some(connection);
-        Ok(this)
+        source.sync_partitions(&connection, &partitions)?;
+        source.resume(&connection)?;
+        source.connection = Some(connection);
+        Ok(source)
     }
 
-    /// Holds the slot against the state.
+    /// Checks the slot against the stored state and restores the position.
     fn resume(&mut self, connection: &Connection) -> Result<()> {
-        let name = &self.follow.slot;
+        let name = &self.cdc.slot;
         let slot = Slot::find(connection, name)?;
-        let again = "drop the slot (SELECT pg_drop_replication_slot(…)) and remove the state to start over with all rows";
-        match (&self.follow.from, slot) {
+        let restart_hint = "drop the slot (SELECT pg_drop_replication_slot(…)) and remove the state to start over with all rows";
+        match (&self.cdc.resume_from, slot) {
             (None, Some(_)) => {
                 return Err(Error::invalid(format!("the slot {name} exists, but there is no state for it"))
-                    .word("slot_exists")
-                    .hint("use another slot, give its state file, or drop it"));
+                    .with_code("slot_exists")
+                    .with_hint("use another slot, give its state file, or drop it"));
             }
             (None, None) => {}
-            (Some(place), slot) => {
-                let Some(at) = &place.at else { return Ok(()) };
-                let at = pgoutput::lsn(at)
+            (Some(position), slot) => {
+                let Some(lsn) = &position.at else { return Ok(()) };
+                let lsn = pgoutput::parse_lsn(lsn)
                     .ok_or_else(|| Error::invalid("the state has no position in the log"))?;
-                let slot = slot.ok_or_else(|| Slot::gone(name))?;
-                slot.judge(name)?;
-                if slot.confirmed > at {
-                    let why = format!(
+                let slot = slot.ok_or_else(|| Slot::missing_error(name))?;
+                slot.check_usable(name)?;
+                if slot.confirmed_lsn > lsn {
+                    let message = format!(
                         "the slot {name} is at {}, ahead of the state: another reader has consumed the changes between",
-                        pgoutput::lsn_text(slot.confirmed)
+                        pgoutput::format_lsn(slot.confirmed_lsn)
                     );
-                    return Err(Error::invalid(why).word("wal_lost").hint(again));
+                    return Err(Error::invalid(message).with_code("wal_lost").with_hint(restart_hint));
                 }
-                self.confirmed = slot.confirmed;
-                let saw = place.saw.as_deref().zip(place.saw_until.as_deref());
-                self.saw = saw.and_then(|(saw, until)| Some((Saw::parse(saw)?, pgoutput::lsn(until)?)));
-                self.phase = Phase::Ask;
-                // What the log holds next is of the columns that were, until it says otherwise.
-                self.columns.clone_from(&self.follow.columns);
-                (self.given, self.safe) = (at, at);
-                self.tell(connection)?;
+                self.confirmed_lsn = slot.confirmed_lsn;
+                let stored = position.saw.as_deref().zip(position.saw_until.as_deref());
+                self.snapshot = stored.and_then(|(snapshot, until)| {
+                    Some((Snapshot::parse(snapshot)?, pgoutput::parse_lsn(until)?))
+                });
+                self.phase = Phase::Peek;
+                // The stored columns apply until the next relation message.
+                self.columns.clone_from(&self.cdc.columns);
+                (self.emitted_lsn, self.durable_lsn) = (lsn, lsn);
+                self.advance_slot(connection)?;
             }
         }
-        self.end = current(connection)?;
-        if self.given > self.end {
-            let why = format!(
+        self.end_lsn = current_flush_lsn(connection)?;
+        if self.emitted_lsn > self.end_lsn {
+            let message = format!(
                 "the server's log ends at {}, before the state: the server was restored, or is another one",
-                pgoutput::lsn_text(self.end)
+                pgoutput::format_lsn(self.end_lsn)
             );
-            return Err(Error::invalid(why).word("wal_lost").hint(again));
+            return Err(Error::invalid(message).with_code("wal_lost").with_hint(restart_hint));
         }
         Ok(())
     }
 
-    /// Holds the table and its partitions against those the state knows: of what left and what joined
-    /// the log has no word.
-    fn watch(&mut self, connection: &Connection, parts: &[Part]) -> Result<()> {
-        self.watched_at = Instant::now();
-        let known = &mut self.place.tables;
-        let own = self.table.oid.to_string();
-        if !known.is_empty() && !known.contains_key(&own) && !self.follow.accept_schema {
-            let why = format!("{} is another table than the state's, of the same name", self.table.name);
-            return Err(Error::invalid(why).word("schema_changed").hint(changes::ACCEPT));
+    /// Compares the table and its partitions with those in the state. The WAL does not record attached or
+    /// detached partitions.
+    fn sync_partitions(&mut self, connection: &Connection, partitions: &[Partition]) -> Result<()> {
+        self.partitions_checked_at = Instant::now();
+        let stored = &mut self.position.tables;
+        let table_oid = self.table.oid.to_string();
+        if !stored.is_empty() && !stored.contains_key(&table_oid) && !self.cdc.accept_schema {
+            let message = format!("{} is another table than the state's, of the same name", self.table.name);
+            return Err(Error::invalid(message)
+                .with_code("schema_changed")
+                .with_hint(changes::ACCEPT_SCHEMA_HINT));
         }
-        let (is_new, begun) = (known.is_empty(), self.place.at.is_some());
-        let leaves = parts.iter().filter(|part| part.is_leaf || part.oid == self.table.oid);
-        let now: HashMap<_, _> = leaves.map(|part| (part.oid.to_string(), part)).collect();
-        self.gone = known
+        let (is_new, has_position) = (stored.is_empty(), self.position.at.is_some());
+        let leaves =
+            partitions.iter().filter(|partition| partition.is_leaf || partition.oid == self.table.oid);
+        let current: HashMap<_, _> = leaves.map(|partition| (partition.oid.to_string(), partition)).collect();
+        self.detached = stored
             .iter()
-            .filter(|(oid, _)| !now.contains_key(*oid))
-            .map(|(a, b)| (a.clone(), b.clone()))
+            .filter(|(oid, _)| !current.contains_key(*oid))
+            .map(|(oid, name)| (oid.clone(), name.clone()))
             .collect();
-        for (oid, part) in now {
-            if known.insert(oid, part.name.clone()).is_none() && part.joined && !is_new && begun {
-                let why = format!(
+        for (oid, partition) in current {
+            if stored.insert(oid, partition.name.clone()).is_none()
+                && partition.was_attached
+                && !is_new
+                && has_position
+            {
+                let message = format!(
                     "{} was attached to the table, and the rows it already had are not in the log",
-                    part.name
+                    partition.name
                 );
                 self.warnings
-                    .push(Warning::new(why, "remove the state and the slot to start over with all rows"));
+                    .push(Warning::new(message, "remove the state and the slot to start over with all rows"));
             }
         }
-        if !self.gone.is_empty() {
-            self.gone_until = current(connection)?;
+        if !self.detached.is_empty() {
+            self.detached_lsn = current_flush_lsn(connection)?;
         }
         Ok(())
     }
 
-    /// Partitions that left the table, once the log is read as far as they were in it.
-    fn tell_gone(&mut self, until: u64, batch: &mut Batch) {
-        if until < self.gone_until {
+    /// Emits a truncate record for each detached partition, once `lsn` is past the partition's last changes.
+    fn emit_detached(&mut self, lsn: u64, batch: &mut Batch) {
+        if lsn < self.detached_lsn {
             return;
         }
-        for (oid, name) in std::mem::take(&mut self.gone) {
-            self.place.tables.remove(&oid);
-            changes::emptied([&self.server.database, &name, &pgoutput::lsn_text(until)], batch);
-            batch.warnings.push(changes::part_emptied(&self.table.name, &name));
+        for (oid, name) in std::mem::take(&mut self.detached) {
+            self.position.tables.remove(&oid);
+            changes::append_truncate([&self.server.database, &name, &pgoutput::format_lsn(lsn)], batch);
+            batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &name));
         }
     }
 
-    /// The slot first, then the rows: what happens between is in both, and told apart by the snapshot.
-    fn begin(&mut self) -> Result<()> {
-        let connection = self.connection.take().ok_or_else(broken)?;
-        let name = &self.follow.slot;
-        self.confirmed = if let Some(slot) = Slot::find(&connection, name)? {
-            slot.judge(name)?;
-            slot.confirmed
+    /// Creates the slot and then starts the snapshot. Changes in between are in both, and the snapshot's
+    /// transaction list filters them out.
+    fn start_snapshot(&mut self) -> Result<()> {
+        let connection = self.connection.take().ok_or_else(unexpected_response)?;
+        let name = &self.cdc.slot;
+        self.confirmed_lsn = if let Some(slot) = Slot::find(&connection, name)? {
+            slot.check_usable(name)?;
+            slot.confirmed_lsn
         } else {
-            let asked = "SELECT lsn::text FROM pg_create_logical_replication_slot($1, 'pgoutput')";
-            let rows = connection.rows(asked, &[name])?;
-            rows.first().and_then(|row| pgoutput::lsn(row.get(0))).ok_or_else(broken)?
+            let sql = "SELECT lsn::text FROM pg_create_logical_replication_slot($1, 'pgoutput')";
+            let rows = connection.query_rows(sql, &[name])?;
+            rows.first().and_then(|row| pgoutput::parse_lsn(row.get(0))).ok_or_else(unexpected_response)?
         };
         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")?;
-        let asked = "SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text";
-        let rows = connection.rows(asked, &[])?;
-        let row = rows.first().ok_or_else(broken)?;
-        let (saw, until): (String, String) = (row.get(0), row.get(1));
-        self.saw = Saw::parse(&saw).zip(pgoutput::lsn(&until));
-        let at = Some(pgoutput::lsn_text(self.confirmed));
-        self.place =
-            LogPosition { at, saw: Some(saw), saw_until: Some(until), ..std::mem::take(&mut self.place) };
-        let mut wanted = Wanted { cursor: Vec::new(), after: None, overlap: None, ..self.wanted.clone() };
-        if wanted.columns.is_empty() && !self.hidden.is_empty() {
+        let sql = "SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text";
+        let rows = connection.query_rows(sql, &[])?;
+        let row = rows.first().ok_or_else(unexpected_response)?;
+        let (snapshot, snapshot_lsn): (String, String) = (row.get(0), row.get(1));
+        self.snapshot = Snapshot::parse(&snapshot).zip(pgoutput::parse_lsn(&snapshot_lsn));
+        let at = Some(pgoutput::format_lsn(self.confirmed_lsn));
+        self.position = LogPosition {
+            at,
+            saw: Some(snapshot),
+            saw_until: Some(snapshot_lsn),
+            ..std::mem::take(&mut self.position)
+        };
+        let mut options =
+            ReadOptions { cursor: Vec::new(), after: None, overlap: None, ..self.options.clone() };
+        if options.columns.is_empty() && !self.unpublished_columns.is_empty() {
             let names = self.catalog.iter().map(|column| column.name.clone());
-            wanted.columns = names.filter(|name| !self.hidden.contains(name)).collect();
+            options.columns = names.filter(|name| !self.unpublished_columns.contains(name)).collect();
         }
-        let reader = table::Reader::within(connection, wanted)?;
-        self.phase = Phase::Rows(Box::new(reader));
+        let reader = table::Reader::in_transaction(connection, options)?;
+        self.phase = Phase::Snapshot(Box::new(reader));
         Ok(())
     }
 
-    /// Rows that are there already, as changes that read them.
-    fn rows(&mut self, mut reader: Box<table::Reader>, batch: &mut Batch) -> Result<Got> {
-        let mut plain = Batch::default();
-        let more = reader.next(&mut plain)?;
-        let at = self.place.saw_until.as_deref().unwrap_or_default();
-        changes::of_rows(&plain, [&self.server.database, &self.wanted.table, at], batch);
-        if more {
-            self.phase = Phase::Rows(reader);
+    /// Emits the next batch of snapshot rows as change records.
+    fn read_snapshot(&mut self, mut reader: Box<table::Reader>, batch: &mut Batch) -> Result<PollStatus> {
+        let mut snapshot = Batch::default();
+        let has_more = reader.next_batch(&mut snapshot)?;
+        let lsn = self.position.saw_until.as_deref().unwrap_or_default();
+        changes::append_snapshot_rows(&snapshot, [&self.server.database, &self.options.table, lsn], batch);
+        if has_more {
+            self.phase = Phase::Snapshot(reader);
         } else {
             let connection = reader.into_connection();
             connection.execute("COMMIT")?;
             self.connection = Some(connection);
-            self.phase = Phase::Ask;
-            batch.log = Some(self.place.clone());
+            self.phase = Phase::Peek;
+            batch.log_position = Some(self.position.clone());
         }
-        Ok(Got::More)
+        Ok(PollStatus::More)
     }
 
-    /// Asks the slot for what it holds.
-    fn ask(&mut self, batch: &mut Batch) -> Result<Got> {
-        let connection = self.connection.take().ok_or_else(broken)?;
-        let told = self.tell(&connection);
+    /// Peeks at the slot's pending changes and reads the first batch of them.
+    fn peek_changes(&mut self, batch: &mut Batch) -> Result<PollStatus> {
+        let connection = self.connection.take().ok_or_else(unexpected_response)?;
+        let advanced = self.advance_slot(&connection);
         let connection = self.connection.insert(connection);
-        told?;
-        let slot = Slot::find(connection, &self.follow.slot)?;
-        let slot = slot.ok_or_else(|| Slot::gone(&self.follow.slot))?;
-        slot.judge(&self.follow.slot)?;
-        if self.watched_at.elapsed() >= self.follow.heartbeat {
-            self.look_again()?;
+        advanced?;
+        let slot = Slot::find(connection, &self.cdc.slot)?;
+        let slot = slot.ok_or_else(|| Slot::missing_error(&self.cdc.slot))?;
+        slot.check_usable(&self.cdc.slot)?;
+        if self.partitions_checked_at.elapsed() >= self.cdc.heartbeat {
+            self.recheck_catalog()?;
         }
-        let connection = self.connection.as_ref().ok_or_else(broken)?;
-        let now = current(connection)?;
-        let asked = format!(
+        let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
+        let flush_lsn = current_flush_lsn(connection)?;
+        let sql = format!(
             "SELECT xid::text, data FROM pg_logical_slot_peek_binary_changes({}, NULL, {}, 'proto_version', '1', 'publication_names', {})",
-            literal(&self.follow.slot),
-            self.wanted.batch_rows,
-            literal(&format!("\"{}\"", self.follow.publication.replace('"', "\"\""))),
+            quote_literal(&self.cdc.slot),
+            self.options.batch_rows,
+            quote_literal(&format!("\"{}\"", self.cdc.publication.replace('"', "\"\""))),
         );
-        let none: [&str; 0] = [];
-        let answer = connection.wait(connection.client.query_raw(&asked, none))??;
+        let no_params: [&str; 0] = [];
+        let stream = connection.wait(connection.client.query_raw(&sql, no_params))??;
         self.transaction = Transaction::default();
-        let got = self.answer(Box::pin(answer), batch)?;
-        if got != Got::Idle {
-            return Ok(got);
+        let status = self.read_changes(Box::pin(stream), batch)?;
+        if status != PollStatus::Idle {
+            return Ok(status);
         }
-        // Everything up to `now` was decoded, and nothing of it is ours.
-        let due = self.idle_since.elapsed() >= self.follow.heartbeat;
-        let ended = self.follow.until_now && now >= self.end;
-        self.tell_gone(now, batch);
-        if (due || ended) && now > self.confirmed || batch.rows > 0 {
+        // The server decoded everything up to `flush_lsn` and found no change to this table.
+        let is_due = self.idle_since.elapsed() >= self.cdc.heartbeat;
+        let reached_end = self.cdc.until_now && flush_lsn >= self.end_lsn;
+        self.emit_detached(flush_lsn, batch);
+        if (is_due || reached_end) && flush_lsn > self.confirmed_lsn || batch.rows > 0 {
             self.idle_since = Instant::now();
-            batch.log = Some(self.at(now));
+            batch.log_position = Some(self.checkpoint_at(flush_lsn));
         }
-        let over = self.follow.max_slot_bytes.is_some_and(|most| slot.held_bytes > most);
+        let is_over_limit = self.cdc.max_slot_bytes.is_some_and(|max_bytes| slot.retained_bytes > max_bytes);
         Ok(match () {
-            () if over => Got::OverLimit(slot.held_bytes),
-            () if ended => Got::End,
-            () => Got::Idle,
+            () if is_over_limit => PollStatus::OverLimit(slot.retained_bytes),
+            () if reached_end => PollStatus::End,
+            () => PollStatus::Idle,
         })
     }
 
-    /// Whether the publication and the partitions are what they were.
-    fn look_again(&mut self) -> Result<()> {
-        let connection = self.connection.take().ok_or_else(broken)?;
-        let parts = publication::parts(&connection, self.table.oid)?;
-        let columns = table::columns(&connection, self.table.oid)?;
-        publication::judge(&connection, &self.follow.publication, &self.table, &columns, &parts)?;
-        self.watch(&connection, &parts)?;
+    /// Checks the publication and the partitions again.
+    fn recheck_catalog(&mut self) -> Result<()> {
+        let connection = self.connection.take().ok_or_else(unexpected_response)?;
+        let partitions = publication::partition_tree(&connection, self.table.oid)?;
+        let columns = table::query_columns(&connection, self.table.oid)?;
+        publication::check(&connection, &self.cdc.publication, &self.table, &columns, &partitions)?;
+        self.sync_partitions(&connection, &partitions)?;
         self.connection = Some(connection);
         Ok(())
     }
 
-    /// Where to go on once everything up to `lsn` is safe.
-    fn at(&mut self, lsn: u64) -> LogPosition {
-        if self.saw.as_ref().is_some_and(|(_, until)| lsn > *until) {
-            self.saw = None;
-            (self.place.saw, self.place.saw_until) = (None, None);
+    /// Advances the position to `lsn` and returns it, as the point to resume from once the batch is durable.
+    fn checkpoint_at(&mut self, lsn: u64) -> LogPosition {
+        if self.snapshot.as_ref().is_some_and(|(_, snapshot_lsn)| lsn > *snapshot_lsn) {
+            self.snapshot = None;
+            (self.position.saw, self.position.saw_until) = (None, None);
         }
-        self.place.at = Some(pgoutput::lsn_text(lsn));
-        self.place.clone()
+        self.position.at = Some(pgoutput::format_lsn(lsn));
+        self.position.clone()
     }
 
-    fn answer(&mut self, mut answer: Pin<Box<RowStream>>, batch: &mut Batch) -> Result<Got> {
+    fn read_changes(&mut self, mut stream: Pin<Box<RowStream>>, batch: &mut Batch) -> Result<PollStatus> {
         loop {
-            let connection = self.connection.as_ref().ok_or_else(broken)?;
-            let Some(row) = connection.wait(answer.next())? else {
-                self.phase = Phase::Ask;
+            let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
+            let Some(row) = connection.wait(stream.next())? else {
+                self.phase = Phase::Peek;
                 break;
             };
-            let row = row.map_err(|error| lost(error, &self.follow.slot))?;
-            self.message(row.get(1), batch)?;
+            let row = row.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
+            self.handle_message(row.get(1), batch)?;
             let size = batch.lines.len();
-            if size >= PART_BYTES || size >= BATCH_BYTES && !self.transaction.open {
-                self.phase = Phase::Answer(answer);
+            if size >= HARD_MAX_BATCH_BYTES || size >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open {
+                self.phase = Phase::Streaming(stream);
                 break;
             }
         }
-        if self.transaction.open {
-            return Ok(Got::More);
+        if self.transaction.is_open {
+            return Ok(PollStatus::More);
         }
-        Ok(match self.transaction.end.take() {
+        Ok(match self.transaction.end_lsn.take() {
             Some(end) => {
                 self.idle_since = Instant::now();
-                self.tell_gone(end, batch);
-                batch.log = Some(self.at(end));
-                let ended = self.follow.until_now && end >= self.end && matches!(self.phase, Phase::Ask);
-                if ended { Got::End } else { Got::More }
+                self.emit_detached(end, batch);
+                batch.log_position = Some(self.checkpoint_at(end));
+                let reached_end =
+                    self.cdc.until_now && end >= self.end_lsn && matches!(self.phase, Phase::Peek);
+                if reached_end { PollStatus::End } else { PollStatus::More }
             }
-            None => Got::Idle,
+            None => PollStatus::Idle,
         })
     }
 
-    fn message(&mut self, bytes: &[u8], batch: &mut Batch) -> Result<()> {
+    fn handle_message(&mut self, bytes: &[u8], batch: &mut Batch) -> Result<()> {
         match pgoutput::parse(bytes)? {
-            Message::Begin { commit_lsn, at_us, xid } => {
-                let seen = |(saw, until): &(Saw, u64)| commit_lsn <= *until && saw.sees(xid);
-                // A slot gives again what it was not told is safe.
-                let again = commit_lsn < self.given;
+            Message::Begin { commit_lsn, commit_time_us, xid } => {
+                let is_in_snapshot = |(snapshot, snapshot_lsn): &(Snapshot, u64)| {
+                    commit_lsn <= *snapshot_lsn && snapshot.is_visible(xid)
+                };
+                // The slot repeats transactions until they are confirmed.
+                let is_repeat = commit_lsn < self.emitted_lsn;
                 self.transaction = Transaction {
                     xid,
-                    commit_lsn: pgoutput::lsn_text(commit_lsn),
-                    at: time::rfc3339(at_us.saturating_add(time::YEAR_2000_US)),
-                    passed_over: again || self.saw.as_ref().is_some_and(seen),
-                    open: true,
+                    commit_lsn: pgoutput::format_lsn(commit_lsn),
+                    committed_at: time::rfc3339(commit_time_us.saturating_add(time::POSTGRES_EPOCH_US)),
+                    should_skip: is_repeat || self.snapshot.as_ref().is_some_and(is_in_snapshot),
+                    is_open: true,
                     ..Transaction::default()
                 };
             }
             Message::Commit { end_lsn } => {
-                self.transaction.open = false;
-                self.given = self.given.max(end_lsn);
-                self.transaction.end = Some(self.given);
+                self.transaction.is_open = false;
+                self.emitted_lsn = self.emitted_lsn.max(end_lsn);
+                self.transaction.end_lsn = Some(self.emitted_lsn);
             }
             Message::Relation(relation) => {
-                self.look_for(relation.oid)?;
-                if self.has(relation.oid) {
-                    self.learn(relation)?;
+                self.discover_partition(relation.oid)?;
+                if self.is_target(relation.oid) {
+                    self.handle_relation(relation)?;
                 }
             }
-            Message::Insert(oid, new) => self.change(oid, b'c', None, Some(&new), batch)?,
-            Message::Update(oid, old, new) => self.change(oid, b'u', old.as_ref(), Some(&new), batch)?,
-            Message::Delete(oid, old) => self.change(oid, b'd', Some(&old), None, batch)?,
-            Message::Truncate(oids) => self.truncate(&oids, batch),
+            Message::Insert(oid, new) => self.write_change(oid, b'c', None, Some(&new), batch)?,
+            Message::Update(oid, old, new) => {
+                self.write_change(oid, b'u', old.as_ref(), Some(&new), batch)?;
+            }
+            Message::Delete(oid, old) => self.write_change(oid, b'd', Some(&old), None, batch)?,
+            Message::Truncate(oids) => self.write_truncate(&oids, batch),
             Message::Other => {}
         }
         Ok(())
     }
 
-    /// Whether a relation is the table or one of its partitions.
-    fn has(&self, oid: u32) -> bool {
-        oid == self.table.oid || self.parts.contains_key(&oid)
+    /// Returns whether a relation is the table or one of its partitions.
+    fn is_target(&self, oid: u32) -> bool {
+        oid == self.table.oid || self.partitions.contains_key(&oid)
     }
 
-    /// Partitions may have been made since they were asked for.
-    fn look_for(&mut self, oid: u32) -> Result<()> {
-        if !self.has(oid) && !self.parts.is_empty() && self.others.insert(oid) {
-            // Our own connection is busy with the answer.
-            let other = Connection::open(&self.server, self.password.as_deref(), &self.wanted.patience)?;
-            self.parts.extend(leaves(&publication::parts(&other, self.table.oid)?, self.table.oid));
+    /// Reloads the partitions for an unknown `oid`, which may be a newly created partition.
+    fn discover_partition(&mut self, oid: u32) -> Result<()> {
+        if !self.is_target(oid) && !self.partitions.is_empty() && self.checked_oids.insert(oid) {
+            // The main connection is busy streaming changes.
+            let side_connection =
+                Connection::open(&self.server, self.password.as_deref(), &self.options.wait_policy)?;
+            self.partitions.extend(partition_map(
+                &publication::partition_tree(&side_connection, self.table.oid)?,
+                self.table.oid,
+            ));
         }
         Ok(())
     }
 
-    /// A table as it is from here on.
-    fn learn(&mut self, relation: Relation) -> Result<()> {
-        if self.relations.get(&relation.oid).is_some_and(|shape| shape.relation == relation) {
+    /// Applies a relation message, which defines the columns of the changes that follow.
+    fn handle_relation(&mut self, relation: Relation) -> Result<()> {
+        if self.relations.get(&relation.oid).is_some_and(|writer| writer.relation == relation) {
             return Ok(());
         }
-        self.describe(&relation)?;
-        self.follow.accepts(&self.columns, false)?;
-        self.follow.columns.clone_from(&self.columns);
-        let wanted = |name: &String| self.wanted.columns.is_empty() || self.wanted.columns.contains(name);
+        self.describe_columns(&relation)?;
+        self.cdc.check_schema(&self.columns, false)?;
+        self.cdc.columns.clone_from(&self.columns);
+        let is_selected =
+            |name: &String| self.options.columns.is_empty() || self.options.columns.contains(name);
         let columns = relation.columns.iter().map(|column| {
-            wanted(&column.name).then(|| {
-                let mut head = Vec::new();
-                json::text(column.name.as_bytes(), &mut head);
-                head.push(b':');
-                (head, self.types.kind(column.oid))
+            is_selected(&column.name).then(|| {
+                let mut prefix = Vec::new();
+                json::write_string(column.name.as_bytes(), &mut prefix);
+                prefix.push(b':');
+                (prefix, self.types.json_type(column.oid))
             })
         });
         let columns = columns.collect();
-        self.relations.insert(relation.oid, Shape { relation, columns });
+        self.relations.insert(relation.oid, RowWriter { relation, columns });
         Ok(())
     }
 
-    /// The table's columns in words. The log names types by number; where the
-    /// catalog's are others by now, the server is asked for the words.
-    fn describe(&mut self, relation: &Relation) -> Result<()> {
-        let mut busy = None;
+    /// Rebuilds `self.columns` from a relation message. The message identifies types by OID, so the server is
+    /// queried for the name of a type that differs from the catalog's.
+    fn describe_columns(&mut self, relation: &Relation) -> Result<()> {
+        let mut side_connection = None;
         self.columns.clear();
-        for part in &relation.columns {
-            if !self.wanted.columns.is_empty() && !self.wanted.columns.contains(&part.name) {
+        for logged in &relation.columns {
+            if !self.options.columns.is_empty() && !self.options.columns.contains(&logged.name) {
                 continue;
             }
-            let same = |c: &&Column| c.name == part.name && c.oid == part.oid && c.modifier == part.modifier;
-            let words = if let Some(column) = self.catalog.iter().find(same) {
+            let is_same =
+                |c: &&Column| c.name == logged.name && c.oid == logged.oid && c.modifier == logged.modifier;
+            let sql_type = if let Some(column) = self.catalog.iter().find(is_same) {
                 column.sql_type.clone()
             } else {
-                // Our own connection is busy with the answer.
-                let other = match busy.take() {
-                    Some(other) => other,
-                    None => Connection::open(&self.server, self.password.as_deref(), &self.wanted.patience)?,
+                // The main connection is busy streaming changes.
+                let connection = match side_connection.take() {
+                    Some(connection) => connection,
+                    None => {
+                        Connection::open(&self.server, self.password.as_deref(), &self.options.wait_policy)?
+                    }
                 };
-                self.types = other.types()?;
-                let rows = other.rows("SELECT format_type($1, $2)", &[&part.oid, &part.modifier])?;
-                busy = Some(other);
+                self.types = connection.load_types()?;
+                let rows =
+                    connection.query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
+                side_connection = Some(connection);
                 rows.first().map(|row| row.get(0)).unwrap_or_default()
             };
-            self.columns.push(format!("{} {words}", part.name));
+            self.columns.push(format!("{} {sql_type}", logged.name));
         }
         Ok(())
     }
 
-    fn change(
+    fn write_change(
         &mut self,
         oid: u32,
         op: u8,
-        old: Option<&Old>,
+        old: Option<&OldTuple>,
         new: Option<&Tuple>,
         batch: &mut Batch,
     ) -> Result<()> {
-        if self.transaction.passed_over || !self.has(oid) {
+        if self.transaction.should_skip || !self.is_target(oid) {
             return Ok(());
         }
-        let shape = self.relations.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
+        let writer =
+            self.relations.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
         let out = &mut batch.lines;
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
         match old {
             None => out.extend_from_slice(b"null"),
-            Some(Old::Key(tuple)) => shape.write(tuple, true, None, out),
-            Some(Old::Whole(tuple)) => shape.write(tuple, false, None, out),
+            Some(OldTuple::Key(tuple)) => writer.write(tuple, true, None, out),
+            Some(OldTuple::Full(tuple)) => writer.write(tuple, false, None, out),
         }
         out.extend_from_slice(b",\"after\":");
-        let whole = if let Some(Old::Whole(tuple)) = old { Some(tuple) } else { None };
+        let old_row = if let Some(OldTuple::Full(tuple)) = old { Some(tuple) } else { None };
         match new {
             None => out.extend_from_slice(b"null"),
-            Some(tuple) => shape.write(tuple, false, whole, out),
+            Some(tuple) => writer.write(tuple, false, old_row, out),
         }
-        let unsent =
-            new.map(|tuple| shape.unchanged(tuple, whole, &self.place.unsent, out)).unwrap_or_default();
+        let unsent = new
+            .map(|tuple| writer.write_unchanged(tuple, old_row, &self.position.unsent, out))
+            .unwrap_or_default();
         if !unsent.is_empty() {
-            let why = format!(
+            let message = format!(
                 "updates omit unchanged long values: {} are then missing in `after`, not null",
                 unsent.join(", ")
             );
             batch.warnings.push(Warning::new(
-                why,
+                message,
                 format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", self.table.name),
             ));
-            self.place.unsent.extend(unsent);
+            self.position.unsent.extend(unsent);
         }
-        self.end_change(None, batch);
+        self.finish_change(None, batch);
         Ok(())
     }
 
-    /// All rows are gone, or those of some partitions: these are told by their own names.
-    fn truncate(&mut self, oids: &[u32], batch: &mut Batch) {
-        if self.transaction.passed_over {
+    /// Emits one truncate record for the whole table, or one per partition, under the partition's name.
+    fn write_truncate(&mut self, oids: &[u32], batch: &mut Batch) {
+        if self.transaction.should_skip {
             return;
         }
         let name = |oid: &u32| {
             let Relation { schema, name, .. } = &self.relations.get(oid)?.relation;
             Some(Some(format!("{schema}.{name}")))
         };
-        let names: Vec<_> = if is_all(oids, self.table.oid, &self.parts) {
+        let names: Vec<_> = if truncates_whole_table(oids, self.table.oid, &self.partitions) {
             vec![None]
         } else {
             oids.iter().filter_map(name).collect()
         };
         for partition in names {
-            let head = b"{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null";
-            batch.lines.extend_from_slice(head);
-            self.end_change(partition.as_deref(), batch);
+            let prefix = b"{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null";
+            batch.lines.extend_from_slice(prefix);
+            self.finish_change(partition.as_deref(), batch);
             if let Some(name) = partition {
-                batch.warnings.push(changes::part_emptied(&self.table.name, &name));
+                batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &name));
             }
         }
     }
 
-    /// Where a change comes from.
-    fn end_change(&mut self, partition: Option<&str>, batch: &mut Batch) {
-        let Transaction { xid, commit_lsn, at, changes, .. } = &mut self.transaction;
+    /// Completes a change record with its `src` object.
+    fn finish_change(&mut self, partition: Option<&str>, batch: &mut Batch) {
+        let Transaction { xid, commit_lsn, committed_at, changes, .. } = &mut self.transaction;
         *changes += 1;
-        let tail = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{changes},\"ts\":\"{at}\"}}}}\n",
+        let suffix = format!(
+            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{changes},\"ts\":\"{committed_at}\"}}}}\n",
             json::quoted(&self.server.database),
-            json::quoted(partition.unwrap_or(&self.wanted.table)),
+            json::quoted(partition.unwrap_or(&self.options.table)),
         );
-        batch.lines.extend_from_slice(tail.as_bytes());
+        batch.lines.extend_from_slice(suffix.as_bytes());
         batch.rows += 1;
     }
 
-    /// Tells the slot what is safe.
-    fn tell(&mut self, connection: &Connection) -> Result<()> {
-        let at = self.safe;
-        if at <= self.confirmed {
+    /// Advances the slot to `durable_lsn`.
+    fn advance_slot(&mut self, connection: &Connection) -> Result<()> {
+        let lsn = self.durable_lsn;
+        if lsn <= self.confirmed_lsn {
             return Ok(());
         }
-        let asked = format!(
+        let sql = format!(
             "SELECT pg_replication_slot_advance({}, {}::pg_lsn)",
-            literal(&self.follow.slot),
-            literal(&pgoutput::lsn_text(at))
+            quote_literal(&self.cdc.slot),
+            quote_literal(&pgoutput::format_lsn(lsn))
         );
-        let done = connection.wait(connection.client.batch_execute(&asked))?;
-        done.map_err(|error| lost(error, &self.follow.slot))?;
-        self.confirmed = at;
+        let result = connection.wait(connection.client.batch_execute(&sql))?;
+        result.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
+        self.confirmed_lsn = lsn;
         Ok(())
     }
 }
 
-impl Log for Changes {
+impl ChangeSource for SlotSource {
     fn columns(&self) -> &[String] {
         &self.columns
     }
 
-    fn next(&mut self, batch: &mut Batch) -> Result<Got> {
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         batch.warnings.append(&mut self.warnings);
-        match std::mem::replace(&mut self.phase, Phase::Ask) {
-            Phase::Begin => {
-                self.begin()?;
-                Ok(Got::More)
+        match std::mem::replace(&mut self.phase, Phase::Peek) {
+            Phase::StartSnapshot => {
+                self.start_snapshot()?;
+                Ok(PollStatus::More)
             }
-            Phase::Rows(reader) => self.rows(reader, batch),
-            Phase::Ask => self.ask(batch),
-            Phase::Answer(answer) => self.answer(answer, batch),
+            Phase::Snapshot(reader) => self.read_snapshot(reader, batch),
+            Phase::Peek => self.peek_changes(batch),
+            Phase::Streaming(stream) => self.read_changes(stream, batch),
         }
     }
 
-    /// While an answer is being read the slot is in use: it is told before it is asked again.
-    fn confirm(&mut self, place: &LogPosition) -> Result<()> {
-        let at = place.at.as_deref().and_then(pgoutput::lsn);
-        self.safe = self.safe.max(at.unwrap_or_default());
-        if !matches!(self.phase, Phase::Ask) {
+    /// The slot is in use while changes are streaming, so advancing it is then deferred until the next peek.
+    fn confirm(&mut self, position: &LogPosition) -> Result<()> {
+        let lsn = position.at.as_deref().and_then(pgoutput::parse_lsn);
+        self.durable_lsn = self.durable_lsn.max(lsn.unwrap_or_default());
+        if !matches!(self.phase, Phase::Peek) {
             return Ok(());
         }
         let Some(connection) = self.connection.take() else { return Ok(()) };
-        let told = self.tell(&connection);
+        let result = self.advance_slot(&connection);
         self.connection = Some(connection);
-        told
+        result
     }
 }
 
-/// The partitions of a table, and whether they have rows themselves.
-fn leaves(parts: &[Part], table: u32) -> HashMap<u32, bool> {
-    if parts.len() < 2 && parts.iter().all(|part| part.is_leaf) {
+/// Maps the OID of each partition to whether it is a leaf. The map is empty for an unpartitioned table.
+fn partition_map(partitions: &[Partition], table: u32) -> HashMap<u32, bool> {
+    if partitions.len() < 2 && partitions.iter().all(|partition| partition.is_leaf) {
         return HashMap::new();
     }
-    parts
+    partitions
         .iter()
-        .filter(|part| part.oid != table || !part.is_leaf)
-        .map(|part| (part.oid, part.is_leaf))
+        .filter(|partition| partition.oid != table || !partition.is_leaf)
+        .map(|partition| (partition.oid, partition.is_leaf))
         .collect()
 }
 
-/// Whether a table has no rows any more once these are truncated.
-fn is_all(truncated: &[u32], table: u32, parts: &HashMap<u32, bool>) -> bool {
-    let mut leaves = parts.iter().filter(|(_, is_leaf)| **is_leaf).map(|(part, _)| part).peekable();
+/// Returns whether truncating the relations in `truncated` empties the whole table.
+fn truncates_whole_table(truncated: &[u32], table: u32, partitions: &HashMap<u32, bool>) -> bool {
+    let mut leaves = partitions.iter().filter(|(_, is_leaf)| **is_leaf).map(|(oid, _)| oid).peekable();
     truncated.contains(&table) || leaves.peek().is_some() && leaves.all(|leaf| truncated.contains(leaf))
 }
 
-/// How far the log is written.
-fn current(connection: &Connection) -> Result<u64> {
-    let rows = connection.rows("SELECT pg_current_wal_flush_lsn()::text", &[])?;
-    rows.first().and_then(|row| pgoutput::lsn(row.get(0))).ok_or_else(broken)
+/// Queries the current WAL flush LSN.
+fn current_flush_lsn(connection: &Connection) -> Result<u64> {
+    let rows = connection.query_rows("SELECT pg_current_wal_flush_lsn()::text", &[])?;
+    rows.first().and_then(|row| pgoutput::parse_lsn(row.get(0))).ok_or_else(unexpected_response)
 }
 
-fn broken() -> Error {
+fn unexpected_response() -> Error {
     Error::unavailable("unexpected answer from the server")
 }
 
-impl std::fmt::Debug for Changes {
+impl std::fmt::Debug for SlotSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Changes").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("Changes").field("position", &self.position).finish_non_exhaustive()
     }
 }
 
@@ -676,11 +715,11 @@ mod tests {
 
     #[test]
     fn a_table_is_truncated_once_all_its_partitions_are() {
-        let parts = HashMap::from([(1, false), (2, true), (3, false), (4, true)]);
-        for (truncated, all) in [(&[2][..], false), (&[4, 2], true), (&[1], true), (&[9], false)] {
-            assert_eq!(is_all(truncated, 1, &parts), all, "{truncated:?}");
+        let partitions = HashMap::from([(1, false), (2, true), (3, false), (4, true)]);
+        for (truncated, expected) in [(&[2][..], false), (&[4, 2], true), (&[1], true), (&[9], false)] {
+            assert_eq!(truncates_whole_table(truncated, 1, &partitions), expected, "{truncated:?}");
         }
-        assert!(is_all(&[9, 1], 1, &HashMap::new()));
-        assert!(!is_all(&[9], 1, &HashMap::new()));
+        assert!(truncates_whole_table(&[9, 1], 1, &HashMap::new()));
+        assert!(!truncates_whole_table(&[9], 1, &HashMap::new()));
     }
 }

@@ -1,4 +1,4 @@
-//! A conversation with a server, blocking.
+//! A blocking connection to a PostgreSQL server.
 
 use std::error::Error as _;
 use std::future::Future;
@@ -11,22 +11,23 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls, Row};
 
-use super::value::Types;
+use super::value::TypeCatalog;
 use crate::url::{Server, Tls};
-use crate::{Error, Patience, Result, tls};
+use crate::{Error, Result, WaitPolicy, tls};
 
-/// How long a server may take to answer at first.
-const CONNECT: Duration = Duration::from_secs(10);
+/// The timeout for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Values come out the same whatever the server's and the user's settings are.
-const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; SET IntervalStyle = 'postgres';
+/// Makes values independent of the server's and the user's configuration.
+const SESSION_SETTINGS: &str =
+    "SET TimeZone = 'UTC'; SET DateStyle = 'ISO, YMD'; SET IntervalStyle = 'postgres';
     SET bytea_output = 'hex'; SET extra_float_digits = 3; SET standard_conforming_strings = on;
     SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET lock_timeout = '10s'";
 
 pub(crate) struct Connection {
     pub(crate) client: Client,
     runtime: Runtime,
-    patience: Patience,
+    wait_policy: WaitPolicy,
 }
 
 impl std::fmt::Debug for Connection {
@@ -36,59 +37,59 @@ impl std::fmt::Debug for Connection {
 }
 
 impl Connection {
-    pub(crate) fn open(server: &Server, password: Option<&str>, patience: &Patience) -> Result<Self> {
+    pub(crate) fn open(server: &Server, password: Option<&str>, wait_policy: &WaitPolicy) -> Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Error::unavailable(error.to_string()))?;
         let mut config = Config::new();
         config.user(&server.user).dbname(&server.database).port(server.port).host(&server.host);
-        config.application_name("bareplane").connect_timeout(CONNECT);
+        config.application_name("bareplane").connect_timeout(CONNECT_TIMEOUT);
         if let Some(password) = password.or(server.password.as_deref()) {
             config.password(password);
         }
         let client = match &server.tls {
             Tls::Disable => {
                 config.ssl_mode(SslMode::Disable);
-                let (client, talk) = patience.wait(&runtime, config.connect(NoTls))??;
-                runtime.spawn(talk);
+                let (client, driver) = wait_policy.wait(&runtime, config.connect(NoTls))??;
+                runtime.spawn(driver);
                 client
             }
-            Tls::Verify(authorities) => {
+            Tls::Verify(ca_file) => {
                 config.ssl_mode(SslMode::Require);
-                let maker = tls::Maker(Arc::new(tls::config(authorities.as_deref())?));
-                let (client, talk) = patience.wait(&runtime, config.connect(maker))??;
-                runtime.spawn(talk);
+                let connector = tls::ConnectorFactory(Arc::new(tls::config(ca_file.as_deref())?));
+                let (client, driver) = wait_policy.wait(&runtime, config.connect(connector))??;
+                runtime.spawn(driver);
                 client
             }
         };
-        patience.wait(&runtime, client.batch_execute(SETTINGS))??;
-        Ok(Self { client, runtime, patience: patience.clone() })
+        wait_policy.wait(&runtime, client.batch_execute(SESSION_SETTINGS))??;
+        Ok(Self { client, runtime, wait_policy: wait_policy.clone() })
     }
 
     pub(crate) fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
-        self.patience.wait(&self.runtime, future)
+        self.wait_policy.wait(&self.runtime, future)
     }
 
-    pub(crate) fn execute(&self, asked: &str) -> Result<()> {
-        Ok(self.wait(self.client.batch_execute(asked))??)
+    pub(crate) fn execute(&self, sql: &str) -> Result<()> {
+        Ok(self.wait(self.client.batch_execute(sql))??)
     }
 
-    pub(crate) fn rows(
+    pub(crate) fn query_rows(
         &self,
-        asked: &str,
-        values: &[&(dyn tokio_postgres::types::ToSql + Sync)],
+        sql: &str,
+        params: &[&(dyn tokio_postgres::types::ToSql + Sync)],
     ) -> Result<Vec<Row>> {
-        Ok(self.wait(self.client.query(asked, values))??)
+        Ok(self.wait(self.client.query(sql, params))??)
     }
 
-    /// What is known of types.
-    pub(crate) fn types(&self) -> Result<Types> {
-        let asked = "SELECT oid, typtype::text, typbasetype, typelem FROM pg_catalog.pg_type
+    /// Loads the domain and array types from `pg_type`.
+    pub(crate) fn load_types(&self) -> Result<TypeCatalog> {
+        let sql = "SELECT oid, typtype::text, typbasetype, typelem FROM pg_catalog.pg_type
             WHERE typtype = 'd' OR typcategory = 'A' AND typdelim = ','";
-        let mut types = Types::default();
-        for row in self.rows(asked, &[])? {
-            let (oid, domain, base, element): (u32, String, u32, u32) =
+        let mut types = TypeCatalog::default();
+        for row in self.query_rows(sql, &[])? {
+            let (oid, typtype, base, element): (u32, String, u32, u32) =
                 (row.get(0), row.get(1), row.get(2), row.get(3));
-            if domain == "d" {
+            if typtype == "d" {
                 types.base.insert(oid, base);
             } else {
                 types.element.insert(oid, element);
@@ -98,41 +99,44 @@ impl Connection {
     }
 }
 
-/// A name in SQL.
-pub fn quoted(name: &str) -> String {
+/// Quotes an SQL identifier.
+pub fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// Text in SQL, whatever it says.
-pub fn literal(text: &str) -> String {
+/// Quotes arbitrary text as an SQL string literal.
+pub fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
 impl From<tokio_postgres::Error> for Error {
     fn from(error: tokio_postgres::Error) -> Self {
-        if let Some(answer) = error.as_db_error() {
-            let text = answer.message().to_owned();
-            let error = match answer.code() {
+        if let Some(db_error) = error.as_db_error() {
+            let text = db_error.message().to_owned();
+            let error = match db_error.code() {
                 code if *code == SqlState::INVALID_PASSWORD
                     || *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION
                     || *code == SqlState::INSUFFICIENT_PRIVILEGE =>
                 {
-                    Self::invalid(text).word("auth")
+                    Self::invalid(text).with_code("auth")
                 }
-                code if *code == SqlState::UNDEFINED_TABLE => Self::invalid(text).word("no_such_table"),
-                code if *code == SqlState::UNDEFINED_COLUMN => Self::invalid(text).word("no_such_column"),
+                code if *code == SqlState::UNDEFINED_TABLE => Self::invalid(text).with_code("no_such_table"),
+                code if *code == SqlState::UNDEFINED_COLUMN => {
+                    Self::invalid(text).with_code("no_such_column")
+                }
                 code => match code.code().get(..2) {
-                    // Connection, rollback, resources, lock not available, operator intervention, system.
+                    // Transient SQLSTATE classes: connection, rollback, resources, operator intervention,
+                    // system error.
                     Some("08" | "40" | "53" | "57" | "58") => Self::unavailable(text),
                     _ if *code == SqlState::LOCK_NOT_AVAILABLE || *code == SqlState::OBJECT_IN_USE => {
-                        Self::unavailable(text).word("locked")
+                        Self::unavailable(text).with_code("locked")
                     }
                     _ => Self::invalid(text),
                 },
             };
-            let error = Self { context: answer.where_().map(str::to_owned), ..error };
-            return match answer.hint() {
-                Some(hint) => error.hint(hint),
+            let error = Self { context: db_error.where_().map(str::to_owned), ..error };
+            return match db_error.hint() {
+                Some(hint) => error.with_hint(hint),
                 None => error,
             };
         }
@@ -140,9 +144,9 @@ impl From<tokio_postgres::Error> for Error {
         let mut kind = FaultKind::Unavailable;
         let mut source = error.source();
         while let Some(cause) = source {
-            let words = cause.to_string();
-            if !text.contains(&words) {
-                text = format!("{text}: {words}");
+            let cause_text = cause.to_string();
+            if !text.contains(&cause_text) {
+                text = format!("{text}: {cause_text}");
             }
             if cause.is::<rustls::Error>() || cause.downcast_ref::<std::io::Error>().is_some_and(is_tls) {
                 kind = FaultKind::Invalid;
@@ -150,16 +154,16 @@ impl From<tokio_postgres::Error> for Error {
             source = cause.source();
         }
         match kind {
-            FaultKind::Invalid => Self::invalid(text).word("tls"),
+            FaultKind::Invalid => Self::invalid(text).with_code("tls"),
             FaultKind::Unavailable if text.contains("password missing") => {
                 Self::invalid("the server asks for a password")
-                    .word("auth")
-                    .hint("--password file:PATH or env:NAME")
+                    .with_code("auth")
+                    .with_hint("--password file:PATH or env:NAME")
             }
-            FaultKind::Unavailable if text.contains("server does not support TLS") => {
-                Self::invalid(text).word("tls").hint("use ?sslmode=disable to connect without encryption")
-            }
-            FaultKind::Unavailable => Self::unavailable(text).word("network"),
+            FaultKind::Unavailable if text.contains("server does not support TLS") => Self::invalid(text)
+                .with_code("tls")
+                .with_hint("use ?sslmode=disable to connect without encryption"),
+            FaultKind::Unavailable => Self::unavailable(text).with_code("network"),
         }
     }
 }

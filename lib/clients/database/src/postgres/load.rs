@@ -1,4 +1,4 @@
-//! A table that rows are loaded into.
+//! Describes a target table and copies rows into it.
 
 use std::pin::Pin;
 
@@ -8,152 +8,154 @@ use tokio_postgres::{CopyInSink, SimpleQueryMessage};
 
 use super::connection::Connection;
 use super::table;
-use crate::{Error, Patience, Result, Url};
+use crate::{Error, Result, Url, WaitPolicy};
 
-/// A conversation with a `PostgreSQL` server in which rows are loaded. What is
-/// begun and not committed when it ends is undone.
+/// A PostgreSQL connection for loading rows. Dropping it rolls back an uncommitted transaction.
 #[derive(Debug)]
 pub struct Session(Connection);
 
-/// A table rows are loaded into.
+/// A table to load rows into.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Its schema, as it is called.
+    /// The schema name, unquoted.
     pub schema: String,
-    /// Its name there, as it is called.
+    /// The table name, unquoted.
     pub table: String,
-    /// Its columns, in order.
+    /// The columns, in table order.
     pub columns: Vec<Column>,
-    /// Whether its rows are in partitions.
+    /// Whether the table is partitioned.
     pub is_partitioned: bool,
 }
 
-/// A column of it.
+/// A column of a [`Target`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "independent column attributes")]
 pub struct Column {
-    /// Its name.
+    /// The column name.
     pub name: String,
-    /// Its type, as the database writes it.
+    /// The type in SQL syntax.
     pub sql_type: String,
-    /// What it holds, or each value of its list.
-    pub holds: Holds,
-    /// Whether it holds lists.
-    pub is_list: bool,
-    /// Whether it holds no nulls.
+    /// The type of the values, or of the elements of an array.
+    pub value_type: ValueType,
+    /// Whether the column is an array.
+    pub is_array: bool,
+    /// Whether the column is `NOT NULL`.
     pub not_null: bool,
-    /// Whether the database has a value where none is given.
+    /// Whether the server supplies a value for an omitted column.
     pub has_default: bool,
-    /// Whether the database computes it from others.
+    /// Whether the column is generated from other columns.
     pub is_generated: bool,
-    /// Whether it is a number the database gives, and takes from nobody who does not insist.
+    /// Whether the column is `GENERATED ALWAYS AS IDENTITY`, which rejects explicit values unless overridden.
     pub is_identity: bool,
 }
 
-/// What a column holds, and how much of it: what is more the database would round or cut without a word.
+/// The type of a column and its limits. The server would silently round or truncate values beyond them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Holds {
-    /// True or false.
+pub enum ValueType {
+    /// `boolean`.
     Bool,
-    /// Whole numbers of so many bytes.
+    /// An integer, with its size in bytes.
     Int(u8),
-    /// Binary numbers of so many bytes.
+    /// A floating-point number, with its size in bytes.
     Real(u8),
-    /// Exact numbers: digits in all and after the point, where they are bounded. Below zero those
-    /// before the point are rounded.
+    /// `numeric`, with its precision and scale if specified. A negative scale rounds digits before the
+    /// decimal point.
     Decimal(Option<(u16, i16)>),
-    /// Money: digits after the point, and what the server takes for a point.
+    /// `money`, with the number of fractional digits and the server's decimal separator.
     Money(u8, char),
-    /// Text of so many characters, where that is bounded.
+    /// Text, with its maximum length in characters if it has one.
     Text(Option<u32>),
-    /// Text of so many bytes.
+    /// `name` or `"char"`, with its maximum length in bytes.
     Name(u8),
-    /// JSON.
+    /// `json` or `jsonb`.
     Json,
-    /// Times that know their zone, with so many digits after the point.
-    Instant(u8),
-    /// Times of no zone.
-    LocalTime(u8),
-    /// Times of a day.
-    Clock {
-        /// Digits after the point.
+    /// `timestamptz`, with the number of fractional digits.
+    TimestampTz(u8),
+    /// `timestamp` without time zone, with the number of fractional digits.
+    Timestamp(u8),
+    /// `time` or `timetz`.
+    Time {
+        /// The number of fractional digits.
         digits: u8,
-        /// Whether they know their zone.
-        zoned: bool,
+        /// Whether the type has a time zone.
+        has_zone: bool,
     },
-    /// Lengths of time, with so many digits after the point.
+    /// `interval`, with the number of fractional digits.
     Interval(u8),
-    /// Days.
-    Day,
-    /// Bytes.
+    /// `date`.
+    Date,
+    /// `bytea`.
     Bytes,
-    /// UUIDs.
+    /// `uuid`.
     Uuid,
-    /// What the database alone can judge.
+    /// Any other type, whose values only the server can validate.
     Other,
 }
 
 impl Session {
-    /// Begins one.
+    /// Connects to the server.
     ///
     /// # Errors
-    /// Fails if the server is of another kind, is not there, or does not let us in.
-    pub fn open(url: &Url, password: Option<&str>, patience: &Patience) -> Result<Self> {
+    /// Fails if the URL is not a PostgreSQL URL, the server is unreachable, or authentication fails.
+    pub fn open(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) -> Result<Self> {
         match url {
-            Url::Postgres(server) => Ok(Self(Connection::open(server, password, patience)?)),
+            Url::Postgres(server) => Ok(Self(Connection::open(server, password, wait_policy)?)),
             Url::Sqlite(_) | Url::Mysql(_) => Err(Error::invalid("rows can only be loaded into PostgreSQL")),
         }
     }
 
-    /// Runs one statement and tells how many rows it touched.
+    /// Runs one statement and returns the number of affected rows.
     ///
     /// # Errors
-    /// Fails if the server does.
+    /// Fails on a database error.
     pub fn execute(&self, statement: &str) -> Result<u64> {
-        let said = self.0.wait(self.0.client.simple_query(statement))??;
-        Ok(said.iter().fold(0, |rows, message| match message {
+        let messages = self.0.wait(self.0.client.simple_query(statement))??;
+        Ok(messages.iter().fold(0, |rows, message| match message {
             SimpleQueryMessage::CommandComplete(count) => *count,
             _ => rows,
         }))
     }
 
-    /// The rows of a question, as text.
+    /// Runs a query and returns its rows as text.
     ///
     /// # Errors
-    /// Fails if the server does.
-    pub fn ask(&self, question: &str) -> Result<Vec<Vec<Option<String>>>> {
-        let said = self.0.wait(self.0.client.simple_query(question))??;
+    /// Fails on a database error.
+    pub fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
+        let messages = self.0.wait(self.0.client.simple_query(sql))??;
         let row = |message: &SimpleQueryMessage| match message {
             SimpleQueryMessage::Row(row) => {
-                Some((0..row.len()).map(|at| row.get(at).map(str::to_owned)).collect())
+                Some((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect())
             }
             _ => None,
         };
-        Ok(said.iter().filter_map(row).collect())
+        Ok(messages.iter().filter_map(row).collect())
     }
 
-    /// A table by its name, as it is or as `SCHEMA.TABLE`.
+    /// Describes a table, given as `TABLE` or `SCHEMA.TABLE`.
     ///
     /// # Errors
-    /// Fails if there is none, or the server does.
-    pub fn table(&self, name: &str) -> Result<Target> {
-        let found = table::find_table(&self.0, name)?;
-        let asked = "SELECT n.nspname::text, c.relname::text, c.relkind = 'p' FROM pg_catalog.pg_class c
+    /// Fails if the table does not exist, or on a database error.
+    pub fn describe_table(&self, name: &str) -> Result<Target> {
+        let relation = table::find_table(&self.0, name)?;
+        let sql = "SELECT n.nspname::text, c.relname::text, c.relkind = 'p' FROM pg_catalog.pg_class c
             JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1";
-        let rows = self.0.rows(asked, &[&found.oid])?;
-        let row = rows.first().ok_or_else(|| Error::no_table(name, &[]))?;
+        let rows = self.0.query_rows(sql, &[&relation.oid])?;
+        let row = rows.first().ok_or_else(|| Error::no_such_table(name, &[]))?;
         let (schema, table, is_partitioned) = (row.get(0), row.get(1), row.get(2));
-        let rows = self.0.rows(COLUMNS, &[&found.oid])?;
-        let money =
-            if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY) { self.money()? } else { Holds::Other };
+        let rows = self.0.query_rows(COLUMNS_QUERY, &[&relation.oid])?;
+        let money = if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY_OID) {
+            self.money_type()?
+        } else {
+            ValueType::Other
+        };
         let column = |row: &tokio_postgres::Row| Column {
             name: row.get(0),
             sql_type: row.get(1),
-            holds: match row.get(2) {
-                MONEY => money,
-                oid => holds(oid, row.get(3)),
+            value_type: match row.get(2) {
+                MONEY_OID => money,
+                oid => decode_type(oid, row.get(3)),
             },
-            is_list: row.get(4),
+            is_array: row.get(4),
             not_null: row.get(5),
             has_default: row.get(6),
             is_generated: row.get(7),
@@ -163,60 +165,58 @@ impl Session {
         Ok(Target { schema, table, columns, is_partitioned })
     }
 
-    /// How the server writes money: that depends on where it thinks it is.
-    fn money(&self) -> Result<Holds> {
-        let asked = "SELECT scale(1.11::money::numeric), substring(1.11::money::text FROM '1([^0-9])1')";
-        let said = self.ask(asked)?.pop().unwrap_or_default();
-        let word = |at: usize| said.get(at).cloned().flatten().unwrap_or_default();
-        Ok(Holds::Money(word(0).parse().unwrap_or(2), word(1).chars().next().unwrap_or('.')))
+    /// Queries the format of `money`, which depends on the server's locale.
+    fn money_type(&self) -> Result<ValueType> {
+        let sql = "SELECT scale(1.11::money::numeric), substring(1.11::money::text FROM '1([^0-9])1')";
+        let row = self.query(sql)?.pop().unwrap_or_default();
+        let field = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+        Ok(ValueType::Money(field(0).parse().unwrap_or(2), field(1).chars().next().unwrap_or('.')))
     }
 
-    /// Begins to copy: `COPY … FROM STDIN`.
+    /// Starts a `COPY … FROM STDIN` statement.
     ///
     /// # Errors
-    /// Fails if the server does.
-    pub fn copy(&self, statement: &str) -> Result<Copy<'_>> {
+    /// Fails on a database error.
+    pub fn copy(&self, statement: &str) -> Result<CopyIn<'_>> {
         let sink = self.0.wait(self.0.client.copy_in(statement))??;
-        Ok(Copy { session: self, sink: Box::pin(sink) })
+        Ok(CopyIn { session: self, sink: Box::pin(sink) })
     }
 }
 
-/// Rows on their way into a table. Dropped before its end it is an error of the
-/// transaction.
-pub struct Copy<'a> {
+/// A running `COPY … FROM STDIN`. Dropping it before [`CopyIn::finish`] aborts the transaction.
+pub struct CopyIn<'a> {
     session: &'a Session,
     sink: Pin<Box<CopyInSink<Bytes>>>,
 }
 
-impl std::fmt::Debug for Copy<'_> {
+impl std::fmt::Debug for CopyIn<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Copy")
+        f.write_str("CopyIn")
     }
 }
 
-impl Copy<'_> {
+impl CopyIn<'_> {
     /// Sends rows in the text format of COPY.
     ///
     /// # Errors
-    /// Fails if the server does.
+    /// Fails on a database error.
     pub fn send(&mut self, rows: Vec<u8>) -> Result<()> {
         Ok(self.session.0.wait(self.sink.send(Bytes::from(rows)))??)
     }
 
-    /// Ends it and tells how many rows were copied.
+    /// Completes the COPY and returns the number of rows copied.
     ///
     /// # Errors
-    /// Fails if the server does: a row that does not fit is told here or in [`Copy::send`].
+    /// Fails on a database error. An invalid row is reported either here or by [`CopyIn::send`].
     pub fn finish(mut self) -> Result<u64> {
         Ok(self.session.0.wait(self.sink.as_mut().finish())??)
     }
 }
 
-const MONEY: u32 = 790;
+const MONEY_OID: u32 = 790;
 
-/// The columns of a table. A domain is what it is made of, a list what it is a list of: however it is
-/// called, it holds what that holds.
-const COLUMNS: &str = "WITH RECURSIVE made AS (
+/// Lists a table's columns, resolving domains to their base types and arrays to their element types.
+const COLUMNS_QUERY: &str = "WITH RECURSIVE made AS (
         SELECT attnum, atttypid AS type, atttypmod AS modifier, false AS list, 0 AS depth
         FROM pg_catalog.pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped
         UNION ALL SELECT attnum, CASE t.typtype WHEN 'd' THEN t.typbasetype ELSE t.typelem END,
@@ -229,36 +229,36 @@ const COLUMNS: &str = "WITH RECURSIVE made AS (
     JOIN (SELECT DISTINCT ON (attnum) * FROM made ORDER BY attnum, depth DESC) m USING (attnum)
     WHERE a.attrelid = $1 ORDER BY a.attnum";
 
-/// What a type holds; a modifier of -1 bounds nothing.
-fn holds(oid: u32, modifier: i32) -> Holds {
-    let bounded = u32::try_from(modifier - 4).ok().filter(|_| modifier >= 4);
-    // That of intervals has their units in its upper half.
+/// Decodes a type OID and its modifier. A modifier of -1 means no limit.
+fn decode_type(oid: u32, modifier: i32) -> ValueType {
+    let limit = u32::try_from(modifier - 4).ok().filter(|_| modifier >= 4);
+    // An interval's modifier has its units in the upper 16 bits.
     let digits = u8::try_from(modifier & 0xffff).ok().filter(|digits| *digits <= 6).unwrap_or(6);
     match oid {
-        16 => Holds::Bool,
-        21 => Holds::Int(2),
-        23 => Holds::Int(4),
-        20 => Holds::Int(8),
-        700 => Holds::Real(4),
-        701 => Holds::Real(8),
-        1700 => Holds::Decimal(bounded.map(|bits| {
+        16 => ValueType::Bool,
+        21 => ValueType::Int(2),
+        23 => ValueType::Int(4),
+        20 => ValueType::Int(8),
+        700 => ValueType::Real(4),
+        701 => ValueType::Real(8),
+        1700 => ValueType::Decimal(limit.map(|bits| {
             let scale = (bits & 0x7ff) as i16;
             ((bits >> 16) as u16, if scale < 0x400 { scale } else { scale - 0x800 })
         })),
-        25 => Holds::Text(None),
-        1042 | 1043 => Holds::Text(bounded),
-        18 => Holds::Name(1),
-        19 => Holds::Name(63),
-        114 | 3802 => Holds::Json,
-        1184 => Holds::Instant(digits),
-        1114 => Holds::LocalTime(digits),
-        1083 => Holds::Clock { digits, zoned: false },
-        1266 => Holds::Clock { digits, zoned: true },
-        1186 => Holds::Interval(digits),
-        1082 => Holds::Day,
-        17 => Holds::Bytes,
-        2950 => Holds::Uuid,
-        _ => Holds::Other,
+        25 => ValueType::Text(None),
+        1042 | 1043 => ValueType::Text(limit),
+        18 => ValueType::Name(1),
+        19 => ValueType::Name(63),
+        114 | 3802 => ValueType::Json,
+        1184 => ValueType::TimestampTz(digits),
+        1114 => ValueType::Timestamp(digits),
+        1083 => ValueType::Time { digits, has_zone: false },
+        1266 => ValueType::Time { digits, has_zone: true },
+        1186 => ValueType::Interval(digits),
+        1082 => ValueType::Date,
+        17 => ValueType::Bytes,
+        2950 => ValueType::Uuid,
+        _ => ValueType::Other,
     }
 }
 
@@ -267,14 +267,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_column_holds_is_told_by_its_type_and_its_modifier() {
-        assert_eq!(holds(1700, (12 << 16 | 2) + 4), Holds::Decimal(Some((12, 2))));
-        assert_eq!(holds(1700, -1), Holds::Decimal(None));
-        assert_eq!(holds(1700, (3 << 16 | 0x7fe) + 4), Holds::Decimal(Some((3, -2))));
-        assert_eq!((holds(1114, -1), holds(1184, 3)), (Holds::LocalTime(6), Holds::Instant(3)));
-        assert_eq!((holds(1186, -1), holds(1186, 0x7fff_0002)), (Holds::Interval(6), Holds::Interval(2)));
-        assert_eq!(holds(1043, 24), Holds::Text(Some(20)));
-        assert_eq!(holds(25, -1), Holds::Text(None));
-        assert_eq!(holds(600, -1), Holds::Other);
+    fn decodes_type_oids_and_modifiers() {
+        assert_eq!(decode_type(1700, (12 << 16 | 2) + 4), ValueType::Decimal(Some((12, 2))));
+        assert_eq!(decode_type(1700, -1), ValueType::Decimal(None));
+        assert_eq!(decode_type(1700, (3 << 16 | 0x7fe) + 4), ValueType::Decimal(Some((3, -2))));
+        assert_eq!(
+            (decode_type(1114, -1), decode_type(1184, 3)),
+            (ValueType::Timestamp(6), ValueType::TimestampTz(3))
+        );
+        assert_eq!(
+            (decode_type(1186, -1), decode_type(1186, 0x7fff_0002)),
+            (ValueType::Interval(6), ValueType::Interval(2))
+        );
+        assert_eq!(decode_type(1043, 24), ValueType::Text(Some(20)));
+        assert_eq!(decode_type(25, -1), ValueType::Text(None));
+        assert_eq!(decode_type(600, -1), ValueType::Other);
     }
 }

@@ -1,16 +1,16 @@
-//! `PostgreSQL`.
+//! The PostgreSQL backend.
 
 mod changes;
 mod connection;
 mod load;
 mod pgoutput;
 mod publication;
-mod shape;
+mod row_writer;
 mod slot;
 mod table;
 mod value;
 
-pub(crate) use changes::Changes;
-pub use connection::{literal, quoted};
-pub use load::{Column, Copy, Holds, Session, Target};
+pub(crate) use changes::SlotSource;
+pub use connection::{quote_identifier, quote_literal};
+pub use load::{Column, CopyIn, Session, Target, ValueType};
 pub(crate) use table::Reader;

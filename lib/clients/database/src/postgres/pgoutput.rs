@@ -1,54 +1,54 @@
-//! What the plug-in pgoutput says, in version 1 of its protocol.
+//! Parses the messages of the `pgoutput` logical decoding plug-in, protocol version 1.
 
 use crate::{Error, Result};
 
-/// One message.
+/// A logical replication message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     Begin {
-        /// Where its commit stands.
+        /// The LSN of the transaction's commit record.
         commit_lsn: u64,
-        /// Microseconds since 2000.
-        at_us: i64,
+        /// The commit time in microseconds since 2000-01-01.
+        commit_time_us: i64,
         xid: u32,
     },
     Commit {
-        /// Behind it: where to go on.
+        /// The LSN after the commit record, from which reading resumes.
         end_lsn: u64,
     },
     Relation(Relation),
     Insert(u32, Tuple<'a>),
-    Update(u32, Option<Old<'a>>, Tuple<'a>),
-    Delete(u32, Old<'a>),
+    Update(u32, Option<OldTuple<'a>>, Tuple<'a>),
+    Delete(u32, OldTuple<'a>),
     Truncate(Vec<u32>),
-    /// Origins, types.
+    /// An origin, type or logical decoding message, which is ignored.
     Other,
 }
 
-/// A table as it is from here on.
+/// The definition of a table, valid for the changes that follow.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Relation {
     pub(crate) oid: u32,
     pub(crate) schema: String,
     pub(crate) name: String,
-    pub(crate) columns: Vec<Part>,
+    pub(crate) columns: Vec<RelationColumn>,
 }
 
-/// A column of it.
+/// A column of a [`Relation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct RelationColumn {
     pub(crate) is_key: bool,
     pub(crate) name: String,
     pub(crate) oid: u32,
-    /// What stands in brackets behind the type, in a form of its own; -1 for nothing.
+    /// The type modifier (`atttypmod`), such as an encoded length; -1 if there is none.
     pub(crate) modifier: i32,
 }
 
-/// A row as it was: whole, or its key alone.
+/// A row before a change: only its key columns, or all columns.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Old<'a> {
+pub(crate) enum OldTuple<'a> {
     Key(Tuple<'a>),
-    Whole(Tuple<'a>),
+    Full(Tuple<'a>),
 }
 
 pub(crate) type Tuple<'a> = Vec<Value<'a>>;
@@ -56,59 +56,59 @@ pub(crate) type Tuple<'a> = Vec<Value<'a>>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Value<'a> {
     Null,
-    /// Kept outside of the row, and not touched by the change: the log has it not.
+    /// A TOAST value that the change did not modify, which the message omits.
     Unchanged,
     Text(&'a [u8]),
 }
 
-/// Reads a message.
+/// Parses one message.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Message<'_>> {
-    Bytes(bytes).message().ok_or_else(|| {
-        let kind = bytes.first().map_or('?', |byte| char::from(*byte));
-        Error::invalid(format!("a message `{kind}` of {} bytes of the slot cannot be read", bytes.len()))
+    Decoder(bytes).message().ok_or_else(|| {
+        let tag = bytes.first().map_or('?', |byte| char::from(*byte));
+        Error::invalid(format!("a message `{tag}` of {} bytes of the slot cannot be read", bytes.len()))
     })
 }
 
-struct Bytes<'a>(&'a [u8]);
+struct Decoder<'a>(&'a [u8]);
 
-impl<'a> Bytes<'a> {
+impl<'a> Decoder<'a> {
     fn message(&mut self) -> Option<Message<'a>> {
-        Some(match self.byte()? {
+        Some(match self.read_u8()? {
             b'B' => Message::Begin {
-                commit_lsn: self.long()?,
-                at_us: self.long()?.cast_signed(),
-                xid: self.int()?,
+                commit_lsn: self.read_u64()?,
+                commit_time_us: self.read_u64()?.cast_signed(),
+                xid: self.read_u32()?,
             },
             b'C' => {
                 self.take(9)?;
-                Message::Commit { end_lsn: self.long()? }
+                Message::Commit { end_lsn: self.read_u64()? }
             }
             b'R' => Message::Relation(self.relation()?),
             b'I' => {
-                let oid = self.int()?;
-                (self.byte()? == b'N').then_some(())?;
+                let oid = self.read_u32()?;
+                (self.read_u8()? == b'N').then_some(())?;
                 Message::Insert(oid, self.tuple()?)
             }
             b'U' => {
-                let oid = self.int()?;
-                let mut mark = self.byte()?;
+                let oid = self.read_u32()?;
+                let mut tag = self.read_u8()?;
                 let mut old = None;
-                if mark != b'N' {
-                    old = Some(self.old(mark)?);
-                    mark = self.byte()?;
+                if tag != b'N' {
+                    old = Some(self.old_tuple(tag)?);
+                    tag = self.read_u8()?;
                 }
-                (mark == b'N').then_some(())?;
+                (tag == b'N').then_some(())?;
                 Message::Update(oid, old, self.tuple()?)
             }
             b'D' => {
-                let oid = self.int()?;
-                let mark = self.byte()?;
-                Message::Delete(oid, self.old(mark)?)
+                let oid = self.read_u32()?;
+                let tag = self.read_u8()?;
+                Message::Delete(oid, self.old_tuple(tag)?)
             }
             b'T' => {
-                let count = self.int()?;
-                self.byte()?;
-                Message::Truncate((0..count).map(|_| self.int()).collect::<Option<_>>()?)
+                let count = self.read_u32()?;
+                self.read_u8()?;
+                Message::Truncate((0..count).map(|_| self.read_u32()).collect::<Option<_>>()?)
             }
             b'O' | b'Y' | b'M' => Message::Other,
             _ => return None,
@@ -116,34 +116,35 @@ impl<'a> Bytes<'a> {
     }
 
     fn relation(&mut self) -> Option<Relation> {
-        let (oid, schema, name) = (self.int()?, self.text()?, self.text()?);
-        self.byte()?;
-        let column = |bytes: &mut Self| {
-            let is_key = bytes.byte()? & 1 == 1;
-            let (name, oid, modifier) = (bytes.text()?, bytes.int()?, bytes.int()?.cast_signed());
-            Some(Part { is_key, name, oid, modifier })
+        let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
+        self.read_u8()?;
+        let column = |decoder: &mut Self| {
+            let is_key = decoder.read_u8()? & 1 == 1;
+            let (name, oid, modifier) =
+                (decoder.read_cstring()?, decoder.read_u32()?, decoder.read_u32()?.cast_signed());
+            Some(RelationColumn { is_key, name, oid, modifier })
         };
-        let count = self.short()?;
+        let count = self.read_u16()?;
         let columns = (0..count).map(|_| column(self)).collect::<Option<_>>()?;
         Some(Relation { oid, schema, name, columns })
     }
 
-    fn old(&mut self, mark: u8) -> Option<Old<'a>> {
-        match mark {
-            b'K' => Some(Old::Key(self.tuple()?)),
-            b'O' => Some(Old::Whole(self.tuple()?)),
+    fn old_tuple(&mut self, tag: u8) -> Option<OldTuple<'a>> {
+        match tag {
+            b'K' => Some(OldTuple::Key(self.tuple()?)),
+            b'O' => Some(OldTuple::Full(self.tuple()?)),
             _ => None,
         }
     }
 
     fn tuple(&mut self) -> Option<Tuple<'a>> {
-        let count = self.short()?;
-        let value = |bytes: &mut Self| match bytes.byte()? {
+        let count = self.read_u16()?;
+        let value = |decoder: &mut Self| match decoder.read_u8()? {
             b'n' => Some(Value::Null),
             b'u' => Some(Value::Unchanged),
             b't' => {
-                let length = usize::try_from(bytes.int()?).ok()?;
-                Some(Value::Text(bytes.take(length)?))
+                let length = usize::try_from(decoder.read_u32()?).ok()?;
+                Some(Value::Text(decoder.take(length)?))
             }
             _ => None,
         };
@@ -151,67 +152,68 @@ impl<'a> Bytes<'a> {
     }
 
     fn take(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(count)?;
+        let (bytes, rest) = self.0.split_at_checked(count)?;
         self.0 = rest;
-        Some(taken)
+        Some(bytes)
     }
 
-    fn byte(&mut self) -> Option<u8> {
+    fn read_u8(&mut self) -> Option<u8> {
         self.take(1).map(|bytes| bytes[0])
     }
 
-    fn short(&mut self) -> Option<u16> {
+    fn read_u16(&mut self) -> Option<u16> {
         self.take(2)?.try_into().ok().map(u16::from_be_bytes)
     }
 
-    fn int(&mut self) -> Option<u32> {
+    fn read_u32(&mut self) -> Option<u32> {
         self.take(4)?.try_into().ok().map(u32::from_be_bytes)
     }
 
-    fn long(&mut self) -> Option<u64> {
+    fn read_u64(&mut self) -> Option<u64> {
         self.take(8)?.try_into().ok().map(u64::from_be_bytes)
     }
 
-    fn text(&mut self) -> Option<String> {
+    fn read_cstring(&mut self) -> Option<String> {
         let end = self.0.iter().position(|byte| *byte == 0)?;
         let text = self.take(end + 1)?;
         String::from_utf8(text[..end].to_vec()).ok()
     }
 }
 
-/// `16/B374D848`, as a number.
-pub(crate) fn lsn(text: &str) -> Option<u64> {
+/// Parses an LSN such as `16/B374D848`.
+pub(crate) fn parse_lsn(text: &str) -> Option<u64> {
     let (high, low) = text.split_once('/')?;
-    let part = |text| u32::from_str_radix(text, 16).ok().map(u64::from);
-    Some(part(high)? << 32 | part(low)?)
+    let parse_half = |text| u32::from_str_radix(text, 16).ok().map(u64::from);
+    Some(parse_half(high)? << 32 | parse_half(low)?)
 }
 
-/// A place in the log as the server writes it.
-pub(crate) fn lsn_text(lsn: u64) -> String {
+/// Formats an LSN as the server does.
+pub(crate) fn format_lsn(lsn: u64) -> String {
     format!("{:X}/{:X}", lsn >> 32, lsn & 0xffff_ffff)
 }
 
-/// Which transactions a snapshot saw: `xmin:xmax:xip,…` of `pg_current_snapshot`.
+/// The transactions visible to a snapshot, parsed from the `xmin:xmax:xip,…` of `pg_current_snapshot`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Saw {
-    /// From here on transactions had not begun.
-    end: u32,
-    /// Before it, these were not over.
-    open: Vec<u32>,
+pub(crate) struct Snapshot {
+    /// The first transaction ID that had not started.
+    xmax: u32,
+    /// The transactions before `xmax` that were still running.
+    in_progress: Vec<u32>,
 }
 
-impl Saw {
+impl Snapshot {
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        // The log writes the lower half of a transaction's number.
+        // The WAL has only the low 32 bits of a transaction ID.
         let low = |text: &str| text.parse::<u64>().ok().and_then(|xid| u32::try_from(xid & 0xffff_ffff).ok());
         let mut parts = text.split(':');
-        let (_, end, open) = (low(parts.next()?)?, low(parts.next()?)?, parts.next()?);
-        let open = open.split(',').filter(|xid| !xid.is_empty()).map(low).collect::<Option<_>>()?;
-        Some(Self { end, open })
+        let (_, xmax, in_progress) = (low(parts.next()?)?, low(parts.next()?)?, parts.next()?);
+        let in_progress =
+            in_progress.split(',').filter(|xid| !xid.is_empty()).map(low).collect::<Option<_>>()?;
+        Some(Self { xmax, in_progress })
     }
 
-    pub(crate) fn sees(&self, xid: u32) -> bool {
-        xid.wrapping_sub(self.end).cast_signed() < 0 && !self.open.contains(&xid)
+    pub(crate) fn is_visible(&self, xid: u32) -> bool {
+        xid.wrapping_sub(self.xmax).cast_signed() < 0 && !self.in_progress.contains(&xid)
     }
 }
 
@@ -221,28 +223,34 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_snapshot_sees_what_was_over_before_it() {
-        let saw = Saw::parse("731:736:731,733").unwrap();
-        let seen: Vec<_> = (728..740).filter(|xid| saw.sees(*xid)).collect();
-        assert_eq!(seen, [728, 729, 730, 732, 734, 735]);
-        assert!(Saw::parse("10:10:").unwrap().open.is_empty());
-        // Numbers begin anew after four thousand million.
-        let saw = Saw::parse("4294967290:4294967298:4294967295").unwrap();
-        assert!(saw.sees(0) && saw.sees(1) && !saw.sees(2) && !saw.sees(u32::MAX) && saw.sees(u32::MAX - 1));
-        assert_eq!(Saw::parse("x"), None);
+    fn snapshot_sees_only_transactions_completed_before_it() {
+        let snapshot = Snapshot::parse("731:736:731,733").unwrap();
+        let visible: Vec<_> = (728..740).filter(|xid| snapshot.is_visible(*xid)).collect();
+        assert_eq!(visible, [728, 729, 730, 732, 734, 735]);
+        assert!(Snapshot::parse("10:10:").unwrap().in_progress.is_empty());
+        // Transaction IDs wrap around at 2^32.
+        let snapshot = Snapshot::parse("4294967290:4294967298:4294967295").unwrap();
+        assert!(
+            snapshot.is_visible(0)
+                && snapshot.is_visible(1)
+                && !snapshot.is_visible(2)
+                && !snapshot.is_visible(u32::MAX)
+                && snapshot.is_visible(u32::MAX - 1)
+        );
+        assert_eq!(Snapshot::parse("x"), None);
     }
 
     #[test]
-    fn a_place_reads_back() {
-        assert_eq!(lsn("16/B374D848"), Some(0x16_b374_d848));
-        assert_eq!(lsn_text(0x16_b374_d848), "16/B374D848");
-        assert_eq!(lsn("16"), None);
+    fn lsn_round_trips() {
+        assert_eq!(parse_lsn("16/B374D848"), Some(0x16_b374_d848));
+        assert_eq!(format_lsn(0x16_b374_d848), "16/B374D848");
+        assert_eq!(parse_lsn("16"), None);
     }
 
     #[test]
-    fn an_update_has_an_old_key_if_it_changed_and_marks_what_was_not_written() {
+    fn parses_an_update_with_old_key_and_unchanged_value() {
         let message = b"U\0\0\0\x07K\0\x02t\0\0\0\x01anN\0\x02t\0\0\0\x01bu";
-        let old = Old::Key(vec![Value::Text(b"a"), Value::Null]);
+        let old = OldTuple::Key(vec![Value::Text(b"a"), Value::Null]);
         let new = vec![Value::Text(b"b"), Value::Unchanged];
         assert_eq!(parse(message).unwrap(), Message::Update(7, Some(old), new));
         assert!(parse(&message[..10]).is_err());
@@ -250,7 +258,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_read_or_refused(bytes: Vec<u8>) {
+        fn arbitrary_bytes_do_not_panic(bytes: Vec<u8>) {
             let _ = parse(&bytes);
         }
     }

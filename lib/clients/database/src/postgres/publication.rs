@@ -1,4 +1,4 @@
-//! Which changes of a table a publication brings.
+//! Checks which changes of a table a publication includes.
 
 use serde_json::Value;
 
@@ -7,194 +7,210 @@ use super::table::{Column, Table};
 use crate::changes::Gap;
 use crate::{Error, Result};
 
-/// The first server that can publish generated columns.
-const PUBLISHES_GENERATED: i32 = 180_000;
+/// The first `server_version_num` that can publish generated columns.
+const MIN_VERSION_FOR_GENERATED_COLUMNS: i32 = 180_000;
 
-/// A table or one of its partitions.
+/// A node of a partition tree: the table itself or one of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
+pub(crate) struct Partition {
     pub(crate) oid: u32,
-    /// With its schema.
+    /// The schema-qualified name.
     pub(crate) name: String,
-    /// Whether it has rows itself.
+    /// Whether the relation stores rows itself.
     pub(crate) is_leaf: bool,
-    /// Whether its changes are in the server's log.
+    /// Whether changes to the relation are written to the WAL.
     is_logged: bool,
-    /// Whether it was a table by itself before.
-    pub(crate) joined: bool,
+    /// Whether the relation existed as a separate table before it became a partition.
+    pub(crate) was_attached: bool,
 }
 
-/// The table itself, and all below it.
-pub(crate) fn parts(connection: &Connection, table: u32) -> Result<Vec<Part>> {
-    let asked = "SELECT c.oid, n.nspname || '.' || c.relname, coalesce(t.isleaf, true),
+/// Returns the table and all its partitions, at any depth.
+pub(crate) fn partition_tree(connection: &Connection, table: u32) -> Result<Vec<Partition>> {
+    let sql = "SELECT c.oid, n.nspname || '.' || c.relname, coalesce(t.isleaf, true),
             c.relkind <> 'f' AND c.relpersistence = 'p',
             EXISTS (SELECT FROM pg_catalog.pg_inherits i JOIN pg_catalog.pg_type y ON y.oid = c.reltype
                 WHERE i.inhrelid = c.oid AND i.xmin::text <> y.xmin::text)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN pg_partition_tree($1::oid::regclass) t ON t.relid = c.oid
         WHERE c.oid = $1 OR t.relid IS NOT NULL ORDER BY c.oid";
-    let part = |row: &tokio_postgres::Row| Part {
+    let from_row = |row: &tokio_postgres::Row| Partition {
         oid: row.get(0),
         name: row.get(1),
         is_leaf: row.get(2),
         is_logged: row.get(3),
-        joined: row.get(4),
+        was_attached: row.get(4),
     };
-    Ok(connection.rows(asked, &[&table])?.iter().map(part).collect())
+    Ok(connection.query_rows(sql, &[&table])?.iter().map(from_row).collect())
 }
 
-/// What a publication says of a table.
+/// The parts of a table's changes that a publication omits.
 #[derive(Debug)]
-pub(crate) struct Published {
+pub(crate) struct Coverage {
     pub(crate) gaps: Vec<Gap>,
-    /// Columns that changes do not have.
-    pub(crate) hidden: Vec<String>,
+    /// The columns that change messages omit.
+    pub(crate) unpublished_columns: Vec<String>,
 }
 
-/// One of its tables, as `pg_publication_tables` lists it.
-struct Listed(Value);
+/// A row of `pg_publication_tables`, as JSON.
+struct PublishedTable(Value);
 
-impl Listed {
+impl PublishedTable {
     fn name(&self) -> String {
         let text = |key: &str| self.0[key].as_str().unwrap_or_default();
         format!("{}.{}", text("schemaname"), text("tablename"))
     }
 
-    fn has(&self, column: &str) -> bool {
+    fn has_column(&self, column: &str) -> bool {
         self.0["attnames"].as_array().is_none_or(|names| names.iter().any(|name| name == column))
     }
 }
 
-/// Holds a publication against a table.
-pub(crate) fn judge(
+/// Checks that a publication includes the table, and returns the changes and columns that it omits.
+pub(crate) fn check(
     connection: &Connection,
     publication: &str,
     table: &Table,
     columns: &[Column],
-    parts: &[Part],
-) -> Result<Published> {
-    // Servers know more of a publication from version to version: as JSON what is missing is null.
-    let asked = "SELECT to_jsonb(p)::text, current_setting('server_version_num')::int4,
+    partitions: &[Partition],
+) -> Result<Coverage> {
+    // Newer servers have more columns in `pg_publication`. Reading the row as JSON makes a missing column
+    // null.
+    let sql = "SELECT to_jsonb(p)::text, current_setting('server_version_num')::int4,
         to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL
         FROM pg_catalog.pg_publication p WHERE pubname = $1";
-    let wrong = |why: String| Error::invalid(why).word("no_publication");
+    let invalid = |message: String| Error::invalid(message).with_code("no_publication");
     let name = &table.name;
-    let rows = connection.rows(asked, &[&publication])?;
+    let rows = connection.query_rows(sql, &[&publication])?;
     let Some(row) = rows.first() else {
-        return Err(wrong(format!("no publication `{publication}`"))
-            .hint(format!("CREATE PUBLICATION {publication} FOR TABLE {name}")));
+        return Err(invalid(format!("no publication `{publication}`"))
+            .with_hint(format!("CREATE PUBLICATION {publication} FOR TABLE {name}")));
     };
-    let (facts, version, has_schemas): (String, i32, bool) = (row.get(0), row.get(1), row.get(2));
-    let facts: Value = serde_json::from_str(&facts).unwrap_or_default();
-    let listed = listed(connection, publication, parts)?;
-    let is_listed = |part: &Part| listed.iter().any(|listed| listed.name() == part.name);
+    let (settings, version, has_schemas): (String, i32, bool) = (row.get(0), row.get(1), row.get(2));
+    let settings: Value = serde_json::from_str(&settings).unwrap_or_default();
+    let published = published_tables(connection, publication, partitions)?;
+    let is_listed = |partition: &Partition| published.iter().any(|entry| entry.name() == partition.name);
     let add = format!("ALTER PUBLICATION {publication} ADD TABLE {name}");
     let mut gaps = Vec::new();
-    let above = above(connection, publication, table.oid, has_schemas)?;
-    if listed.is_empty() {
-        if let Some(root) = above.iter().find(|root| root.oid != table.oid && root.is_member) {
-            let why =
+    let ancestors = query_ancestors(connection, publication, table.oid, has_schemas)?;
+    if published.is_empty() {
+        if let Some(root) = ancestors.iter().find(|root| root.oid != table.oid && root.is_member) {
+            let message =
                 format!("the publication {publication} sends changes of {name} as changes of {}", root.name);
             let hint = format!(
                 "read {}, or ALTER PUBLICATION {publication} SET (publish_via_partition_root = false)",
                 root.name
             );
-            return Err(wrong(why).hint(hint));
+            return Err(invalid(message).with_hint(hint));
         }
-        return Err(wrong(format!("the publication {publication} does not include {name}")).hint(add));
+        return Err(invalid(format!("the publication {publication} does not include {name}")).with_hint(add));
     }
-    let is_whole = parts.iter().any(|part| part.oid == table.oid && is_listed(part));
-    let missing: Vec<_> = parts
+    let is_root_listed =
+        partitions.iter().any(|partition| partition.oid == table.oid && is_listed(partition));
+    let missing: Vec<_> = partitions
         .iter()
-        .filter(|part| !is_whole && part.is_leaf && !is_listed(part))
-        .map(|part| &*part.name)
+        .filter(|partition| !is_root_listed && partition.is_leaf && !is_listed(partition))
+        .map(|partition| &*partition.name)
         .collect();
     if !missing.is_empty() {
-        let why = format!(
+        let message = format!(
             "the publication {publication} does not include all partitions of {name}: {} are missing",
             missing.join(", ")
         );
-        return Err(wrong(why).hint(add));
+        return Err(invalid(message).with_hint(add));
     }
-    if facts["puballtables"] != true && !above.iter().any(|root| root.is_member) {
-        let why = format!(
+    if settings["puballtables"] != true && !ancestors.iter().any(|root| root.is_member) {
+        let message = format!(
             "the publication {publication} includes the current partitions of {name}, but not future ones"
         );
-        gaps.push(Gap::some(why, &*add));
+        gaps.push(Gap::partial(message, &*add));
     }
     let operations = ["insert", "update", "delete", "truncate"];
-    let without: Vec<_> = operations.into_iter().filter(|op| facts[format!("pub{op}")] == false).collect();
-    if !without.is_empty() {
-        let why = format!("the publication {publication} leaves out: {}", without.join(", "));
+    let omitted: Vec<_> = operations.into_iter().filter(|op| settings[format!("pub{op}")] == false).collect();
+    if !omitted.is_empty() {
+        let message = format!("the publication {publication} leaves out: {}", omitted.join(", "));
         let hint =
             format!("ALTER PUBLICATION {publication} SET (publish = 'insert, update, delete, truncate')");
-        let gap = if without == ["truncate"] { Gap::some } else { Gap::all };
-        gaps.push(gap(why, hint));
+        let gap = if omitted == ["truncate"] { Gap::partial } else { Gap::fatal };
+        gaps.push(gap(message, hint));
     }
-    if let Some(filter) = listed.iter().find_map(|listed| listed.0["rowfilter"].as_str()) {
-        let why = format!("the publication {publication} excludes rows of {name} that are not {filter}");
-        gaps.push(Gap::all(
-            why,
+    if let Some(filter) = published.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
+        let message = format!("the publication {publication} excludes rows of {name} that are not {filter}");
+        gaps.push(Gap::fatal(
+            message,
             format!("CREATE PUBLICATION of {name} without WHERE, and name it by --publication"),
         ));
     }
-    let silent: Vec<_> =
-        parts.iter().filter(|part| part.is_leaf && !part.is_logged).map(|part| &*part.name).collect();
-    if !silent.is_empty() {
-        let why =
-            format!("changes of {} are not in the log: a foreign or an unlogged table", silent.join(", "));
-        gaps.push(Gap::some(why, "ALTER TABLE … SET LOGGED; a foreign table is read where it is"));
+    let unlogged: Vec<_> = partitions
+        .iter()
+        .filter(|partition| partition.is_leaf && !partition.is_logged)
+        .map(|partition| &*partition.name)
+        .collect();
+    if !unlogged.is_empty() {
+        let message =
+            format!("changes of {} are not in the log: a foreign or an unlogged table", unlogged.join(", "));
+        gaps.push(Gap::partial(message, "ALTER TABLE … SET LOGGED; a foreign table is read where it is"));
     }
-    let heirs = heirs(connection, table.oid)?;
-    if !heirs.is_empty() {
-        let why = format!(
-            "{name} includes rows of tables that inherit from it, but their changes come under their own names: {heirs}"
+    let children = inheriting_tables(connection, table.oid)?;
+    if !children.is_empty() {
+        let message = format!(
+            "{name} includes rows of tables that inherit from it, but their changes come under their own names: {children}"
         );
-        gaps.push(Gap::all(why, "read each of them separately, or make them partitions"));
+        gaps.push(Gap::fatal(message, "read each of them separately, or make them partitions"));
     }
-    let is_hidden = |column: &&Column| {
-        column.is_generated && version < PUBLISHES_GENERATED
-            || listed.iter().any(|listed| !listed.has(&column.name))
+    let is_unpublished = |column: &&Column| {
+        column.is_generated && version < MIN_VERSION_FOR_GENERATED_COLUMNS
+            || published.iter().any(|entry| !entry.has_column(&column.name))
     };
-    let hidden: Vec<_> = columns.iter().filter(is_hidden).map(|column| column.name.clone()).collect();
-    Ok(Published { gaps, hidden })
+    let unpublished_columns: Vec<_> =
+        columns.iter().filter(is_unpublished).map(|column| column.name.clone()).collect();
+    Ok(Coverage { gaps, unpublished_columns })
 }
 
-/// Which of these tables the publication lists.
-fn listed(connection: &Connection, publication: &str, parts: &[Part]) -> Result<Vec<Listed>> {
-    let names: Vec<_> = parts.iter().map(|part| &*part.name).collect();
-    let asked = "SELECT to_jsonb(t)::text FROM pg_catalog.pg_publication_tables t
+/// Returns those of `partitions` that the publication lists.
+fn published_tables(
+    connection: &Connection,
+    publication: &str,
+    partitions: &[Partition],
+) -> Result<Vec<PublishedTable>> {
+    let names: Vec<_> = partitions.iter().map(|part| &*part.name).collect();
+    let sql = "SELECT to_jsonb(t)::text FROM pg_catalog.pg_publication_tables t
         WHERE pubname = $1 AND t.schemaname || '.' || t.tablename = ANY ($2)";
-    let rows = connection.rows(asked, &[&publication, &names])?;
-    let read = |row: &tokio_postgres::Row| Listed(serde_json::from_str(row.get(0)).unwrap_or_default());
-    Ok(rows.iter().map(read).collect())
+    let rows = connection.query_rows(sql, &[&publication, &names])?;
+    let from_row =
+        |row: &tokio_postgres::Row| PublishedTable(serde_json::from_str(row.get(0)).unwrap_or_default());
+    Ok(rows.iter().map(from_row).collect())
 }
 
-/// The table, or one it is a partition of.
-struct Above {
+/// The table itself, or a table of which it is a partition.
+struct Ancestor {
     oid: u32,
     name: String,
-    /// Whether the publication names it or its schema.
+    /// Whether the publication names this table or its schema.
     is_member: bool,
 }
 
-fn above(connection: &Connection, publication: &str, table: u32, has_schemas: bool) -> Result<Vec<Above>> {
+fn query_ancestors(
+    connection: &Connection,
+    publication: &str,
+    table: u32,
+    has_schemas: bool,
+) -> Result<Vec<Ancestor>> {
     let schemas = "OR EXISTS (SELECT FROM pg_catalog.pg_publication_namespace s WHERE s.pnpubid = p.oid AND s.pnnspid = n.oid)";
-    let asked = format!(
+    let sql = format!(
         "SELECT c.oid, n.nspname || '.' || c.relname, p.puballtables
             OR EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) {}
         FROM pg_catalog.pg_publication p, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE p.pubname = $1 AND (c.oid = $2 OR c.oid IN (SELECT relid FROM pg_partition_ancestors($2::oid::regclass)))",
         if has_schemas { schemas } else { "" }
     );
-    let rows = connection.rows(&asked, &[&publication, &table])?;
-    Ok(rows.iter().map(|row| Above { oid: row.get(0), name: row.get(1), is_member: row.get(2) }).collect())
+    let rows = connection.query_rows(&sql, &[&publication, &table])?;
+    Ok(rows.iter().map(|row| Ancestor { oid: row.get(0), name: row.get(1), is_member: row.get(2) }).collect())
 }
 
-/// Tables that inherit from one that is not partitioned.
-fn heirs(connection: &Connection, table: u32) -> Result<String> {
-    let asked =
+/// Returns the comma-separated names of the tables that inherit from an unpartitioned table.
+fn inheriting_tables(connection: &Connection, table: u32) -> Result<String> {
+    let sql =
         "SELECT coalesce(string_agg(i.inhrelid::regclass::text, ', '), '') FROM pg_catalog.pg_inherits i
         JOIN pg_catalog.pg_class c ON c.oid = i.inhparent WHERE c.oid = $1 AND c.relkind = 'r'";
-    Ok(connection.rows(asked, &[&table])?.first().map(|row| row.get(0)).unwrap_or_default())
+    Ok(connection.query_rows(sql, &[&table])?.first().map(|row| row.get(0)).unwrap_or_default())
 }

@@ -1,7 +1,7 @@
-//! A table, by COPY.
+//! Reads a table with `COPY … TO STDOUT`, from a consistent snapshot.
 //!
-//! The server sends text, which is far cheaper for it than JSON; the JSON is
-//! made here. All rows are of one moment.
+//! The server sends the text format, which costs it far less than producing JSON, and this module converts
+//! it.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -9,99 +9,99 @@ use std::pin::Pin;
 use futures_util::StreamExt;
 use tokio_postgres::CopyOutStream;
 
-use super::connection::{Connection, literal, quoted};
-use super::value::{self, Kind};
-use crate::overlap::{self, Begin};
-use crate::reader::{Source, Warning};
+use super::connection::{Connection, quote_identifier, quote_literal};
+use super::value::{self, JsonType};
+use crate::overlap::{self, StartBound};
+use crate::reader::{RowSource, Warning};
 use crate::scalar::Scalar;
 use crate::url::Server;
-use crate::{Batch, Error, Overlap, Result, Wanted, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
 
 /// A column of a table.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// In the words of SQL.
+    /// The type in SQL syntax.
     pub(crate) sql_type: String,
     pub(crate) oid: u32,
     pub(crate) not_null: bool,
-    /// What stands in brackets behind the type, in a form of its own.
+    /// The type modifier (`atttypmod`), such as an encoded length.
     pub(crate) modifier: i32,
     pub(crate) is_generated: bool,
 }
 
 pub(crate) struct Reader {
     connection: Connection,
-    wanted: Wanted,
+    options: ReadOptions,
     columns: Vec<String>,
-    /// How each field is written, and what stands before it.
-    fields: Vec<(Vec<u8>, Kind)>,
-    /// The fields rows are ordered by.
-    order: Vec<Ordered>,
+    /// The JSON key prefix and value type of each output column.
+    fields: Vec<(Vec<u8>, JsonType)>,
+    /// The sort columns.
+    order: Vec<SortColumn>,
     table: String,
     rows: Option<Pin<Box<CopyOutStream>>>,
-    asked: String,
-    /// The part of a row that came without its end.
-    part: Vec<u8>,
-    places: Vec<Range<usize>>,
+    sql: String,
+    /// The start of a row whose end has not arrived yet.
+    partial_row: Vec<u8>,
+    field_ranges: Vec<Range<usize>>,
     scratch: Vec<u8>,
     warnings: Vec<Warning>,
 }
 
 #[derive(Debug)]
-struct Ordered {
+struct SortColumn {
     column: Column,
-    /// Which field it is.
+    /// The column's index in the COPY output.
     field: usize,
 }
 
-/// The row that was just read.
-struct Here<'a> {
+/// The sort key view of the row that was just read.
+struct CurrentRow<'a> {
     reader: &'a Reader,
     row: &'a [u8],
 }
 
-impl overlap::Ordered for Here<'_> {
-    fn scalar(&self, nth: usize) -> Result<Scalar> {
-        self.reader.scalar(nth, self.row)
+impl overlap::SortKey for CurrentRow<'_> {
+    fn scalar(&self, index: usize) -> Result<Scalar> {
+        self.reader.sort_value(index, self.row)
     }
 
-    fn bytes(&self, nth: usize, out: &mut Vec<u8>) {
-        let place = &self.reader.places[self.reader.order[nth].field];
-        out.extend_from_slice(&self.row[place.clone()]);
+    fn append_bytes(&self, index: usize, out: &mut Vec<u8>) {
+        let range = &self.reader.field_ranges[self.reader.order[index].field];
+        out.extend_from_slice(&self.row[range.clone()]);
     }
 }
 
 impl Reader {
-    pub(crate) fn open(server: &Server, password: Option<&str>, wanted: Wanted) -> Result<Self> {
-        let connection = Connection::open(server, password, &wanted.patience)?;
+    pub(crate) fn open(server: &Server, password: Option<&str>, options: ReadOptions) -> Result<Self> {
+        let connection = Connection::open(server, password, &options.wait_policy)?;
         connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")?;
-        Self::within(connection, wanted)
+        Self::in_transaction(connection, options)
     }
 
-    /// In a transaction that is open.
-    pub(crate) fn within(connection: Connection, mut wanted: Wanted) -> Result<Self> {
-        let table = find_table(&connection, &wanted.table)?;
-        let warnings = hidden_rows(&connection, &table)?;
-        let all = columns(&connection, table.oid)?;
+    /// Creates a reader on a connection that already has an open transaction.
+    pub(crate) fn in_transaction(connection: Connection, mut options: ReadOptions) -> Result<Self> {
+        let table = find_table(&connection, &options.table)?;
+        let warnings = row_security_warnings(&connection, &table)?;
+        let table_columns = query_columns(&connection, table.oid)?;
         let find = |name: &String| {
-            all.iter()
-                .find(|column| column.name == *name)
-                .ok_or_else(|| Error::no_column(&wanted.table, name, all.iter().map(|c| c.name.as_str())))
+            table_columns.iter().find(|column| column.name == *name).ok_or_else(|| {
+                Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
+            })
         };
-        let chosen: Vec<&Column> = if wanted.columns.is_empty() {
-            all.iter().collect()
+        let output_columns: Vec<&Column> = if options.columns.is_empty() {
+            table_columns.iter().collect()
         } else {
-            wanted.columns.iter().map(find).collect::<Result<_>>()?
+            options.columns.iter().map(find).collect::<Result<_>>()?
         };
-        let types = connection.types()?;
-        let heads = json::heads(chosen.iter().map(|column| column.name.as_str()));
-        let kinds = chosen.iter().map(|column| types.kind(column.oid));
-        let fields: Vec<_> = heads.into_iter().zip(kinds).collect();
-        let mut selected: Vec<_> = chosen.iter().map(|column| column.name.clone()).collect();
-        let mut names = wanted.cursor.clone();
-        let key = key(&connection, table.oid, &all)?;
-        let place = overlap::place(&names, &key);
+        let types = connection.load_types()?;
+        let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
+        let json_types = output_columns.iter().map(|column| types.json_type(column.oid));
+        let fields: Vec<_> = prefixes.into_iter().zip(json_types).collect();
+        let mut selected: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
+        let mut names = options.cursor.clone();
+        let key = unique_key(&connection, table.oid, &table_columns)?;
+        let cursor_group = overlap::cursor_group(&names, &key);
         for name in key {
             if !names.contains(&name) {
                 names.push(name);
@@ -110,96 +110,98 @@ impl Reader {
         let mut order = Vec::new();
         for name in &names {
             let column = find(name)?.clone();
-            let field = selected.iter().position(|chosen| chosen == name).unwrap_or_else(|| {
+            let field = selected.iter().position(|candidate| candidate == name).unwrap_or_else(|| {
                 selected.push(name.clone());
                 selected.len() - 1
             });
-            order.push(Ordered { column, field });
+            order.push(SortColumn { column, field });
         }
-        let columns = chosen.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
-        let begin = wanted.begin(order.len(), place)?;
-        let asked = query(&wanted, begin.as_ref(), &table.name, &selected, &order)?;
+        let columns =
+            output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let start = options.start_bound(order.len(), cursor_group)?;
+        let sql = build_query(&options, start.as_ref(), &table.name, &selected, &order)?;
         Ok(Self {
             connection,
-            wanted,
+            options,
             columns,
             fields,
             order,
             table: table.name,
             rows: None,
-            asked,
-            part: Vec::new(),
-            places: Vec::new(),
+            sql,
+            partial_row: Vec::new(),
+            field_ranges: Vec::new(),
             scratch: Vec::new(),
             warnings,
         })
     }
 
-    /// The connection, once all rows are read.
+    /// Returns the connection. Call this only after all rows have been read.
     pub(crate) fn into_connection(self) -> Connection {
         self.connection
     }
 
-    /// One row of COPY as a line.
-    fn row(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
-        self.places.clear();
+    /// Appends one row of COPY text to `batch` as a JSON line, unless it was already emitted.
+    fn write_row(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
+        self.field_ranges.clear();
         let mut start = 0;
-        for (at, byte) in row.iter().enumerate() {
+        for (index, byte) in row.iter().enumerate() {
             if *byte == b'\t' {
-                self.places.push(start..at);
-                start = at + 1;
+                self.field_ranges.push(start..index);
+                start = index + 1;
             }
         }
-        self.places.push(start..row.len());
-        let begun = batch.lines.len();
-        for ((head, kind), place) in self.fields.iter().zip(&self.places) {
-            batch.lines.extend_from_slice(head);
-            match &row[place.clone()] {
+        self.field_ranges.push(start..row.len());
+        let line_start = batch.lines.len();
+        for ((prefix, json_type), range) in self.fields.iter().zip(&self.field_ranges) {
+            batch.lines.extend_from_slice(prefix);
+            match &row[range.clone()] {
                 b"\\N" => batch.lines.extend_from_slice(b"null"),
-                field => value::write_copied(kind, field, &mut self.scratch, &mut batch.lines),
+                field => value::write_copy_field(json_type, field, &mut self.scratch, &mut batch.lines),
             }
         }
         batch.lines.extend_from_slice(b"}\n");
         batch.rows += 1;
-        let Some(mut overlap) = self.wanted.overlap.take() else { return Ok(()) };
-        let new = overlap.is_new(&Here { reader: self, row }, &batch.lines, begun);
-        self.wanted.overlap = Some(overlap);
-        if !new? {
-            batch.lines.truncate(begun);
+        let Some(mut overlap) = self.options.overlap.take() else { return Ok(()) };
+        let is_new = overlap.is_new(&CurrentRow { reader: self, row }, &batch.lines, line_start);
+        self.options.overlap = Some(overlap);
+        if !is_new? {
+            batch.lines.truncate(line_start);
             batch.rows -= 1;
-            batch.again += 1;
+            batch.duplicates += 1;
         }
         Ok(())
     }
 
-    /// A value of the row that was just read, of those rows are ordered by.
-    fn scalar(&self, nth: usize, row: &[u8]) -> Result<Scalar> {
-        let Ordered { column, field } = &self.order[nth];
+    /// Returns the value of the sort column at `index` in the row that was just written.
+    fn sort_value(&self, index: usize, row: &[u8]) -> Result<Scalar> {
+        let SortColumn { column, field } = &self.order[index];
         let mut text = Vec::new();
-        value::unescape(&row[self.places[*field].clone()], &mut text);
+        value::unescape(&row[self.field_ranges[*field].clone()], &mut text);
         let text =
             String::from_utf8(text).map_err(|_| Error::invalid(format!("{} is not UTF-8", column.name)))?;
-        let whole = matches!(column.oid, 20 | 21 | 23);
+        let is_integer = matches!(column.oid, 20 | 21 | 23);
         Ok(match text.parse() {
-            Ok(number) if whole => Scalar::Int(number),
+            Ok(number) if is_integer => Scalar::Int(number),
             _ => Scalar::Text(text),
         })
     }
 
-    fn position(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
-        let position = (0..self.order.len()).map(|nth| self.scalar(nth, row)).collect::<Result<Vec<_>>>()?;
-        if let Some(overlap) = &mut self.wanted.overlap {
-            overlap.settle(&batch.lines, &position)?;
+    fn finish_batch(&mut self, row: &[u8], batch: &mut Batch) -> Result<()> {
+        let position =
+            (0..self.order.len()).map(|index| self.sort_value(index, row)).collect::<Result<Vec<_>>>()?;
+        if let Some(overlap) = &mut self.options.overlap {
+            overlap.commit_batch(&batch.lines, &position)?;
         }
-        let behind = self.wanted.overlap.as_ref().is_some_and(|overlap| overlap.is_behind(&position[0]));
-        if !behind && !position.is_empty() {
+        let is_late = self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&position[0]));
+        if !is_late && !position.is_empty() {
             batch.position = Some(position);
         }
         Ok(())
     }
 }
 
-impl Source for Reader {
+impl RowSource for Reader {
     fn columns(&self) -> &[String] {
         &self.columns
     }
@@ -209,149 +211,151 @@ impl Source for Reader {
     }
 
     fn overlap(&self) -> Option<&Overlap> {
-        self.wanted.overlap.as_ref()
+        self.options.overlap.as_ref()
     }
 
-    fn null_cursor(&mut self) -> Result<Option<String>> {
-        let nullable = self.order.iter().filter(|ordered| !ordered.column.not_null);
-        for Ordered { column, .. } in nullable {
-            let name = quoted(&column.name);
-            let asked = format!("SELECT EXISTS (SELECT FROM {} WHERE {name} IS NULL)", self.table);
-            if self.connection.rows(&asked, &[])?.first().is_some_and(|row| row.get(0)) {
+    fn find_null_cursor_column(&mut self) -> Result<Option<String>> {
+        let nullable = self.order.iter().filter(|sort_column| !sort_column.column.not_null);
+        for SortColumn { column, .. } in nullable {
+            let name = quote_identifier(&column.name);
+            let sql = format!("SELECT EXISTS (SELECT FROM {} WHERE {name} IS NULL)", self.table);
+            if self.connection.query_rows(&sql, &[])?.first().is_some_and(|row| row.get(0)) {
                 return Ok(Some(column.name.clone()));
             }
         }
         Ok(None)
     }
 
-    fn next(&mut self, batch: &mut Batch) -> Result<bool> {
+    fn next_batch(&mut self, batch: &mut Batch) -> Result<bool> {
         batch.warnings.append(&mut self.warnings);
         let mut rows = match self.rows.take() {
             Some(rows) => rows,
-            None => Box::pin(self.connection.wait(self.connection.client.copy_out(&self.asked))??),
+            None => Box::pin(self.connection.wait(self.connection.client.copy_out(&self.sql))??),
         };
-        let mut last = Vec::new();
-        let mut read = 0;
-        while read < self.wanted.batch_rows {
+        let mut last_row = Vec::new();
+        let mut row_count = 0;
+        while row_count < self.options.batch_rows {
             let Some(data) = self.connection.wait(rows.next())? else {
-                if read > 0 {
-                    self.position(&last, batch)?;
+                if row_count > 0 {
+                    self.finish_batch(&last_row, batch)?;
                 }
                 return Ok(false);
             };
             let data = data?;
             let Some(row) = data.strip_suffix(b"\n") else {
-                self.part.extend_from_slice(&data);
+                self.partial_row.extend_from_slice(&data);
                 continue;
             };
-            read += 1;
-            if self.part.is_empty() {
-                self.row(row, batch)?;
-                last.clear();
-                last.extend_from_slice(row);
+            row_count += 1;
+            if self.partial_row.is_empty() {
+                self.write_row(row, batch)?;
+                last_row.clear();
+                last_row.extend_from_slice(row);
             } else {
-                self.part.extend_from_slice(row);
-                last = std::mem::take(&mut self.part);
-                self.row(&last, batch)?;
+                self.partial_row.extend_from_slice(row);
+                last_row = std::mem::take(&mut self.partial_row);
+                self.write_row(&last_row, batch)?;
             }
         }
-        self.position(&last, batch)?;
+        self.finish_batch(&last_row, batch)?;
         self.rows = Some(rows);
         Ok(true)
     }
 }
 
-/// `COPY (SELECT …) TO STDOUT`.
-fn query(
-    wanted: &Wanted,
-    begin: Option<&Begin>,
+/// Builds the `COPY (SELECT …) TO STDOUT` statement.
+fn build_query(
+    options: &ReadOptions,
+    start: Option<&StartBound>,
     table: &str,
     selected: &[String],
-    order: &[Ordered],
+    order: &[SortColumn],
 ) -> Result<String> {
-    let list = |names: &mut dyn Iterator<Item = &String>| {
-        names.map(|name| quoted(name)).collect::<Vec<_>>().join(",")
+    let quote_list = |names: &mut dyn Iterator<Item = &String>| {
+        names.map(|name| quote_identifier(name)).collect::<Vec<_>>().join(",")
     };
-    let ordered = list(&mut order.iter().map(|ordered| &ordered.column.name));
-    let nullable = order.iter().filter(|ordered| !ordered.column.not_null);
-    let mut conditions: Vec<_> =
-        nullable.map(|ordered| format!("{} IS NOT NULL", quoted(&ordered.column.name))).collect();
-    let value = |ordered: &Ordered, scalar: &Scalar| {
+    let order_by = quote_list(&mut order.iter().map(|key| &key.column.name));
+    let nullable = order.iter().filter(|sort_column| !sort_column.column.not_null);
+    let mut conditions: Vec<_> = nullable
+        .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
+        .collect();
+    let to_sql = |sort_column: &SortColumn, scalar: &Scalar| {
         let text = match scalar {
             Scalar::Int(number) => number.to_string(),
             Scalar::Text(text) => text.clone(),
             Scalar::Real(_) | Scalar::Bytes(_) => {
-                return Err(Error::invalid("the position belongs to another key").word("schema_changed"));
+                return Err(Error::invalid("the position belongs to another key").with_code("schema_changed"));
             }
         };
-        Ok(format!("{}::{}", literal(&text), ordered.column.sql_type))
+        Ok(format!("{}::{}", quote_literal(&text), sort_column.column.sql_type))
     };
-    let after = wanted.after.as_deref().unwrap_or_default();
-    let (than, position) = match begin {
+    let after = options.after.as_deref().unwrap_or_default();
+    let (operator, position) = match start {
         None => ("", &[][..]),
-        Some(Begin::At(first)) => (">=", std::slice::from_ref(first)),
-        Some(Begin::Place(columns)) => (">=", &after[..*columns]),
-        Some(Begin::Behind) => (">", after),
+        Some(StartBound::AtLeast(first)) => (">=", std::slice::from_ref(first)),
+        Some(StartBound::LastGroup(columns)) => (">=", &after[..*columns]),
+        Some(StartBound::AfterLastRow) => (">", after),
     };
     if !position.is_empty() {
-        let names = list(&mut order.iter().take(position.len()).map(|ordered| &ordered.column.name));
-        let values = order.iter().zip(position).map(|(ordered, scalar)| value(ordered, scalar));
+        let names =
+            quote_list(&mut order.iter().take(position.len()).map(|sort_column| &sort_column.column.name));
+        let values = order.iter().zip(position).map(|(sort_column, scalar)| to_sql(sort_column, scalar));
         let values = values.collect::<Result<Vec<_>>>()?.join(",");
-        conditions.push(format!("({names}) {than} ({values})"));
+        conditions.push(format!("({names}) {operator} ({values})"));
     }
-    let mut asked = format!("COPY (SELECT {} FROM {table}", list(&mut selected.iter()));
+    let mut sql = format!("COPY (SELECT {} FROM {table}", quote_list(&mut selected.iter()));
     if !conditions.is_empty() {
-        asked += &format!(" WHERE {}", conditions.join(" AND "));
+        sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
     if !order.is_empty() {
-        asked += &format!(" ORDER BY {ordered}");
+        sql += &format!(" ORDER BY {order_by}");
     }
-    Ok(asked + ") TO STDOUT")
+    Ok(sql + ") TO STDOUT")
 }
 
-/// Policies of row security leave rows out without a word.
-fn hidden_rows(connection: &Connection, table: &Table) -> Result<Vec<Warning>> {
-    let rows = connection.rows("SELECT pg_catalog.row_security_active($1::oid)", &[&table.oid])?;
+/// Returns a warning if row-level security is active, because its policies omit rows silently.
+fn row_security_warnings(connection: &Connection, table: &Table) -> Result<Vec<Warning>> {
+    let rows = connection.query_rows("SELECT pg_catalog.row_security_active($1::oid)", &[&table.oid])?;
     let warning = || {
-        let why = format!("row security policies limit the rows of {} that this user sees", table.name);
-        Warning::new(why, "use a user with BYPASSRLS to see all rows")
+        let message = format!("row security policies limit the rows of {} that this user sees", table.name);
+        Warning::new(message, "use a user with BYPASSRLS to see all rows")
     };
     Ok(rows.first().is_some_and(|row| row.get(0)).then(warning).into_iter().collect())
 }
 
-/// A table that was found.
+/// A table resolved in the catalog.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) oid: u32,
-    /// Quoted, with its schema.
+    /// The quoted, schema-qualified name.
     pub(crate) name: String,
 }
 
-/// `orders` by the search path, `sales.orders` in its schema.
+/// Resolves `orders` through the search path, or `sales.orders` in the named schema.
 pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
-    let asked = "SELECT c.oid, format('%I.%I', n.nspname, c.relname)
+    let sql = "SELECT c.oid, format('%I.%I', n.nspname, c.relname)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r','p','v','m','f') AND (
             c.relname = $1 AND pg_catalog.pg_table_is_visible(c.oid)
             OR n.nspname || '.' || c.relname = $1)
         ORDER BY c.relname = $1 DESC LIMIT 1";
-    if let Some(row) = connection.rows(asked, &[&name])?.first() {
+    if let Some(row) = connection.query_rows(sql, &[&name])?.first() {
         return Ok(Table { oid: row.get(0), name: row.get(1) });
     }
-    let asked = "SELECT CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname ELSE n.nspname || '.' || c.relname END
+    let sql = "SELECT CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname ELSE n.nspname || '.' || c.relname END
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r','p','v','m','f') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
         ORDER BY 1 LIMIT 50";
-    let there: Vec<String> = connection.rows(asked, &[])?.iter().map(|row| row.get(0)).collect();
-    Err(Error::no_table(name, &there))
+    let available: Vec<String> = connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect();
+    Err(Error::no_such_table(name, &available))
 }
 
-pub(crate) fn columns(connection: &Connection, table: u32) -> Result<Vec<Column>> {
-    let asked =
+pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<Column>> {
+    let sql =
         "SELECT attname::text, pg_catalog.format_type(atttypid, atttypmod), atttypid, attnotnull, atttypmod,
             attgenerated <> ''
         FROM pg_catalog.pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum";
-    let rows = connection.rows(asked, &[&table])?;
+    let rows = connection.query_rows(sql, &[&table])?;
     let column = |row: &tokio_postgres::Row| Column {
         name: row.get(0),
         sql_type: row.get(1),
@@ -363,22 +367,23 @@ pub(crate) fn columns(connection: &Connection, table: u32) -> Result<Vec<Column>
     Ok(rows.iter().map(column).collect())
 }
 
-/// The primary key, else columns that are unique and never null; none if nothing is.
-fn key(connection: &Connection, table: u32, columns: &[Column]) -> Result<Vec<String>> {
-    let asked = "SELECT ARRAY(SELECT a.attname::text FROM unnest(i.indkey::int2[]) WITH ORDINALITY k(n, o)
+/// Returns the primary key's columns, otherwise those of a unique index without nullable columns, otherwise
+/// an empty list.
+fn unique_key(connection: &Connection, table: u32, columns: &[Column]) -> Result<Vec<String>> {
+    let sql = "SELECT ARRAY(SELECT a.attname::text FROM unnest(i.indkey::int2[]) WITH ORDINALITY k(n, o)
             JOIN pg_catalog.pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = k.n
             WHERE k.o <= i.indnkeyatts ORDER BY k.o)
         FROM pg_catalog.pg_index i
         WHERE i.indrelid = $1 AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
         ORDER BY i.indisprimary DESC, i.indnkeyatts, i.indexrelid";
-    let sure = |name: &String| columns.iter().any(|column| column.name == *name && column.not_null);
-    let rows = connection.rows(asked, &[&table])?;
+    let is_not_null = |name: &String| columns.iter().any(|column| column.name == *name && column.not_null);
+    let rows = connection.query_rows(sql, &[&table])?;
     let keys = rows.iter().map(|row| row.get::<_, Vec<String>>(0));
-    Ok(keys.into_iter().find(|key| !key.is_empty() && key.iter().all(sure)).unwrap_or_default())
+    Ok(keys.into_iter().find(|key| !key.is_empty() && key.iter().all(is_not_null)).unwrap_or_default())
 }
 
 impl std::fmt::Debug for Reader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reader").field("asked", &self.asked).finish_non_exhaustive()
+        f.debug_struct("Reader").field("sql", &self.sql).finish_non_exhaustive()
     }
 }

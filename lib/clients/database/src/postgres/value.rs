@@ -1,86 +1,85 @@
-//! Values as `PostgreSQL` writes them, as JSON.
+//! Converts values from PostgreSQL's text format to JSON.
 
 use std::collections::HashMap;
 
 use crate::json;
 
-/// How a type's text becomes JSON.
+/// The JSON encoding of a PostgreSQL type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum JsonType {
     Bool,
-    /// With every digit; NaN and Infinity are text.
+    /// Written with all digits. NaN and Infinity become strings.
     Number,
-    /// As it is.
+    /// Copied through, on one line.
     Json,
     Bytes,
-    /// With a T between date and time, and Z for UTC.
+    /// Written with `T` between date and time, and `Z` for UTC.
     Time,
-    Array(Box<Kind>),
+    Array(Box<JsonType>),
     Text,
 }
 
-/// What is known of types beyond those every server has: a domain's base and
-/// an array's elements.
+/// The base types of domains and the element types of arrays, by OID.
 #[derive(Debug, Default)]
-pub(crate) struct Types {
+pub(crate) struct TypeCatalog {
     pub(crate) base: HashMap<u32, u32>,
     pub(crate) element: HashMap<u32, u32>,
 }
 
-impl Types {
-    pub(crate) fn kind(&self, oid: u32) -> Kind {
+impl TypeCatalog {
+    pub(crate) fn json_type(&self, oid: u32) -> JsonType {
         match oid {
-            16 => Kind::Bool,
-            20 | 21 | 23 | 700 | 701 | 1700 => Kind::Number,
-            114 | 3802 => Kind::Json,
-            17 => Kind::Bytes,
-            1114 | 1184 => Kind::Time,
+            16 => JsonType::Bool,
+            20 | 21 | 23 | 700 | 701 | 1700 => JsonType::Number,
+            114 | 3802 => JsonType::Json,
+            17 => JsonType::Bytes,
+            1114 | 1184 => JsonType::Time,
             _ => match (self.base.get(&oid), self.element.get(&oid)) {
-                (Some(base), _) if *base != oid => self.kind(*base),
-                (_, Some(element)) if *element != oid => Kind::Array(Box::new(self.kind(*element))),
-                _ => Kind::Text,
+                (Some(base), _) if *base != oid => self.json_type(*base),
+                (_, Some(element)) if *element != oid => JsonType::Array(Box::new(self.json_type(*element))),
+                _ => JsonType::Text,
             },
         }
     }
 }
 
-/// A value that is not null.
-pub(crate) fn write(kind: &Kind, text: &[u8], out: &mut Vec<u8>) {
-    match kind {
-        Kind::Bool => out.extend_from_slice(if text == b"t" { b"true" } else { b"false" }),
-        Kind::Number => match text {
+/// Writes a non-null value as JSON.
+pub(crate) fn write(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) {
+    match json_type {
+        JsonType::Bool => out.extend_from_slice(if text == b"t" { b"true" } else { b"false" }),
+        JsonType::Number => match text {
             [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] => out.extend_from_slice(text),
-            _ => json::text_or_bytes(text, out),
+            _ => json::write_text_or_bytes(text, out),
         },
-        // Line feeds of JSON stand between its parts, never inside.
-        Kind::Json => {
-            let blank = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
-            out.extend(text.iter().map(blank));
+        // Valid JSON has raw line breaks only between tokens, so spaces can replace them.
+        JsonType::Json => {
+            let newline_to_space = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
+            out.extend(text.iter().map(newline_to_space));
         }
-        Kind::Bytes => bytes(text, out),
-        Kind::Time => time(text, out),
-        Kind::Array(element) => {
-            let begun = out.len();
-            if array(element, text, out).is_none() {
-                out.truncate(begun);
-                json::text_or_bytes(text, out);
+        JsonType::Bytes => write_bytea(text, out),
+        JsonType::Time => write_timestamp(text, out),
+        JsonType::Array(element) => {
+            let start = out.len();
+            if write_array(element, text, out).is_none() {
+                out.truncate(start);
+                json::write_text_or_bytes(text, out);
             }
         }
-        Kind::Text => json::text_or_bytes(text, out),
+        JsonType::Text => json::write_text_or_bytes(text, out),
     }
 }
 
-/// `\x00ff`, as `bytea_output = hex` writes it.
-fn bytes(text: &[u8], out: &mut Vec<u8>) {
+/// Writes a `bytea` in hex format, such as `\x00ff`, as base64.
+fn write_bytea(text: &[u8], out: &mut Vec<u8>) {
     let digits = text.strip_prefix(b"\\x").unwrap_or(text);
     match data_encoding::HEXLOWER_PERMISSIVE.decode(digits) {
-        Ok(bytes) => json::base64(&bytes, out),
-        Err(_) => json::text_or_bytes(text, out),
+        Ok(bytes) => json::write_base64(&bytes, out),
+        Err(_) => json::write_text_or_bytes(text, out),
     }
 }
 
-/// `2026-01-01 12:00:00.5+00` is `2026-01-01T12:00:00.5Z`.
-fn time(text: &[u8], out: &mut Vec<u8>) {
+/// Writes `2026-01-01 12:00:00.5+00` as `2026-01-01T12:00:00.5Z`.
+fn write_timestamp(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
     let (time, era) = match text.strip_suffix(b" BC") {
         Some(time) => (time, &b" BC"[..]),
@@ -91,17 +90,18 @@ fn time(text: &[u8], out: &mut Vec<u8>) {
         None => (time, &b""[..]),
     };
     let start = out.len();
-    json::inner(time, out);
-    if let Some(blank) = out[start..].iter().position(|byte| *byte == b' ') {
-        out[start + blank] = b'T';
+    json::write_escaped(time, out);
+    if let Some(space) = out[start..].iter().position(|byte| *byte == b' ') {
+        out[start + space] = b'T';
     }
     out.extend_from_slice(zone);
     out.extend_from_slice(era);
     out.push(b'"');
 }
 
-/// `{1,NULL,{"a b"}}`, perhaps with bounds before it: `[0:1]={…}`.
-fn array(kind: &Kind, text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+/// Writes an array literal such as `{1,NULL,{"a b"}}`, skipping bounds such as `[0:1]=`. Returns `None` if it
+/// is malformed.
+fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let mut rest = match text.first()? {
         b'[' => &text[text.iter().position(|byte| *byte == b'=')? + 1..],
         _ => text,
@@ -144,13 +144,13 @@ fn array(kind: &Kind, text: &[u8], out: &mut Vec<u8>) -> Option<()> {
                         byte => scratch.push(*byte),
                     }
                 }
-                write(kind, &scratch, out);
+                write(json_type, &scratch, out);
             }
             _ => {
                 let end = rest.iter().position(|byte| matches!(byte, b',' | b'}'))?;
                 match &rest[..end] {
                     b"NULL" => out.extend_from_slice(b"null"),
-                    item => write(kind, item, out),
+                    item => write(json_type, item, out),
                 }
                 rest = &rest[end..];
             }
@@ -159,16 +159,16 @@ fn array(kind: &Kind, text: &[u8], out: &mut Vec<u8>) -> Option<()> {
     rest.is_empty().then_some(())
 }
 
-/// A field of COPY's text format. Null is not written here.
-pub(crate) fn write_copied(kind: &Kind, field: &[u8], scratch: &mut Vec<u8>, out: &mut Vec<u8>) {
+/// Writes a non-null field of COPY's text format as JSON.
+pub(crate) fn write_copy_field(json_type: &JsonType, field: &[u8], scratch: &mut Vec<u8>, out: &mut Vec<u8>) {
     if !field.contains(&b'\\') {
-        return write(kind, field, out);
+        return write(json_type, field, out);
     }
     unescape(field, scratch);
-    write(kind, scratch, out);
+    write(json_type, scratch, out);
 }
 
-/// What COPY escaped.
+/// Replaces the contents of `plain` with `field`, with COPY's backslash escapes decoded.
 pub(crate) fn unescape(field: &[u8], plain: &mut Vec<u8>) {
     plain.clear();
     let mut bytes = field.iter();
@@ -194,55 +194,55 @@ pub(crate) fn unescape(field: &[u8], plain: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn written(kind: &Kind, text: &str) -> String {
+    fn to_json(json_type: &JsonType, text: &str) -> String {
         let mut out = Vec::new();
-        write(kind, text.as_bytes(), &mut out);
+        write(json_type, text.as_bytes(), &mut out);
         String::from_utf8(out).unwrap()
     }
 
     #[test]
-    fn numbers_keep_their_digits_and_what_json_cannot_say_is_text() {
+    fn numbers_keep_their_digits_and_non_finite_values_become_strings() {
         for text in ["-1", "12345678901234567890.10", "1e+20"] {
-            assert_eq!(written(&Kind::Number, text), text);
+            assert_eq!(to_json(&JsonType::Number, text), text);
         }
-        assert_eq!(written(&Kind::Number, "NaN"), "\"NaN\"");
-        assert_eq!(written(&Kind::Number, "-Infinity"), "\"-Infinity\"");
+        assert_eq!(to_json(&JsonType::Number, "NaN"), "\"NaN\"");
+        assert_eq!(to_json(&JsonType::Number, "-Infinity"), "\"-Infinity\"");
     }
 
     #[test]
-    fn times_are_iso() {
+    fn timestamps_become_iso_8601() {
         for (text, iso) in [
             ("2026-01-01 12:00:00.5+00", "2026-01-01T12:00:00.5Z"),
             ("2026-01-01 12:00:00", "2026-01-01T12:00:00"),
             ("0044-03-15 00:00:00+00 BC", "0044-03-15T00:00:00Z BC"),
             ("infinity", "infinity"),
         ] {
-            assert_eq!(written(&Kind::Time, text), format!("\"{iso}\""));
+            assert_eq!(to_json(&JsonType::Time, text), format!("\"{iso}\""));
         }
     }
 
     #[test]
-    fn arrays_are_arrays() {
-        let numbers = Kind::Array(Box::new(Kind::Number));
-        let texts = Kind::Array(Box::new(Kind::Text));
-        assert_eq!(written(&numbers, "{1,NULL,3}"), "[1,null,3]");
-        assert_eq!(written(&numbers, "[0:1]={{1},{2}}"), "[[1],[2]]");
-        assert_eq!(written(&numbers, "{}"), "[]");
-        assert_eq!(written(&texts, r#"{a b,"NULL","x\"y\\z,}",NULL}"#), r#"["a b","NULL","x\"y\\z,}",null]"#);
-        assert_eq!(written(&texts, "{broken"), "\"{broken\"");
-        assert_eq!(written(&texts, "{a}b"), "\"{a}b\"");
+    fn arrays_become_json_arrays() {
+        let numbers = JsonType::Array(Box::new(JsonType::Number));
+        let texts = JsonType::Array(Box::new(JsonType::Text));
+        assert_eq!(to_json(&numbers, "{1,NULL,3}"), "[1,null,3]");
+        assert_eq!(to_json(&numbers, "[0:1]={{1},{2}}"), "[[1],[2]]");
+        assert_eq!(to_json(&numbers, "{}"), "[]");
+        assert_eq!(to_json(&texts, r#"{a b,"NULL","x\"y\\z,}",NULL}"#), r#"["a b","NULL","x\"y\\z,}",null]"#);
+        assert_eq!(to_json(&texts, "{broken"), "\"{broken\"");
+        assert_eq!(to_json(&texts, "{a}b"), "\"{a}b\"");
     }
 
     #[test]
     fn bytes_are_base64_and_json_is_one_line() {
-        assert_eq!(written(&Kind::Bytes, "\\x00ff"), "\"AP8=\"");
-        assert_eq!(written(&Kind::Json, "{\"a\":\n1}"), "{\"a\": 1}");
+        assert_eq!(to_json(&JsonType::Bytes, "\\x00ff"), "\"AP8=\"");
+        assert_eq!(to_json(&JsonType::Json, "{\"a\":\n1}"), "{\"a\": 1}");
     }
 
     #[test]
-    fn what_copy_escapes_comes_back() {
+    fn decodes_copy_escapes() {
         let mut out = Vec::new();
-        write_copied(&Kind::Text, br"a\tb\\\n\v", &mut Vec::new(), &mut out);
+        write_copy_field(&JsonType::Text, br"a\tb\\\n\v", &mut Vec::new(), &mut out);
         assert_eq!(out, br#""a\tb\\\n\u000b""#);
     }
 }

@@ -52,7 +52,8 @@ impl Loader<'_> {
                     .hint(format!("there are: {}", there.join(", "))));
             }
         }
-        if !self.key.is_empty() && told(&doing, self.session.ask(&self.sql(Vec::new()).unique()))?.is_empty()
+        if !self.key.is_empty()
+            && told(&doing, self.session.query(&self.sql(Vec::new()).unique()))?.is_empty()
         {
             let key = self.key.join(", ");
             return Err(Error::invalid(
@@ -73,7 +74,7 @@ impl Loader<'_> {
     }
 
     fn ledger_columns(&self) -> cli::Result<Vec<String>> {
-        let there = told("reading the ledger", self.session.ask(&self.sql(Vec::new()).ledger_columns()))?;
+        let there = told("reading the ledger", self.session.query(&self.sql(Vec::new()).ledger_columns()))?;
         Ok(there.into_iter().filter_map(|mut row| row.pop().flatten()).collect())
     }
 
@@ -102,7 +103,7 @@ impl Loader<'_> {
         if self.ledger_columns()?.is_empty() {
             return Ok(None);
         }
-        let found = told(doing, self.session.ask(&self.sql(Vec::new()).known(id)))?;
+        let found = told(doing, self.session.query(&self.sql(Vec::new()).known(id)))?;
         let Some(row) = found.first() else { return Ok(None) };
         let count = |at: usize| row[at].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
         if count(7) > VERSION {
@@ -248,7 +249,7 @@ impl Loader<'_> {
     /// are new.
     fn put_short_aside(&mut self, doing: &str, sql: &Sql) -> cli::Result<u64> {
         let Some(short) = sql.short() else { return Ok(0) };
-        let rows = told(doing, self.session.ask(&short))?;
+        let rows = told(doing, self.session.query(&short))?;
         for row in &rows {
             let word = |at: usize| row.get(at).and_then(Option::as_deref).unwrap_or_default();
             let (line, number): (u64, usize) = (word(0).parse().unwrap_or(0), word(1).parse().unwrap_or(1));
@@ -271,7 +272,7 @@ impl Loader<'_> {
 
     /// The numbers of an answer's one row.
     fn counts<const N: usize>(&self, doing: &str, asked: &str) -> cli::Result<[u64; N]> {
-        let said = told(doing, self.session.ask(asked))?;
+        let said = told(doing, self.session.query(asked))?;
         let row = said.first().map(Vec::as_slice).unwrap_or_default();
         Ok(std::array::from_fn(|at| {
             row.get(at).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()

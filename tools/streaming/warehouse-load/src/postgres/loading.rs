@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cli::{Error, Rejects};
-use database::load::{Copy, Session, Target};
+use database::load::{CopyIn, Session, Target};
 use message::change::{NotPlain, PlainFields};
 use ndjson::Line;
 use process::StopSignal;
@@ -34,7 +34,7 @@ pub(super) struct Loading<'a> {
     /// What the first row decides on.
     pub(super) sql: Option<Sql>,
     rows_of: Option<Rows>,
-    copy: Option<Copy<'a>>,
+    copy: Option<CopyIn<'a>>,
     buffer: Vec<u8>,
     pub(super) rows: u64,
     pub(super) rejected: u64,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use cli::{Answer, Batch, Context, Error, Input, Out};
 use database::load::Session;
-use database::{Patience, Url};
+use database::{Url, WaitPolicy};
 use process::StopSignal;
 use streaming_records::Load;
 
@@ -31,7 +31,7 @@ pub(crate) fn load(
 ) -> cli::Result {
     let doing = format!("reading {} in {url}", job.table);
     let session = told(&doing, Session::open(url, password, &patience(stop)))?;
-    let target = told(&doing, session.table(&job.table))?;
+    let target = told(&doing, session.describe_table(&job.table))?;
     let loader = Loader {
         session,
         target,
@@ -63,9 +63,9 @@ pub(crate) fn load(
 }
 
 /// The database is waited for until a signal comes or time is up.
-fn patience(stop: &Arc<StopSignal>) -> Patience {
+fn patience(stop: &Arc<StopSignal>) -> WaitPolicy {
     let stop = Arc::clone(stop);
-    Patience::until(move || match stop.is_requested() {
+    WaitPolicy::until(move || match stop.is_requested() {
         true if stop.is_timed_out() => Some("deadline"),
         true => Some("interrupted"),
         false => None,

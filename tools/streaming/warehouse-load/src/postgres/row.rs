@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use data_encoding::BASE64;
-use database::load::{Column, Holds};
+use database::load::{Column, ValueType};
 use ndjson::Value;
 use records::RowError;
 use values::{number, time};
@@ -168,15 +168,20 @@ pub(super) const NO_NULLS: &str = "the column does not allow nulls";
 /// A value that is not null, or a list of them.
 fn write(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
     match value {
-        Value::Array(items) if column.is_list => list(column, items, out),
+        Value::Array(items) if column.is_array => list(column, items, out),
         // As the database writes lists: how they are to be read is its business.
-        Value::Text(text) if column.is_list && text.decode().starts_with(['{', '[']) => match column.holds {
-            Holds::Text(_) | Holds::Int(_) | Holds::Bool | Holds::Uuid | Holds::Day | Holds::Other => {
-                escape(&text.decode(), out)
+        Value::Text(text) if column.is_array && text.decode().starts_with(['{', '[']) => {
+            match column.value_type {
+                ValueType::Text(_)
+                | ValueType::Int(_)
+                | ValueType::Bool
+                | ValueType::Uuid
+                | ValueType::Date
+                | ValueType::Other => escape(&text.decode(), out),
+                _ => Err(wrong(column, "a string")),
             }
-            _ => Err(wrong(column, "a string")),
-        },
-        value if column.is_list => Err(wrong(column, value.type_name())),
+        }
+        value if column.is_array => Err(wrong(column, value.type_name())),
         value => one(column, value, out),
     }
 }
@@ -192,7 +197,7 @@ fn list(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
         }
         match value {
             Value::Missing | Value::Null => out.extend_from_slice(b"NULL"),
-            Value::Array(items) if column.holds != Holds::Json => list(column, items, out)?,
+            Value::Array(items) if column.value_type != ValueType::Json => list(column, items, out)?,
             value => {
                 item.clear();
                 one(column, value, &mut item)?;
@@ -223,41 +228,46 @@ fn quote(copied: &[u8], out: &mut Vec<u8>) {
 
 /// A value that is not null.
 fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
-    match (column.holds, value) {
-        (Holds::Bool, Value::Bool(yes)) => out.push(if yes { b't' } else { b'f' }),
-        (Holds::Bool, Value::Number(text)) => match values::parse_boolean(text) {
+    match (column.value_type, value) {
+        (ValueType::Bool, Value::Bool(yes)) => out.push(if yes { b't' } else { b'f' }),
+        (ValueType::Bool, Value::Number(text)) => match values::parse_boolean(text) {
             Some(yes) => out.push(if yes { b't' } else { b'f' }),
             None => return Err(wrong(column, "a number")),
         },
-        (Holds::Int(bytes), Value::Number(text)) => return int(text, bytes, out),
+        (ValueType::Int(bytes), Value::Number(text)) => return int(text, bytes, out),
         // What is of a kind of its own the database alone can judge.
-        (Holds::Other, Value::Number(text)) => out.extend_from_slice(text.as_bytes()),
-        (Holds::Real(bytes), Value::Number(text)) => return real(column, text, bytes, out),
-        (Holds::Money(digits, point), Value::Number(text)) => return money(column, text, digits, point, out),
-        (Holds::Decimal(digits), Value::Number(text)) => return decimal(text, digits, out),
+        (ValueType::Other, Value::Number(text)) => out.extend_from_slice(text.as_bytes()),
+        (ValueType::Real(bytes), Value::Number(text)) => return real(column, text, bytes, out),
+        (ValueType::Money(digits, point), Value::Number(text)) => {
+            return money(column, text, digits, point, out);
+        }
+        (ValueType::Decimal(digits), Value::Number(text)) => return decimal(text, digits, out),
         // Numbers JSON has no form for, and numbers that were kept as text for their digits.
-        (Holds::Int(_) | Holds::Real(_) | Holds::Decimal(_) | Holds::Money(..), Value::Text(text)) => {
+        (
+            ValueType::Int(_) | ValueType::Real(_) | ValueType::Decimal(_) | ValueType::Money(..),
+            Value::Text(text),
+        ) => {
             let text = text.decode();
-            return match (column.holds, &*text) {
-                (Holds::Real(_), "NaN" | "Infinity" | "-Infinity") | (Holds::Decimal(_), "NaN") => {
+            return match (column.value_type, &*text) {
+                (ValueType::Real(_), "NaN" | "Infinity" | "-Infinity") | (ValueType::Decimal(_), "NaN") => {
                     out.extend_from_slice(text.as_bytes());
                     Ok(())
                 }
-                (Holds::Money(digits, point), amount) if !is_number(amount) => {
+                (ValueType::Money(digits, point), amount) if !is_number(amount) => {
                     // As a server writes it: $1,234.50.
                     let part = amount.rsplit_once(point).map_or("", |(_, part)| part);
                     let part = part.bytes().filter(u8::is_ascii_digit).count();
                     if part > usize::from(digits) { Err(rounded(column)) } else { escape(amount, out) }
                 }
                 (_, digits) if !is_number(digits) => Err(wrong(column, "a string")),
-                (Holds::Int(bytes), _) => int(&text, bytes, out),
-                (Holds::Decimal(digits), _) => decimal(&text, digits, out),
-                (Holds::Money(digits, point), _) => money(column, &text, digits, point, out),
-                (Holds::Real(bytes), _) => real(column, &text, bytes, out),
+                (ValueType::Int(bytes), _) => int(&text, bytes, out),
+                (ValueType::Decimal(digits), _) => decimal(&text, digits, out),
+                (ValueType::Money(digits, point), _) => money(column, &text, digits, point, out),
+                (ValueType::Real(bytes), _) => real(column, &text, bytes, out),
                 _ => Err(wrong(column, "a string")),
             };
         }
-        (Holds::Text(most), Value::Text(text)) => {
+        (ValueType::Text(most), Value::Text(text)) => {
             let text = text.decode();
             // PostgreSQL cuts blanks off the end without a word. Only in `character(n)` do they mean nothing.
             let counted =
@@ -270,41 +280,41 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
             }
             return escape(&text, out);
         }
-        (Holds::Json, value) if column.sql_type != "json" && has_zero(value) => {
+        (ValueType::Json, value) if column.sql_type != "json" && has_zero(value) => {
             return Err("has a zero byte, which jsonb cannot store".to_owned());
         }
-        (Holds::Json, value) => return json(value, out),
-        (Holds::Name(most), Value::Text(text)) => {
+        (ValueType::Json, value) => return json(value, out),
+        (ValueType::Name(most), Value::Text(text)) => {
             let text = text.decode();
             return if text.len() > usize::from(most) { Err(rounded(column)) } else { escape(&text, out) };
         }
-        (Holds::Instant(digits) | Holds::LocalTime(digits), Value::Text(text)) => {
+        (ValueType::TimestampTz(digits) | ValueType::Timestamp(digits), Value::Text(text)) => {
             return instant(column, &text.decode(), digits, out);
         }
-        (Holds::Clock { digits, zoned }, Value::Text(text)) => {
-            return clock(column, &text.decode(), digits, zoned, out);
+        (ValueType::Time { digits, has_zone }, Value::Text(text)) => {
+            return clock(column, &text.decode(), digits, has_zone, out);
         }
-        (Holds::Interval(digits), Value::Text(text)) => {
+        (ValueType::Interval(digits), Value::Text(text)) => {
             let text = text.decode();
             if time::fraction_digits(&text) > usize::from(digits) {
                 return Err(rounded(column));
             }
             return escape(&text, out);
         }
-        (Holds::Day, Value::Text(text)) => {
+        (ValueType::Date, Value::Text(text)) => {
             let text = text.decode();
             if time::parse_days(&text).is_none() {
                 return Err("not a day such as 2026-01-31".to_owned());
             }
             out.extend_from_slice(text.as_bytes());
         }
-        (Holds::Bytes, Value::Text(text)) => {
+        (ValueType::Bytes, Value::Text(text)) => {
             let bytes =
                 BASE64.decode(text.decode().as_bytes()).map_err(|_| "not bytes in base64".to_owned())?;
             out.extend_from_slice(b"\\\\x");
             out.extend_from_slice(data_encoding::HEXLOWER.encode(&bytes).as_bytes());
         }
-        (Holds::Uuid, Value::Text(text)) => {
+        (ValueType::Uuid, Value::Text(text)) => {
             let text = text.decode();
             let digits = text.bytes().filter(u8::is_ascii_hexdigit).count();
             if digits != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-') {
@@ -312,7 +322,7 @@ fn one(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {
             }
             out.extend_from_slice(text.as_bytes());
         }
-        (Holds::Other, Value::Text(text)) => return escape(&text.decode(), out),
+        (ValueType::Other, Value::Text(text)) => return escape(&text.decode(), out),
         (_, value) => return Err(wrong(column, value.type_name())),
     }
     Ok(())
@@ -429,7 +439,7 @@ fn instant(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result
     }
     let micros =
         time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
-    if matches!(column.holds, Holds::LocalTime(_)) && !time::is_utc(text) {
+    if matches!(column.value_type, ValueType::Timestamp(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
     let mut written = String::new();
@@ -498,12 +508,12 @@ fn escape(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn rows(columns: &[(&str, &str, Holds)]) -> Rows {
-        let column = |(name, sql_type, holds): &(&str, &str, Holds)| Column {
+    fn rows(columns: &[(&str, &str, ValueType)]) -> Rows {
+        let column = |(name, sql_type, holds): &(&str, &str, ValueType)| Column {
             name: (*name).to_owned(),
             sql_type: (*sql_type).to_owned(),
-            holds: *holds,
-            is_list: sql_type.ends_with("[]"),
+            value_type: *holds,
+            is_array: sql_type.ends_with("[]"),
             not_null: *name == "must",
             has_default: false,
             is_generated: false,
@@ -512,11 +522,11 @@ mod tests {
         Rows::new(columns.iter().map(column).collect(), vec!["sum".to_owned()], &["id".to_owned()])
     }
 
-    fn written(holds: Holds, json: &str) -> Result<String, String> {
+    fn written(holds: ValueType, json: &str) -> Result<String, String> {
         of_type("of the kind", holds, json)
     }
 
-    fn of_type(sql_type: &str, holds: Holds, json: &str) -> Result<String, String> {
+    fn of_type(sql_type: &str, holds: ValueType, json: &str) -> Result<String, String> {
         let mut out = Vec::new();
         rows(&[("a", sql_type, holds)])
             .write(format!("{{\"a\":{json}}}").as_bytes(), &mut out)
@@ -527,26 +537,26 @@ mod tests {
     #[test]
     fn values_are_written_as_copy_reads_them() {
         for (holds, json, want) in [
-            (Holds::Bool, "true", "t"),
-            (Holds::Bool, "0", "f"),
-            (Holds::Int(8), "7.0", "7"),
-            (Holds::Int(8), "9223372036854775807", "9223372036854775807"),
-            (Holds::Int(4), "\"-7\"", "-7"),
-            (Holds::Real(8), "1e-7", "1e-7"),
-            (Holds::Real(8), "\"NaN\"", "NaN"),
-            (Holds::Decimal(Some((5, 2))), "123.450", "123.450"),
-            (Holds::Text(None), r#""a\tb\\c\nd""#, r"a\tb\\c\nd"),
-            (Holds::Text(Some(2)), "\"é é\"", "!"),
-            (Holds::Json, r#"{"a": "x\ny"}"#, r#"{"a": "x\\ny"}"#),
-            (Holds::Json, "\"x\"", "\"x\""),
-            (Holds::Json, r#"["\\u0000"]"#, r#"["\\\\u0000"]"#),
-            (Holds::Instant(6), "\"2026-01-01T00:00:00.5+02:00\"", "2025-12-31T22:00:00.500Z"),
-            (Holds::LocalTime(6), "\"2026-01-01 00:00:00.1234560\"", "2026-01-01T00:00:00.123456Z"),
-            (Holds::Day, "\"2026-01-31\"", "2026-01-31"),
-            (Holds::Bytes, "\"AP8=\"", r"\\x00ff"),
-            (Holds::Other, "\"(1,2)\"", "(1,2)"),
-            (Holds::Text(None), "null", r"\N"),
-            (Holds::Text(None), r#""\\N""#, r"\\N"),
+            (ValueType::Bool, "true", "t"),
+            (ValueType::Bool, "0", "f"),
+            (ValueType::Int(8), "7.0", "7"),
+            (ValueType::Int(8), "9223372036854775807", "9223372036854775807"),
+            (ValueType::Int(4), "\"-7\"", "-7"),
+            (ValueType::Real(8), "1e-7", "1e-7"),
+            (ValueType::Real(8), "\"NaN\"", "NaN"),
+            (ValueType::Decimal(Some((5, 2))), "123.450", "123.450"),
+            (ValueType::Text(None), r#""a\tb\\c\nd""#, r"a\tb\\c\nd"),
+            (ValueType::Text(Some(2)), "\"é é\"", "!"),
+            (ValueType::Json, r#"{"a": "x\ny"}"#, r#"{"a": "x\\ny"}"#),
+            (ValueType::Json, "\"x\"", "\"x\""),
+            (ValueType::Json, r#"["\\u0000"]"#, r#"["\\\\u0000"]"#),
+            (ValueType::TimestampTz(6), "\"2026-01-01T00:00:00.5+02:00\"", "2025-12-31T22:00:00.500Z"),
+            (ValueType::Timestamp(6), "\"2026-01-01 00:00:00.1234560\"", "2026-01-01T00:00:00.123456Z"),
+            (ValueType::Date, "\"2026-01-31\"", "2026-01-31"),
+            (ValueType::Bytes, "\"AP8=\"", r"\\x00ff"),
+            (ValueType::Other, "\"(1,2)\"", "(1,2)"),
+            (ValueType::Text(None), "null", r"\N"),
+            (ValueType::Text(None), r#""\\N""#, r"\\N"),
         ] {
             let got = written(holds, json).unwrap_or_else(|_| "!".to_owned());
             assert_eq!(got, want, "{json}");
@@ -556,41 +566,49 @@ mod tests {
     #[test]
     fn a_list_is_written_as_the_database_reads_it() {
         for (holds, json, want) in [
-            (Holds::Text(None), r#"["a b","x\"y\\z,}",null,"\n"]"#, r#"{"a b","x\\"y\\\\z,}",NULL,"\n"}"#),
-            (Holds::Int(4), "[[1,2],[3,4.0]]", r#"{{"1","2"},{"3","4"}}"#),
-            (Holds::Json, "[[1]]", r#"{"[1]"}"#),
-            (Holds::Text(None), "[]", "{}"),
-            (Holds::Int(8), "\"{1,2}\"", "{1,2}"),
+            (
+                ValueType::Text(None),
+                r#"["a b","x\"y\\z,}",null,"\n"]"#,
+                r#"{"a b","x\\"y\\\\z,}",NULL,"\n"}"#,
+            ),
+            (ValueType::Int(4), "[[1,2],[3,4.0]]", r#"{{"1","2"},{"3","4"}}"#),
+            (ValueType::Json, "[[1]]", r#"{"[1]"}"#),
+            (ValueType::Text(None), "[]", "{}"),
+            (ValueType::Int(8), "\"{1,2}\"", "{1,2}"),
         ] {
             assert_eq!(of_type("some[]", holds, json).as_deref(), Ok(want), "{json}");
         }
-        assert!(of_type("numeric(4,1)[]", Holds::Decimal(Some((4, 1))), "[1.25]").is_err());
-        assert!(of_type("integer[]", Holds::Int(4), "7").is_err());
+        assert!(of_type("numeric(4,1)[]", ValueType::Decimal(Some((4, 1))), "[1.25]").is_err());
+        assert!(of_type("integer[]", ValueType::Int(4), "7").is_err());
     }
 
     #[test]
     fn what_the_database_would_round_or_cut_is_refused_whatever_its_type_is_called() {
         for (holds, fine, lossy) in [
-            (Holds::Money(2, ','), "12.5", "12.505"),
-            (Holds::Money(2, '.'), "\"$1,234.50\"", "\"$1,234.505\""),
-            (Holds::Money(0, '.'), "7.0", "7.5"),
-            (Holds::Instant(0), "\"2026-05-31T23:59:59.0Z\"", "\"2026-05-31T23:59:59.5Z\""),
-            (Holds::LocalTime(3), "\"2026-05-31T23:59:59.123\"", "\"2026-05-31T23:59:59.1234\""),
-            (Holds::Clock { digits: 0, zoned: false }, "\"07:30:00\"", "\"07:30:00.5\""),
-            (Holds::Clock { digits: 6, zoned: false }, "\"07:30\"", "\"07:30:00+02\""),
-            (Holds::Clock { digits: 6, zoned: true }, "\"07:30:00+02\"", "\"2026-05-31T07:30:00+02:00\""),
-            (Holds::Interval(0), "\"1 day 02:00:00\"", "\"00:00:01.5\""),
-            (Holds::Name(63), "\"short\"", &format!("\"{}\"", "x".repeat(64))),
-            (Holds::Decimal(Some((3, -2))), "12300", "12345"),
-            (Holds::Real(4), "16777216", "16777217"),
-            (Holds::Real(4), "0.1", "0.123456789012"),
-            (Holds::Real(8), "0.1000000000000000055511151231257827", "9007199254740993"),
-            (Holds::Real(8), "0.10000000000000001", "3.14159265358979323846"),
+            (ValueType::Money(2, ','), "12.5", "12.505"),
+            (ValueType::Money(2, '.'), "\"$1,234.50\"", "\"$1,234.505\""),
+            (ValueType::Money(0, '.'), "7.0", "7.5"),
+            (ValueType::TimestampTz(0), "\"2026-05-31T23:59:59.0Z\"", "\"2026-05-31T23:59:59.5Z\""),
+            (ValueType::Timestamp(3), "\"2026-05-31T23:59:59.123\"", "\"2026-05-31T23:59:59.1234\""),
+            (ValueType::Time { digits: 0, has_zone: false }, "\"07:30:00\"", "\"07:30:00.5\""),
+            (ValueType::Time { digits: 6, has_zone: false }, "\"07:30\"", "\"07:30:00+02\""),
+            (
+                ValueType::Time { digits: 6, has_zone: true },
+                "\"07:30:00+02\"",
+                "\"2026-05-31T07:30:00+02:00\"",
+            ),
+            (ValueType::Interval(0), "\"1 day 02:00:00\"", "\"00:00:01.5\""),
+            (ValueType::Name(63), "\"short\"", &format!("\"{}\"", "x".repeat(64))),
+            (ValueType::Decimal(Some((3, -2))), "12300", "12345"),
+            (ValueType::Real(4), "16777216", "16777217"),
+            (ValueType::Real(4), "0.1", "0.123456789012"),
+            (ValueType::Real(8), "0.1000000000000000055511151231257827", "9007199254740993"),
+            (ValueType::Real(8), "0.10000000000000001", "3.14159265358979323846"),
         ] {
             assert!(written(holds, fine).is_ok(), "{fine}: {:?}", written(holds, fine));
             assert!(written(holds, lossy).is_err(), "{lossy}");
         }
-        assert_eq!(written(Holds::Money(2, ','), "1e1").as_deref(), Ok("10,00"));
+        assert_eq!(written(ValueType::Money(2, ','), "1e1").as_deref(), Ok("10,00"));
     }
 
     #[test]
@@ -601,13 +619,13 @@ mod tests {
             (r#""{no}""#, r#""{no}""#),
             (r#""7""#, r#""7""#),
         ] {
-            assert_eq!(written(Holds::Json, json).as_deref(), Ok(want));
+            assert_eq!(written(ValueType::Json, json).as_deref(), Ok(want));
         }
     }
 
     #[test]
     fn a_field_that_a_merge_lacks_is_noted_and_the_databases_own_are_passed_over() {
-        let text = Holds::Text(None);
+        let text = ValueType::Text(None);
         let mut rows = rows(&[("id", "text", text), ("x", "text", text), ("must", "text", text)]);
         let mut put = |line: &str| {
             let mut out = Vec::new();
@@ -624,8 +642,8 @@ mod tests {
     #[test]
     fn blanks_at_the_end_of_a_padded_column_are_not_counted() {
         let mut out = Vec::new();
-        let written =
-            rows(&[("code", "character(2)", Holds::Text(Some(2)))]).write(br#"{"code":"DE  "}"#, &mut out);
+        let written = rows(&[("code", "character(2)", ValueType::Text(Some(2)))])
+            .write(br#"{"code":"DE  "}"#, &mut out);
         assert!(written.is_ok());
         assert_eq!(out, b"DE  ");
     }
@@ -633,22 +651,22 @@ mod tests {
     #[test]
     fn what_does_not_fit_is_told_and_nothing_is_rounded() {
         for (holds, json, why) in [
-            (Holds::Int(2), "32768", "not a whole number of 16 bits"),
-            (Holds::Int(8), "1.5", "not a whole number of 64 bits"),
-            (Holds::Int(8), "\"x\"", "the column has of the kind, this is a string"),
-            (Holds::Text(None), "1", "the column has of the kind, this is a number"),
-            (Holds::Text(Some(2)), "\"éé \"", "longer than of the kind"),
-            (Holds::Decimal(Some((5, 2))), "1.005", "does not fit into numeric(5,2)"),
-            (Holds::Decimal(Some((5, 2))), "1000", "does not fit into numeric(5,2)"),
-            (Holds::Instant(6), "\"yesterday\"", "not a time such as 2026-01-31T12:00:00Z"),
+            (ValueType::Int(2), "32768", "not a whole number of 16 bits"),
+            (ValueType::Int(8), "1.5", "not a whole number of 64 bits"),
+            (ValueType::Int(8), "\"x\"", "the column has of the kind, this is a string"),
+            (ValueType::Text(None), "1", "the column has of the kind, this is a number"),
+            (ValueType::Text(Some(2)), "\"éé \"", "longer than of the kind"),
+            (ValueType::Decimal(Some((5, 2))), "1.005", "does not fit into numeric(5,2)"),
+            (ValueType::Decimal(Some((5, 2))), "1000", "does not fit into numeric(5,2)"),
+            (ValueType::TimestampTz(6), "\"yesterday\"", "not a time such as 2026-01-31T12:00:00Z"),
             (
-                Holds::LocalTime(6),
+                ValueType::Timestamp(6),
                 "\"2026-01-01T00:00:00+02:00\"",
                 "the column has no time zone, and this value is not UTC",
             ),
-            (Holds::Json, r#"{"a":["\\\u0000"]}"#, "has a zero byte, which jsonb cannot store"),
-            (Holds::Text(None), r#""\u0000""#, "has a zero byte, which the database cannot store"),
-            (Holds::Other, "[1]", "the column has of the kind, this is a list"),
+            (ValueType::Json, r#"{"a":["\\\u0000"]}"#, "has a zero byte, which jsonb cannot store"),
+            (ValueType::Text(None), r#""\u0000""#, "has a zero byte, which the database cannot store"),
+            (ValueType::Other, "[1]", "the column has of the kind, this is a list"),
         ] {
             assert_eq!(written(holds, json).unwrap_err(), why, "{json}");
         }
@@ -677,9 +695,9 @@ mod tests {
     #[test]
     fn fields_may_come_in_any_order_and_one_too_many_is_told() {
         let mut rows = rows(&[
-            ("id", "bigint", Holds::Int(8)),
-            ("x", "text", Holds::Text(None)),
-            ("must", "text", Holds::Text(None)),
+            ("id", "bigint", ValueType::Int(8)),
+            ("x", "text", ValueType::Text(None)),
+            ("must", "text", ValueType::Text(None)),
         ]);
         let mut put = |line: &str| {
             let mut out = Vec::new();

@@ -1,6 +1,6 @@
 //! What a `PostgreSQL` server is asked to do.
 
-use database::load::{Column, Holds, Target, literal, quoted};
+use database::load::{Column, Target, ValueType, quote_identifier, quote_literal};
 
 /// The table rows are staged in.
 const STAGING: &str = "pg_temp.\"bareplane_staging\"";
@@ -38,9 +38,9 @@ impl Sql {
             name
         };
         Self {
-            target: format!("{}.{}", quoted(&target.schema), quoted(&target.table)),
+            target: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(&target.table)),
             name: format!("{}.{}", target.schema, target.table),
-            ledger: format!("{}.{}", quoted(&target.schema), quoted(ledger)),
+            ledger: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(ledger)),
             lacked: vec![false; columns.len()],
             absent: vec![false; columns.len()],
             columns,
@@ -78,7 +78,7 @@ impl Sql {
         format!(
             "SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = pg_catalog.to_regclass({}) \
              AND attnum > 0 AND NOT attisdropped",
-            literal(&self.ledger)
+            quote_literal(&self.ledger)
         )
     }
 
@@ -101,8 +101,8 @@ impl Sql {
             "SELECT sha256, rows, inserted, updated, unchanged, superseded, rejected, \
              pg_catalog.to_jsonb(l) ->> 'version', source FROM {} l WHERE target = {} AND load_id = {}",
             self.ledger,
-            literal(&self.name),
-            literal(load_id)
+            quote_literal(&self.name),
+            quote_literal(load_id)
         )
     }
 
@@ -110,7 +110,7 @@ impl Sql {
     /// load side by side.
     pub(crate) fn note(&self, load: &streaming_records::Load) -> String {
         let streaming_records::Load { rows, inserted, updated, unchanged, superseded, rejected, .. } = load;
-        let words = [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| literal(text));
+        let words = [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| quote_literal(text));
         format!(
             "INSERT INTO {} (target, load_id, source, sha256, rows, inserted, updated, unchanged, superseded, rejected) \
              VALUES ({}, {rows}, {inserted}, {updated}, {unchanged}, {superseded}, {rejected})",
@@ -194,7 +194,7 @@ impl Sql {
             })
             .collect();
         let names: Vec<_> = self.lacking().map(|(name, _)| format!(", t.{name}")).collect();
-        let keys: Vec<_> = self.key.iter().map(|name| format!("t.{}", quoted(name))).collect();
+        let keys: Vec<_> = self.key.iter().map(|name| format!("t.{}", quote_identifier(name))).collect();
         self.lacks_any().then(|| {
             format!(
                 "UPDATE {STAGING} s SET {}{lacks} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING} l ON {} \
@@ -235,7 +235,9 @@ impl Sql {
     /// The columns some rows lack, with their numbers from 1.
     fn lacking(&self) -> impl Iterator<Item = (String, usize)> {
         let columns = self.columns.iter().zip(&self.lacked).enumerate();
-        columns.filter(|(_, (_, lacked))| **lacked).map(|(at, (column, _))| (quoted(&column.name), at + 1))
+        columns
+            .filter(|(_, (_, lacked))| **lacked)
+            .map(|(at, (column, _))| (quote_identifier(&column.name), at + 1))
     }
 
     /// The columns some rows have.
@@ -245,7 +247,7 @@ impl Sql {
 
     /// The staging table's own columns.
     fn own(&self) -> [String; 3] {
-        [&self.line, &self.lacks, &self.row].map(|name| quoted(name))
+        [&self.line, &self.lacks, &self.row].map(|name| quote_identifier(name))
     }
 
     /// How many staged rows have one of their key in the table: a partitioned one cannot tell, once
@@ -269,7 +271,7 @@ impl Sql {
     /// Of rows with one key the last stays. Each is held against that one alone, not against all
     /// others of its key: they may be many.
     pub(crate) fn supersede(&self) -> String {
-        let (line, keys) = (quoted(&self.line), self.keys());
+        let (line, keys) = (quote_identifier(&self.line), self.keys());
         format!(
             "DELETE FROM {STAGING} a USING (SELECT {keys}, max({line}) AS {line} FROM {STAGING} GROUP BY {keys}) b \
              WHERE {} AND a.{line} < b.{line}",
@@ -287,7 +289,7 @@ impl Sql {
             "DO NOTHING".to_owned()
         } else {
             let set = others().map(|column| {
-                let name = quoted(&column.name);
+                let name = quote_identifier(&column.name);
                 format!("{name} = excluded.{name}")
             });
             let row = |of: &str| {
@@ -301,7 +303,7 @@ impl Sql {
                 row("excluded")
             )
         };
-        let list: Vec<_> = self.loaded().map(|column| quoted(&column.name)).collect();
+        let list: Vec<_> = self.loaded().map(|column| quote_identifier(&column.name)).collect();
         let (list, keys) = (list.join(", "), self.keys());
         // Up to PostgreSQL 15 a statement on a partitioned table cannot return xmax.
         let fresh = if self.is_partitioned { "true" } else { "t.xmax = 0" };
@@ -324,14 +326,14 @@ impl Sql {
 
     /// Whether the database itself keeps the key unique.
     pub(crate) fn unique(&self) -> String {
-        let names = self.key.iter().map(|name| literal(name)).collect::<Vec<_>>().join(", ");
+        let names = self.key.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
         format!(
             "SELECT 1 FROM pg_catalog.pg_index i WHERE i.indrelid = {}::pg_catalog.regclass AND i.indisunique \
              AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL AND ARRAY(SELECT a.attname::text \
              FROM pg_catalog.pg_attribute a WHERE a.attrelid = i.indrelid \
              AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) ORDER BY 1) = \
              ARRAY(SELECT unnest(ARRAY[{names}]::text[]) ORDER BY 1)",
-            literal(&self.target)
+            quote_literal(&self.target)
         )
     }
 
@@ -355,17 +357,17 @@ impl Sql {
     }
 
     fn list(&self, of: &str) -> String {
-        let names = self.columns.iter().map(|column| format!("{of}{}", quoted(&column.name)));
+        let names = self.columns.iter().map(|column| format!("{of}{}", quote_identifier(&column.name)));
         names.collect::<Vec<_>>().join(", ")
     }
 
     fn keys(&self) -> String {
-        self.key.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ")
+        self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
     fn on(&self, one: &str, other: &str) -> String {
         let same = |name: &String| {
-            let name = quoted(name);
+            let name = quote_identifier(name);
             format!("{one}.{name} = {other}.{name}")
         };
         self.key.iter().map(same).collect::<Vec<_>>().join(" AND ")
@@ -390,16 +392,16 @@ const LEDGER: [(&str, &str); 12] = [
 
 /// Waits until nobody else has the lock of that name, and keeps it until the transaction ends.
 fn lock(name: &str) -> String {
-    let name = literal(&format!("bareplane {name}"));
+    let name = quote_literal(&format!("bareplane {name}"));
     format!("SELECT pg_catalog.pg_advisory_xact_lock(pg_catalog.hashtextextended({name}, 0))")
 }
 
 /// A value that can be compared: not every type has an equality.
 fn comparable(of: &str, column: &Column) -> String {
-    let name = quoted(&column.name);
-    match column.holds {
-        Holds::Json => format!("{of}.{name}::jsonb"),
-        Holds::Other => format!("{of}.{name}::text"),
+    let name = quote_identifier(&column.name);
+    match column.value_type {
+        ValueType::Json => format!("{of}.{name}::jsonb"),
+        ValueType::Other => format!("{of}.{name}::text"),
         _ => format!("{of}.{name}"),
     }
 }
@@ -408,12 +410,12 @@ fn comparable(of: &str, column: &Column) -> String {
 mod tests {
     use super::*;
 
-    fn column(name: &str, holds: Holds) -> Column {
+    fn column(name: &str, holds: ValueType) -> Column {
         Column {
             name: name.into(),
             sql_type: String::new(),
-            holds,
-            is_list: false,
+            value_type: holds,
+            is_array: false,
             not_null: false,
             has_default: false,
             is_generated: false,
@@ -422,7 +424,7 @@ mod tests {
     }
 
     fn sql(names: &[&str], key: &[&str]) -> Sql {
-        let columns: Vec<_> = names.iter().map(|name| column(name, Holds::Text(None))).collect();
+        let columns: Vec<_> = names.iter().map(|name| column(name, ValueType::Text(None))).collect();
         let target = Target {
             schema: "s".into(),
             table: "t\"; EVIL".into(),
@@ -476,7 +478,7 @@ mod tests {
 
     #[test]
     fn what_has_no_equality_is_compared_as_something_that_has() {
-        assert_eq!(comparable("t", &column("j", Holds::Json)), "t.\"j\"::jsonb");
-        assert_eq!(comparable("t", &column("p", Holds::Other)), "t.\"p\"::text");
+        assert_eq!(comparable("t", &column("j", ValueType::Json)), "t.\"j\"::jsonb");
+        assert_eq!(comparable("t", &column("p", ValueType::Other)), "t.\"p\"::text");
     }
 }

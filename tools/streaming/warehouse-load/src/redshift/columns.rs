@@ -1,6 +1,6 @@
 //! From a lake's columns to those of a table.
 
-use database::load::quoted;
+use database::load::quote_identifier;
 use lake::{Schema, Type};
 
 /// A column of a table of Redshift, as `svv_columns` has it.
@@ -60,7 +60,7 @@ pub(crate) fn fit(schema: &Schema, table: &[Column]) -> Result<Vec<Loaded>, Vec<
 }
 
 fn one(of: Type, there: &Column) -> Option<Loaded> {
-    let name = quoted(&there.name);
+    let name = quote_identifier(&there.name);
     let number = matches!(of, Type::Int | Type::Double | Type::Decimal { .. });
     let staged = match of {
         Type::Bool => "BOOLEAN".to_owned(),

@@ -4,7 +4,7 @@
 //! is a cast that fails, with what was found in the text, and takes the whole
 //! transaction with it.
 
-use database::load::quoted;
+use database::load::quote_identifier;
 
 use super::columns::Loaded;
 
@@ -81,11 +81,11 @@ pub(crate) struct Entry<'a> {
 
 impl Sql {
     fn target(&self) -> String {
-        format!("{}.{}", quoted(&self.schema), quoted(&self.table))
+        format!("{}.{}", quote_identifier(&self.schema), quote_identifier(&self.table))
     }
 
     fn ledger(&self) -> String {
-        format!("{}.{}", quoted(&self.schema), quoted(&self.ledger))
+        format!("{}.{}", quote_identifier(&self.schema), quote_identifier(&self.ledger))
     }
 
     /// What the ledger calls the table.
@@ -105,7 +105,7 @@ impl Sql {
     }
 
     pub(crate) fn make_ledger(&self) -> String {
-        let columns = LEDGER.map(|(name, kind)| format!("{} {kind}", quoted(name))).join(", ");
+        let columns = LEDGER.map(|(name, kind)| format!("{} {kind}", quote_identifier(name))).join(", ");
         format!("CREATE TABLE IF NOT EXISTS {} ({columns})", self.ledger())
     }
 
@@ -113,7 +113,7 @@ impl Sql {
     pub(crate) fn grow_ledger(&self, there: &[String]) -> Vec<String> {
         let lacking = LEDGER.iter().filter(|(name, _)| !there.iter().any(|there| there == name));
         let add = |(name, kind): &(&str, &str)| {
-            format!("ALTER TABLE {} ADD COLUMN {} {kind}", self.ledger(), quoted(name))
+            format!("ALTER TABLE {} ADD COLUMN {} {kind}", self.ledger(), quote_identifier(name))
         };
         lacking.map(add).collect()
     }
@@ -121,7 +121,7 @@ impl Sql {
     /// What the ledger has of the table's loads: all, or one.
     pub(crate) fn known(&self, id: Option<&str>) -> String {
         let one = id.map(|id| format!(" AND \"load_id\" = {}", literal(id))).unwrap_or_default();
-        let version = if self.has_versions { quoted(VERSION) } else { "1".to_owned() };
+        let version = if self.has_versions { quote_identifier(VERSION) } else { "1".to_owned() };
         format!(
             "SELECT \"load_id\", \"sha256\", \"rows\", \"inserted\", \"updated\", \"superseded\", {version} FROM {} \
              WHERE \"target\" = {}{one}",
@@ -140,14 +140,16 @@ impl Sql {
             all.push((Step::Other, self.note(entry)));
             return all;
         }
-        let staged: Vec<_> =
-            columns.iter().map(|column| format!("{} {}", quoted(&column.name), column.staged)).collect();
+        let staged: Vec<_> = columns
+            .iter()
+            .map(|column| format!("{} {}", quote_identifier(&column.name), column.staged))
+            .collect();
         all.push((Step::Other, format!("CREATE TEMP TABLE {STAGING} ({})", staged.join(", "))));
         all.push((Step::Copy, self.copy(manifest)));
         let came = "CAST(COUNT(*) AS VARCHAR) || ' rows'";
         all.push((Step::Complete, check(&format!("COUNT(*) = {}", entry.rows), came, STAGING)));
         let inexact = columns.iter().filter_map(|column| {
-            column.back.as_ref().map(|back| format!("{} <> {back}", quoted(&column.name)))
+            column.back.as_ref().map(|back| format!("{} <> {back}", quote_identifier(&column.name)))
         });
         let inexact = inexact.collect::<Vec<_>>().join(" OR ");
         if !inexact.is_empty() {
@@ -155,7 +157,7 @@ impl Sql {
             all.push((Step::Exact, check("COUNT(*) = 0", came, &rows)));
         }
         if !self.key.is_empty() {
-            let null = self.key.iter().map(|name| format!("{} IS NULL", quoted(name)));
+            let null = self.key.iter().map(|name| format!("{} IS NULL", quote_identifier(name)));
             let rows = format!("{STAGING} WHERE {}", null.collect::<Vec<_>>().join(" OR "));
             all.push((Step::Keyed, check("COUNT(*) = 0", came, &rows)));
             if self.version_field.is_none() {
@@ -206,7 +208,7 @@ impl Sql {
     /// The staged rows as the table takes them; of those with one key the newest.
     fn rows(&self, columns: &[Loaded]) -> String {
         let value = |column: &Loaded| {
-            let name = quoted(&column.name);
+            let name = quote_identifier(&column.name);
             match &column.converted {
                 Some(converted) => format!("{converted} AS {name}"),
                 None => name,
@@ -221,7 +223,7 @@ impl Sql {
              ORDER BY {} DESC NULLS LAST) AS {PLACE} FROM {STAGING}) AS \"all\" WHERE {PLACE} = 1",
             list(columns, ""),
             self.keys(),
-            quoted(newer)
+            quote_identifier(newer)
         )
     }
 
@@ -249,27 +251,27 @@ impl Sql {
     /// Redshift's MERGE has both branches, no conditions in them, and no other name for its target.
     fn merge(&self, columns: &[Loaded]) -> String {
         let others = columns.iter().filter(|column| !self.key.contains(&column.name));
-        let mut set: Vec<_> = others.map(|column| quoted(&column.name)).collect();
+        let mut set: Vec<_> = others.map(|column| quote_identifier(&column.name)).collect();
         if set.is_empty() {
-            set.push(quoted(&self.key[0]));
+            set.push(quote_identifier(&self.key[0]));
         }
         let set = set.into_iter().map(|name| format!("{name} = s.{name}")).collect::<Vec<_>>().join(", ");
         format!(
             "MERGE INTO {} USING {ROWS} AS s ON {} WHEN MATCHED THEN UPDATE SET {set} \
              WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})",
             self.target(),
-            self.on(&quoted(&self.table), "s"),
+            self.on(&quote_identifier(&self.table), "s"),
             list(columns, ""),
             list(columns, "s.")
         )
     }
 
     fn keys(&self) -> String {
-        self.key.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ")
+        self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
     fn on(&self, one: &str, other: &str) -> String {
-        let same = |name: &String| format!("{one}.{0} = {other}.{0}", quoted(name));
+        let same = |name: &String| format!("{one}.{0} = {other}.{0}", quote_identifier(name));
         self.key.iter().map(same).collect::<Vec<_>>().join(" AND ")
     }
 }
@@ -283,7 +285,11 @@ pub(crate) fn load_errors(query: i64) -> String {
 }
 
 fn list(columns: &[Loaded], of: &str) -> String {
-    columns.iter().map(|column| format!("{of}{}", quoted(&column.name))).collect::<Vec<_>>().join(", ")
+    columns
+        .iter()
+        .map(|column| format!("{of}{}", quote_identifier(&column.name)))
+        .collect::<Vec<_>>()
+        .join(", ")
 }
 
 /// A statement that fails unless `holds`, and says what was found.

@@ -1,0 +1,81 @@
+//! Binlog positions.
+
+use super::connection::{Connection, in_use_error};
+use super::gaps;
+use crate::Result;
+
+/// A binlog file name and a byte offset in that file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct BinlogPosition {
+    pub(super) file: String,
+    pub(super) offset: u64,
+}
+
+impl BinlogPosition {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (file, offset) = text.rsplit_once(':')?;
+        Some(Self { file: file.to_owned(), offset: offset.parse().ok()? })
+    }
+
+    pub(super) fn to_text(&self) -> String {
+        format!("{}:{}", self.file, self.offset)
+    }
+
+    /// Returns whether this position is at or after `end`, comparing file sequence numbers first.
+    pub(super) fn has_reached(&self, end: &Self) -> bool {
+        let number = |file: &str| file.rsplit_once('.').and_then(|(_, number)| number.parse::<u64>().ok());
+        (number(&self.file), self.offset) >= (number(&end.file), end.offset)
+    }
+
+    /// Advances to the end of an event, whose header holds only the low 32 bits of that offset.
+    pub(super) fn advance_to(&mut self, end: u32) {
+        let end = self.offset >> 32 << 32 | u64::from(end);
+        // No event is 2 GiB long, so a step back by more than that means that the 32-bit offset wrapped.
+        self.offset = if end + (1 << 31) < self.offset { end + (1 << 32) } else { end };
+    }
+
+    /// Returns whether a binlog stream can start here, which needs a 32-bit offset. A file exceeds 4 GiB only
+    /// through one large transaction, after which the next file starts.
+    pub(super) fn is_resumable(&self) -> bool {
+        u32::try_from(self.offset).is_ok()
+    }
+}
+
+/// Queries the current end of the binlog.
+pub(super) fn current_position(connection: &mut Connection) -> Result<BinlogPosition> {
+    let row = gaps::binlog_status(connection)?;
+    match (row.first().cloned().flatten(), row.get(1).cloned().flatten().and_then(|text| text.parse().ok())) {
+        (Some(file), Some(offset)) => Ok(BinlogPosition { file, offset }),
+        _ => Err(in_use_error()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compares_by_file_number_then_offset() {
+        let parse = |text| BinlogPosition::parse(text).unwrap();
+        assert!(parse("bin.000010:4").has_reached(&parse("bin.000009:999")));
+        assert!(!parse("bin.000009:998").has_reached(&parse("bin.000009:999")));
+        assert_eq!(parse("bin.000009:998").to_text(), "bin.000009:998");
+        assert_eq!(BinlogPosition::parse("bin.000009"), None);
+    }
+
+    #[test]
+    fn offset_grows_past_4_gib_without_wrapping() {
+        let mut current = BinlogPosition { file: "bin.000009".to_owned(), offset: 4 };
+        for (end, expected) in [
+            (0x9000_0000, 0x9000_0000),
+            (0xffff_fff0, 0xffff_fff0),
+            (0x10, 0x1_0000_0010),
+            (0x10, 0x1_0000_0010),
+            (0xffff_ffff, 0x1_ffff_ffff),
+            (0x20, 0x2_0000_0020),
+        ] {
+            current.advance_to(end);
+            assert_eq!((current.offset, current.is_resumable()), (expected, expected < 1 << 32));
+        }
+    }
+}

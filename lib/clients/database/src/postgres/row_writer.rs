@@ -1,0 +1,75 @@
+//! Writes the tuples of logical replication messages as JSON.
+
+use super::pgoutput::{Relation, Tuple, Value};
+use super::value::{self, JsonType};
+use crate::json;
+
+/// Writes the tuples of one relation as JSON objects.
+#[derive(Debug)]
+pub(super) struct RowWriter {
+    pub(super) relation: Relation,
+    /// The JSON key prefix and value type of each column; `None` for a column that is not selected.
+    pub(super) columns: Vec<Option<(Vec<u8>, JsonType)>>,
+}
+
+impl RowWriter {
+    /// Writes a row, or only its key columns. Unchanged TOAST values are taken from `before` if it has them.
+    pub(super) fn write(&self, tuple: &Tuple, key_only: bool, before: Option<&Tuple>, out: &mut Vec<u8>) {
+        out.push(b'{');
+        let mut is_first = true;
+        for (index, (value, column)) in tuple.iter().zip(&self.columns).enumerate() {
+            let Some((prefix, json_type)) = column else { continue };
+            if key_only && !self.relation.columns[index].is_key {
+                continue;
+            }
+            let value = match (value, before.and_then(|before| before.get(index))) {
+                (Value::Unchanged, Some(before)) => before,
+                _ => value,
+            };
+            if *value == Value::Unchanged {
+                continue;
+            }
+            if !is_first {
+                out.push(b',');
+            }
+            is_first = false;
+            out.extend_from_slice(prefix);
+            match value {
+                Value::Text(text) => value::write(json_type, text, out),
+                _ => out.extend_from_slice(b"null"),
+            }
+        }
+        out.push(b'}');
+    }
+
+    /// Writes the `unchanged` list of columns whose values the message omits. Returns those that are not yet
+    /// in `reported`.
+    pub(super) fn write_unchanged(
+        &self,
+        tuple: &Tuple,
+        before: Option<&Tuple>,
+        reported: &[String],
+        out: &mut Vec<u8>,
+    ) -> Vec<String> {
+        let mut unreported = Vec::new();
+        let is_unknown =
+            |index: usize| before.and_then(|before| before.get(index)).is_none_or(|v| *v == Value::Unchanged);
+        let mut is_first = true;
+        for (index, value) in tuple.iter().enumerate() {
+            let is_selected = self.columns.get(index).is_some_and(Option::is_some);
+            if *value == Value::Unchanged && is_selected && is_unknown(index) {
+                out.extend_from_slice(if is_first { b",\"unchanged\":[" } else { b"," });
+                is_first = false;
+                let name = &self.relation.columns[index].name;
+                json::write_string(name.as_bytes(), out);
+                if !reported.contains(name) {
+                    unreported.push(name.clone());
+                }
+            }
+        }
+        if !is_first {
+            out.push(b']');
+        }
+        unreported
+    }
+}

@@ -1,0 +1,76 @@
+//! Blocks on database futures, with cancellation by the caller.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::runtime::Runtime;
+
+use crate::{Error, Result};
+
+/// The interval at which a wait checks for cancellation.
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+type CancelCheck = dyn Fn() -> Option<&'static str> + Send + Sync;
+
+/// Decides when to stop waiting for a server. The default waits forever.
+#[derive(Clone, Default)]
+pub struct WaitPolicy(Option<Arc<CancelCheck>>);
+
+impl WaitPolicy {
+    /// Creates a policy that waits until `check` returns an error code.
+    pub fn until(check: impl Fn() -> Option<&'static str> + Send + Sync + 'static) -> Self {
+        Self(Some(Arc::new(check)))
+    }
+
+    /// Returns the error code if waiting should stop.
+    pub(crate) fn cancel_reason(&self) -> Option<&'static str> {
+        self.0.as_ref().and_then(|check| check())
+    }
+
+    /// Runs `future` until it completes or the policy cancels the wait.
+    pub(crate) fn wait<T>(&self, runtime: &Runtime, future: impl Future<Output = T>) -> Result<T> {
+        let mut future = pin!(future);
+        {
+            // Fast path: a future that is already complete needs no timer.
+            let _guard = runtime.enter();
+            if let Some(output) = future.as_mut().now_or_never() {
+                return Ok(output);
+            }
+        }
+        runtime.block_on(async {
+            loop {
+                if let Ok(output) = tokio::time::timeout(CANCEL_POLL_INTERVAL, future.as_mut()).await {
+                    return Ok(output);
+                }
+                if let Some(code) = self.cancel_reason() {
+                    return Err(Error::unavailable("the database has not answered yet").with_code(code));
+                }
+            }
+        })
+    }
+}
+
+impl fmt::Debug for WaitPolicy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() { "bounded" } else { "for ever" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::runtime::Builder;
+
+    #[test]
+    fn cancels_a_pending_wait_but_returns_a_ready_value() {
+        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+        let expired = WaitPolicy::until(|| Some("deadline"));
+        let error = expired.wait(&runtime, std::future::pending::<()>()).unwrap_err();
+        assert_eq!(error.code, Some("deadline"));
+        assert_eq!(expired.wait(&runtime, async { 1 }).unwrap(), 1, "a ready value is returned");
+    }
+}
