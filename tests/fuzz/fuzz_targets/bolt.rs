@@ -3,5 +3,5 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = etcd::bolt::check(bytes, bytes.len() as u64);
-    let _ = etcd::bolt::origin(bytes, bytes.len() as u64);
+    let _ = etcd::bolt::read_origin(bytes, bytes.len() as u64);
 });

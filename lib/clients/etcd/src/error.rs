@@ -1,4 +1,4 @@
-//! What went wrong, and whether another try could help.
+//! The error type, which records whether a retry can help.
 
 use std::error::Error as StdError;
 use std::io;
@@ -6,73 +6,74 @@ use std::io;
 use fault::{Fault, FaultKind};
 use tonic::Status;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a member did not answer, or not as hoped.
+/// An error from a call to a member.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not the URL of a member, or the certificates cannot be used.
+    /// The URL or the certificates are invalid.
     #[error("{0}")]
     Invalid(String),
-    /// The deadline came first.
+    /// The deadline passed.
     #[error("no answer in time")]
     Timeout,
-    /// Nobody there, or the conversation broke off.
+    /// The member is unreachable, or the connection broke.
     #[error("{0}")]
-    Broken(String),
-    /// Nobody listens there.
+    Transport(String),
+    /// No process listens on the port.
     #[error("connection refused")]
-    Refused,
-    /// The other side is not who it should be, or does not want to know us.
+    ConnectionRefused,
+    /// The TLS handshake failed: one side rejected the other's certificate or protocol.
     #[error("{0}")]
     Tls(String),
-    /// The member understood, and said no.
-    #[error("{text}")]
+    /// The member rejected the request.
+    #[error("{message}")]
     Denied {
-        /// What kind of no.
+        /// The category of the rejection.
         code: Code,
-        /// Its words.
-        text: String,
+        /// The member's error message.
+        message: String,
     },
 }
 
-/// The kind of a member's no.
+/// The category of a rejection by a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
-    /// There is no leader, too few members, too much to do: later perhaps.
+    /// A transient condition: no leader, too few members, or overload.
     Unavailable,
-    /// The cluster is not in the state for it: an unstarted member, a learner that is behind.
+    /// The cluster's state does not allow the request, for example because a member has not started or a
+    /// learner lags.
     Precondition,
-    /// There is no such member, or there is one already.
+    /// The member does not exist, or already exists.
     Membership,
-    /// We may not.
+    /// The client is not authenticated or not authorized.
     Permission,
-    /// Anything else.
+    /// Any other gRPC status.
     Other,
 }
 
 impl Error {
-    /// The lower-case word records carry.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lower-case error code for records.
+    pub fn code(&self) -> &'static str {
         match self {
             Self::Invalid(_) => "invalid",
             Self::Timeout => "timeout",
-            Self::Broken(_) => "unreachable",
-            Self::Refused => "refused",
+            Self::Transport(_) => "unreachable",
+            Self::ConnectionRefused => "refused",
             Self::Tls(_) => "tls",
             Self::Denied { .. } => "denied",
         }
     }
 
-    /// A refusal of etcd's server, which needs quorum and has none.
-    pub(crate) fn of_status(status: &Status) -> Self {
+    /// Converts a gRPC status.
+    pub(crate) fn from_status(status: &Status) -> Self {
         use tonic::Code as C;
-        // An error of the connection comes with its cause, one of etcd's without.
+        // A transport error has a source; an error from etcd has none.
         if let Some(cause) = status.source() {
-            return Self::of_transport(cause);
+            return Self::from_transport(cause);
         }
-        let text = status.message().trim_start_matches("etcdserver: ").to_owned();
+        let message = status.message().trim_start_matches("etcdserver: ").to_owned();
         let code = match status.code() {
             C::DeadlineExceeded | C::Cancelled => return Self::Timeout,
             C::Unavailable | C::ResourceExhausted | C::Aborted => Code::Unavailable,
@@ -81,10 +82,10 @@ impl Error {
             C::PermissionDenied | C::Unauthenticated => Code::Permission,
             _ => Code::Other,
         };
-        Self::Denied { code, text }
+        Self::Denied { code, message }
     }
 
-    pub(crate) fn of_transport(error: &(dyn StdError + 'static)) -> Self {
+    pub(crate) fn from_transport(error: &(dyn StdError + 'static)) -> Self {
         let text = causes(error).last().map(ToString::to_string).unwrap_or_default();
         if causes(error).any(<dyn StdError>::is::<tonic::codegen::http::uri::InvalidUri>) {
             return Self::Invalid(text);
@@ -92,34 +93,34 @@ impl Error {
         if is_tls(&text) {
             return Self::Tls(text);
         }
-        let system = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
-        match system.map(io::Error::kind) {
-            Some(io::ErrorKind::ConnectionRefused) => Self::Refused,
+        let io_error = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
+        match io_error.map(io::Error::kind) {
+            Some(io::ErrorKind::ConnectionRefused) => Self::ConnectionRefused,
             Some(io::ErrorKind::TimedOut) => Self::Timeout,
-            _ => Self::Broken(text),
+            _ => Self::Transport(text),
         }
     }
 }
 
-/// By its words: on its way through HTTP/2 an error of rustls becomes a text.
+/// Recognizes a rustls error by its message, because the HTTP/2 layer converts it to a string.
 fn is_tls(text: &str) -> bool {
     ["received fatal alert", "invalid peer certificate", "peer is incompatible", "received corrupt message"]
         .iter()
-        .any(|words| text.starts_with(words))
+        .any(|prefix| text.starts_with(prefix))
 }
 
-/// An error and its causes. The system's errors hide what they carry from
-/// `source`, and the TLS library's travel inside them.
+/// Iterates over an error and its causes. An `io::Error` hides its inner error from `source`, and TLS errors
+/// are wrapped that way.
 fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     std::iter::successors(Some(error), |&error| {
-        let carried = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        carried.map(|carried| carried as &(dyn StdError + 'static)).or_else(|| error.source())
+        let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        inner.map(|inner| inner as &(dyn StdError + 'static)).or_else(|| error.source())
     })
 }
 
 impl Fault for Error {
-    /// Who is gone or has no quorum may be well next time; a certificate or
-    /// a missing permission stays what it is.
+    /// An unreachable member or a missing quorum may recover. A bad certificate or a missing permission does
+    /// not.
     fn kind(&self) -> FaultKind {
         match self {
             Self::Invalid(_)
@@ -128,8 +129,8 @@ impl Fault for Error {
                 FaultKind::Invalid
             }
             Self::Timeout
-            | Self::Broken(_)
-            | Self::Refused
+            | Self::Transport(_)
+            | Self::ConnectionRefused
             | Self::Denied { code: Code::Unavailable | Code::Precondition, .. } => FaultKind::Unavailable,
         }
     }
@@ -140,19 +141,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_leader_is_worth_another_try_and_a_missing_member_is_not() {
-        let no_leader = Error::of_status(&Status::unavailable("etcdserver: no leader"));
+    fn no_leader_is_retryable_and_a_missing_member_is_not() {
+        let no_leader = Error::from_status(&Status::unavailable("etcdserver: no leader"));
         assert_eq!((no_leader.kind(), no_leader.to_string().as_str()), (FaultKind::Unavailable, "no leader"));
-        let missing = Error::of_status(&Status::not_found("etcdserver: member not found"));
+        let missing = Error::from_status(&Status::not_found("etcdserver: member not found"));
         assert!(matches!(missing, Error::Denied { code: Code::Membership, .. }));
         assert_eq!(missing.kind(), FaultKind::Invalid);
     }
 
     #[test]
-    fn the_system_says_what_happened_however_deep_it_is_wrapped() {
+    fn classifies_nested_io_errors() {
         let refused = io::Error::other(io::Error::from(io::ErrorKind::ConnectionRefused));
-        assert!(matches!(Error::of_transport(&refused), Error::Refused));
+        assert!(matches!(Error::from_transport(&refused), Error::ConnectionRefused));
         let alert = io::Error::new(io::ErrorKind::InvalidData, "received fatal alert: BadCertificate");
-        assert_eq!(Error::of_transport(&io::Error::other(alert)).kind(), FaultKind::Invalid);
+        assert_eq!(Error::from_transport(&io::Error::other(alert)).kind(), FaultKind::Invalid);
     }
 }

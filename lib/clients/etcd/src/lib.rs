@@ -1,21 +1,20 @@
-//! etcd: its members, their health, their backups.
+//! A blocking etcd client for membership, health and snapshots.
 //!
-//! A [`Client`] speaks gRPC to one member, blocking, each call under a
-//! deadline. What a member says of itself is its [`Status`], what it knows
-//! of the others are its [`Members`]; [`Quorum`] is the arithmetic of who
-//! may be lost. [`Client::snapshot`] streams the database; [`Trailer`] and
-//! [`bolt`] tell whether what arrived is whole.
+//! A [`Client`] calls one member over gRPC, with a deadline on each call. It returns the member's own
+//! [`Status`] and its view of the cluster's [`Members`]. [`Quorum`] computes how many members may fail.
+//! [`Client::snapshot`] streams the database, and [`SnapshotHasher`] and [`bolt`] verify that the result is
+//! intact.
 //!
-//! gRPC rather than etcd's JSON gateway: the gateway hands out a snapshot at
-//! 40 % of the speed, and may be switched off.
+//! The client uses gRPC because etcd's JSON gateway streams a snapshot at 40 % of the speed and may be
+//! disabled.
 //!
 //! ```
-//! // Three voters, one of them dead: nobody else may be lost.
+//! // With one of three voters down, no other may fail.
 //! let quorum = etcd::Quorum { voters: 3, alive: 2 };
-//! assert!(quorum.holds() && quorum.spare() == 0);
-//! // Taking the dead one out of the membership costs nothing.
-//! assert!(quorum.after_removal_of(false).holds());
-//! assert!(!quorum.after_loss_of(1).holds());
+//! assert!(quorum.is_met() && quorum.failure_tolerance() == 0);
+//! // Removing the failed member keeps the quorum.
+//! assert!(quorum.after_removal_of(false).is_met());
+//! assert!(!quorum.after_loss_of(1).is_met());
 //! ```
 
 pub mod bolt;
@@ -23,13 +22,13 @@ mod client;
 mod error;
 mod member;
 mod metrics;
+mod proto;
 mod quorum;
 mod snapshot;
-mod wire;
 
 pub use client::{Client, Tls};
 pub use error::{Code, Error, Result};
 pub use member::{Alarm, AlarmKind, Member, Members, Status, url_host};
 pub use metrics::Metrics;
 pub use quorum::Quorum;
-pub use snapshot::{Piece, Sealed, Snapshot, Trailer};
+pub use snapshot::{Chunk, Snapshot, SnapshotDigest, SnapshotHasher};

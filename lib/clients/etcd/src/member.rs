@@ -1,44 +1,44 @@
-//! Members, and what they say of themselves.
+//! Cluster members, their status and their alarms.
 
-use crate::wire;
+use crate::proto;
 
-/// The membership, as one member knows it.
+/// The cluster's membership, as one member reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Members {
-    /// The cluster's id.
-    pub cluster: u64,
-    /// All members, learners and those that never started included.
+    /// The cluster ID.
+    pub cluster_id: u64,
+    /// All members, including learners and members that never started.
     pub list: Vec<Member>,
 }
 
-/// One member, as the membership has it.
+/// An entry of the member list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its id; etcd prints it in hex.
+    /// The member ID, which etcd prints in hex.
     pub id: u64,
-    /// Its name; `None` until it has started for the first time.
+    /// The member name; `None` until the member has started for the first time.
     pub name: Option<String>,
-    /// Where the other members reach it.
+    /// The URLs that other members connect to.
     pub peer_urls: Vec<String>,
-    /// Where clients reach it; none until it has started.
+    /// The URLs that clients connect to; empty until the member has started.
     pub client_urls: Vec<String>,
-    /// Whether it only listens: a learner has no vote.
-    pub learner: bool,
+    /// Whether the member is a learner, which has no vote.
+    pub is_learner: bool,
 }
 
 impl Member {
-    /// Whether it ever started: only then does it publish its name and client URLs.
-    pub fn started(&self) -> bool {
+    /// Returns whether the member has ever started. Only then does it publish its name and client URLs.
+    pub fn has_started(&self) -> bool {
         self.name.is_some()
     }
 
-    /// The addresses or names in its peer URLs.
+    /// Returns the hosts of the peer URLs.
     pub fn peer_hosts(&self) -> impl Iterator<Item = &str> {
         self.peer_urls.iter().filter_map(|url| url_host(url))
     }
 }
 
-/// The address or name in a URL such as `https://[fd00::21]:2380`, without brackets.
+/// Returns the host of a URL such as `https://[fd00::21]:2380`, without brackets.
 pub fn url_host(url: &str) -> Option<&str> {
     let (_, rest) = url.split_once("://")?;
     let authority = rest.split(['/', '?', '#']).next()?;
@@ -50,134 +50,136 @@ pub fn url_host(url: &str) -> Option<&str> {
 }
 
 impl Members {
-    /// The member of an id.
-    pub fn with_id(&self, id: u64) -> Option<&Member> {
+    /// Finds a member by ID.
+    pub fn find_by_id(&self, id: u64) -> Option<&Member> {
         self.list.iter().find(|member| member.id == id)
     }
 
-    /// The member whose peers reach it at this URL. The URL is what tells a
-    /// dead member from its successor of the same name.
-    pub fn at_peer_url(&self, url: &str) -> Option<&Member> {
-        let bare = url.trim_end_matches('/');
-        self.list.iter().find(|member| member.peer_urls.iter().any(|peer| peer.trim_end_matches('/') == bare))
+    /// Finds a member by peer URL. The URL distinguishes a failed member from a replacement with the same
+    /// name.
+    pub fn find_by_peer_url(&self, url: &str) -> Option<&Member> {
+        let trimmed = url.trim_end_matches('/');
+        self.list
+            .iter()
+            .find(|member| member.peer_urls.iter().any(|peer| peer.trim_end_matches('/') == trimmed))
     }
 
-    /// The members whose peers reach them at this address or name, whatever the port.
-    pub fn at_host<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Member> {
+    /// Returns the members that have a peer URL with this host, on any port.
+    pub fn on_host<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Member> {
         self.list.iter().filter(move |member| member.peer_hosts().any(|peer| peer == host))
     }
 
-    /// The members that vote.
+    /// Returns the voting members.
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.list.iter().filter(|member| !member.learner)
+        self.list.iter().filter(|member| !member.is_learner)
     }
 }
 
-impl From<wire::Member> for Member {
-    fn from(member: wire::Member) -> Self {
+impl From<proto::Member> for Member {
+    fn from(member: proto::Member) -> Self {
         Self {
             id: member.id,
             name: Some(member.name).filter(|name| !name.is_empty()),
             peer_urls: member.peer_urls,
             client_urls: member.client_urls,
-            learner: member.is_learner,
+            is_learner: member.is_learner,
         }
     }
 }
 
-impl From<wire::MembersResponse> for Members {
-    fn from(answer: wire::MembersResponse) -> Self {
+impl From<proto::MembersResponse> for Members {
+    fn from(response: proto::MembersResponse) -> Self {
         Self {
-            cluster: answer.header.unwrap_or_default().cluster,
-            list: answer.members.into_iter().map(Member::from).collect(),
+            cluster_id: response.header.unwrap_or_default().cluster_id,
+            list: response.members.into_iter().map(Member::from).collect(),
         }
     }
 }
 
-/// What a member says of itself.
+/// The status that a member reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The cluster's id.
-    pub cluster: u64,
-    /// Its own id.
-    pub member: u64,
-    /// The revision of the store it has reached.
+    /// The cluster ID.
+    pub cluster_id: u64,
+    /// The member ID.
+    pub member_id: u64,
+    /// The member's current store revision.
     pub revision: u64,
-    /// Its version, such as 3.5.21.
+    /// The etcd version, such as 3.5.21.
     pub version: String,
-    /// The leader it follows; `None` if it knows none.
+    /// The ID of the leader; `None` if the member knows of none.
     pub leader: Option<u64>,
-    /// The term it is in.
+    /// The current Raft term.
     pub raft_term: u64,
-    /// The entry of the log it knows to be committed.
+    /// The index of the last Raft entry known to be committed.
     pub raft_index: u64,
-    /// The entry it has applied; `None` before etcd 3.4.
+    /// The index of the last applied Raft entry; `None` before etcd 3.4.
     pub raft_applied_index: Option<u64>,
-    /// Its database on disk, bytes.
+    /// The size of the database on disk.
     pub db_bytes: u64,
-    /// What of it is in use, bytes; `None` before etcd 3.4.
+    /// The part of the database that is in use; `None` before etcd 3.4.
     pub db_in_use_bytes: Option<u64>,
-    /// How large it may become, bytes; `None` before etcd 3.6.
+    /// The database size quota; `None` before etcd 3.6.
     pub quota_bytes: Option<u64>,
-    /// Whether it is a learner.
-    pub learner: bool,
-    /// What it complains of.
+    /// Whether the member is a learner.
+    pub is_learner: bool,
+    /// The errors that the member reports.
     pub errors: Vec<String>,
 }
 
-impl From<wire::StatusResponse> for Status {
-    fn from(answer: wire::StatusResponse) -> Self {
-        let header = answer.header.unwrap_or_default();
-        // Absent and zero are one in protobuf; a member that runs has none of these at zero.
-        let known = |value: u64| Some(value).filter(|value| *value > 0);
-        let bytes = |value: i64| u64::try_from(value).unwrap_or_default();
+impl From<proto::StatusResponse> for Status {
+    fn from(response: proto::StatusResponse) -> Self {
+        let header = response.header.unwrap_or_default();
+        // Protobuf cannot distinguish absent from zero, and a running member never reports zero for these.
+        let nonzero = |value: u64| Some(value).filter(|value| *value > 0);
+        let unsigned = |value: i64| u64::try_from(value).unwrap_or_default();
         Self {
-            cluster: header.cluster,
-            member: header.member,
-            revision: bytes(header.revision),
-            version: answer.version,
-            leader: known(answer.leader),
-            raft_term: answer.raft_term,
-            raft_index: answer.raft_index,
-            raft_applied_index: known(answer.raft_applied_index),
-            db_bytes: bytes(answer.db_size),
-            db_in_use_bytes: known(bytes(answer.db_size_in_use)),
-            quota_bytes: known(bytes(answer.db_size_quota)),
-            learner: answer.is_learner,
-            errors: answer.errors,
+            cluster_id: header.cluster_id,
+            member_id: header.member_id,
+            revision: unsigned(header.revision),
+            version: response.version,
+            leader: nonzero(response.leader),
+            raft_term: response.raft_term,
+            raft_index: response.raft_index,
+            raft_applied_index: nonzero(response.raft_applied_index),
+            db_bytes: unsigned(response.db_size),
+            db_in_use_bytes: nonzero(unsigned(response.db_size_in_use)),
+            quota_bytes: nonzero(unsigned(response.db_size_quota)),
+            is_learner: response.is_learner,
+            errors: response.errors,
         }
     }
 }
 
-/// An alarm: until it is disarmed the cluster takes no writes (NOSPACE) or
-/// nothing is to be believed (CORRUPT).
+/// An active alarm. Until it is disarmed, the cluster rejects writes (NOSPACE) or its data cannot be trusted
+/// (CORRUPT).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Alarm {
-    /// The member that raised it.
-    pub member: u64,
-    /// What it is about.
+    /// The ID of the member that raised the alarm.
+    pub member_id: u64,
+    /// The alarm type.
     pub kind: AlarmKind,
 }
 
-/// What an alarm is about.
+/// The type of an [`Alarm`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AlarmKind {
     /// The database has reached its quota.
     Nospace,
-    /// The member's data differ from the others'.
+    /// The member's data differs from that of the other members.
     Corrupt,
-    /// An alarm newer than this program.
+    /// An alarm type that this crate does not know.
     Other(i32),
 }
 
-impl From<wire::AlarmMember> for Alarm {
-    fn from(alarm: wire::AlarmMember) -> Self {
+impl From<proto::AlarmMember> for Alarm {
+    fn from(alarm: proto::AlarmMember) -> Self {
         let kind = match alarm.alarm {
             1 => AlarmKind::Nospace,
             2 => AlarmKind::Corrupt,
             other => AlarmKind::Other(other),
         };
-        Self { member: alarm.member, kind }
+        Self { member_id: alarm.member_id, kind }
     }
 }
 
@@ -186,17 +188,17 @@ mod tests {
     use super::*;
 
     fn members() -> Members {
-        let member = |id, name: &str, url: &str, learner| {
-            Member::from(wire::Member {
+        let member = |id, name: &str, url: &str, is_learner| {
+            Member::from(proto::Member {
                 id,
                 name: name.to_owned(),
                 peer_urls: vec![url.to_owned()],
                 client_urls: vec![],
-                is_learner: learner,
+                is_learner,
             })
         };
         Members {
-            cluster: 1,
+            cluster_id: 1,
             list: vec![
                 member(1, "cp1", "https://10.0.0.21:2380", false),
                 member(2, "", "https://10.0.0.22:2380", false),
@@ -206,13 +208,13 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_found_by_the_url_of_its_peers() {
-        assert_eq!(members().at_peer_url("https://10.0.0.22:2380/").unwrap().id, 2);
-        assert_eq!(members().at_peer_url("https://10.0.0.24:2380"), None);
+    fn finds_a_member_by_peer_url() {
+        assert_eq!(members().find_by_peer_url("https://10.0.0.22:2380/").unwrap().id, 2);
+        assert_eq!(members().find_by_peer_url("https://10.0.0.24:2380"), None);
     }
 
     #[test]
-    fn the_host_of_a_url_is_found_in_all_its_forms() {
+    fn extracts_the_host_from_urls() {
         for (url, host) in [
             ("https://10.0.0.21:2380", Some("10.0.0.21")),
             ("http://[fd00::21]:2380/", Some("fd00::21")),
@@ -222,12 +224,12 @@ mod tests {
         ] {
             assert_eq!(url_host(url), host, "{url}");
         }
-        assert_eq!(members().at_host("10.0.0.23").map(|member| member.id).collect::<Vec<_>>(), [3]);
+        assert_eq!(members().on_host("10.0.0.23").map(|member| member.id).collect::<Vec<_>>(), [3]);
     }
 
     #[test]
-    fn who_never_started_has_no_name_and_a_learner_no_vote() {
-        assert!(!members().with_id(2).unwrap().started());
+    fn unstarted_member_has_no_name_and_learner_has_no_vote() {
+        assert!(!members().find_by_id(2).unwrap().has_started());
         assert_eq!(members().voters().map(|member| member.id).collect::<Vec<_>>(), [1, 2]);
     }
 }

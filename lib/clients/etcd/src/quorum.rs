@@ -1,45 +1,48 @@
-//! The arithmetic of majorities.
+//! Raft quorum calculations.
 
-/// How many members vote, and how many of those are alive. Learners do not
-/// count; a voter that never started counts as a dead one.
+/// The number of voting members and how many of them are alive. Learners do not count, and a voter that never
+/// started counts as failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quorum {
-    /// Members with a vote.
+    /// The number of voting members.
     pub voters: usize,
-    /// Those of them that work.
+    /// The number of voting members that are healthy.
     pub alive: usize,
 }
 
 impl Quorum {
-    /// So many must agree: more than half.
-    pub fn needed(self) -> usize {
+    /// Returns the size of a majority.
+    pub fn majority(self) -> usize {
         self.voters / 2 + 1
     }
 
-    /// Whether enough are alive to agree on anything.
-    pub fn holds(self) -> bool {
-        self.alive >= self.needed()
+    /// Returns whether a majority of the voters is alive.
+    pub fn is_met(self) -> bool {
+        self.alive >= self.majority()
     }
 
-    /// So many of the living may still be lost.
-    pub fn spare(self) -> usize {
-        self.alive.saturating_sub(self.needed())
+    /// Returns how many more voters can fail without losing the quorum.
+    pub fn failure_tolerance(self) -> usize {
+        self.alive.saturating_sub(self.majority())
     }
 
-    /// After so many of the living died. The membership stays what it is.
+    /// Returns the state after `lost` healthy voters fail. The membership does not change.
     #[must_use]
     pub fn after_loss_of(self, lost: usize) -> Self {
         Self { alive: self.alive.saturating_sub(lost), ..self }
     }
 
-    /// After one member, alive or dead, is taken out of the membership.
+    /// Returns the state after one voter, healthy or not, is removed from the membership.
     #[must_use]
-    pub fn after_removal_of(self, alive: bool) -> Self {
-        Self { voters: self.voters.saturating_sub(1), alive: self.alive.saturating_sub(usize::from(alive)) }
+    pub fn after_removal_of(self, is_alive: bool) -> Self {
+        Self {
+            voters: self.voters.saturating_sub(1),
+            alive: self.alive.saturating_sub(usize::from(is_alive)),
+        }
     }
 
-    /// After a voter that has not started yet joined the membership: until it
-    /// has, it is one more that must be outvoted. A learner changes nothing.
+    /// Returns the state after adding a voter that has not started, which counts as failed until it does.
+    /// Adding a learner changes nothing.
     #[must_use]
     pub fn after_addition(self) -> Self {
         Self { voters: self.voters + 1, ..self }
@@ -52,32 +55,34 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn of_three_one_may_be_lost_and_of_five_two() {
-        for (voters, spare) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
-            let whole = Quorum { voters, alive: voters };
-            assert_eq!(whole.spare(), spare, "{voters}");
-            assert!(whole.after_loss_of(spare).holds() && !whole.after_loss_of(spare + 1).holds());
+    fn failure_tolerance_depends_on_cluster_size() {
+        for (voters, tolerance) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
+            let healthy = Quorum { voters, alive: voters };
+            assert_eq!(healthy.failure_tolerance(), tolerance, "{voters}");
+            assert!(
+                healthy.after_loss_of(tolerance).is_met() && !healthy.after_loss_of(tolerance + 1).is_met()
+            );
         }
     }
 
     #[test]
-    fn a_fourth_member_that_does_not_start_takes_the_last_reserve() {
-        let hurt = Quorum { voters: 3, alive: 2 };
-        assert!(hurt.holds() && !hurt.after_addition().holds());
-        // Hence: remove the dead one first.
-        assert!(hurt.after_removal_of(false).after_addition().holds());
+    fn adding_an_unstarted_voter_to_a_degraded_cluster_loses_quorum() {
+        let degraded = Quorum { voters: 3, alive: 2 };
+        assert!(degraded.is_met() && !degraded.after_addition().is_met());
+        // Removing the failed member first keeps the quorum.
+        assert!(degraded.after_removal_of(false).after_addition().is_met());
     }
 
     proptest! {
         #[test]
-        fn what_can_be_spared_can_be_lost_and_one_more_cannot(voters in 1usize..50, dead in 0usize..50) {
+        fn tolerates_exactly_the_failure_tolerance(voters in 1usize..50, dead in 0usize..50) {
             let quorum = Quorum { voters, alive: voters.saturating_sub(dead) };
-            prop_assert_eq!(quorum.holds(), quorum.alive * 2 > voters);
-            if quorum.holds() {
-                prop_assert!(quorum.after_loss_of(quorum.spare()).holds());
-                prop_assert!(!quorum.after_loss_of(quorum.spare() + 1).holds());
+            prop_assert_eq!(quorum.is_met(), quorum.alive * 2 > voters);
+            if quorum.is_met() {
+                prop_assert!(quorum.after_loss_of(quorum.failure_tolerance()).is_met());
+                prop_assert!(!quorum.after_loss_of(quorum.failure_tolerance() + 1).is_met());
                 // Removing a dead member never costs quorum.
-                prop_assert!(quorum.alive == voters || quorum.after_removal_of(false).holds());
+                prop_assert!(quorum.alive == voters || quorum.after_removal_of(false).is_met());
             }
         }
     }

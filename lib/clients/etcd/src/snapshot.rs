@@ -1,4 +1,4 @@
-//! The database as a stream, and the hash it ends with.
+//! Streams a snapshot and verifies its trailing hash.
 //!
 //! ```text
 //! bolt database, a multiple of its page size | SHA-256 of the database, 32 bytes
@@ -12,13 +12,13 @@ use sha2::{Digest, Sha256};
 use tokio::runtime::Runtime;
 use tonic::Streaming;
 
-use crate::wire::SnapshotResponse;
+use crate::proto::SnapshotResponse;
 use crate::{Error, Result};
 
-/// The length of the hash at the end.
+/// The size of the SHA-256 hash at the end of a snapshot.
 pub(crate) const TRAILER_BYTES: usize = 32;
 
-/// A database on its way.
+/// A snapshot that is being streamed from a member.
 #[derive(Debug)]
 pub struct Snapshot {
     stream: Streaming<SnapshotResponse>,
@@ -30,71 +30,70 @@ impl Snapshot {
         Self { stream, runtime }
     }
 
-    /// The next piece; `None` at the end. `until` bounds this one wait: after
-    /// [`Error::Timeout`] the stream can be asked again.
+    /// Returns the next chunk, or `None` at the end. `deadline` applies to this call only: after
+    /// [`Error::Timeout`], the caller can call again.
     ///
     /// # Errors
-    /// Fails if the stream breaks off, or nothing comes in time.
-    pub fn next_piece(&mut self, until: Instant) -> Result<Option<Piece>> {
+    /// Fails if the stream breaks or no chunk arrives by the deadline.
+    pub fn next_chunk(&mut self, deadline: Instant) -> Result<Option<Chunk>> {
         let Self { stream, runtime } = self;
         let next = runtime.block_on(async {
-            tokio::time::timeout_at(until.into(), stream.message()).await.map_err(|_| Error::Timeout)
+            tokio::time::timeout_at(deadline.into(), stream.message()).await.map_err(|_| Error::Timeout)
         })?;
-        let next = next.map_err(|status| Error::of_status(&status))?;
-        Ok(next.map(|piece| Piece { bytes: piece.blob, remaining_bytes: piece.remaining_bytes }))
+        let next = next.map_err(|status| Error::from_status(&status))?;
+        Ok(next.map(|response| Chunk { bytes: response.blob, remaining_bytes: response.remaining_bytes }))
     }
 }
 
-/// A part of a database.
+/// A chunk of a snapshot stream.
 #[derive(Clone, Debug)]
-pub struct Piece {
-    /// What follows on the piece before.
+pub struct Chunk {
+    /// The bytes that follow the previous chunk.
     pub bytes: Bytes,
-    /// How much of the database is to come after it; the trailer is not counted.
+    /// The number of database bytes after this chunk, excluding the trailer.
     pub remaining_bytes: u64,
 }
 
-/// Tells from the bytes that pass by whether the last 32 are the SHA-256 of
-/// those before them.
+/// Checks incrementally that the last 32 bytes of a snapshot are the SHA-256 of the bytes before them.
 #[derive(Clone, Debug, Default)]
-pub struct Trailer {
+pub struct SnapshotHasher {
     database: Sha256,
-    /// The last 32 bytes so far; fewer at the beginning.
+    /// The last 32 bytes received, or fewer at the start.
     tail: Vec<u8>,
     length: u64,
 }
 
-/// What came of it.
+/// The result of hashing a complete snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sealed {
-    /// Whether the trailer is the hash of the database.
-    pub holds: bool,
-    /// The length of the whole, the trailer included.
+pub struct SnapshotDigest {
+    /// Whether the trailer matches the hash of the database.
+    pub is_valid: bool,
+    /// The total size, including the trailer.
     pub bytes: u64,
-    /// SHA-256 of the whole, as `sha256sum` prints it.
+    /// The SHA-256 of the whole file, as `sha256sum` prints it.
     pub sha256: String,
 }
 
-impl Trailer {
-    /// More bytes.
-    pub fn update(&mut self, piece: &[u8]) {
-        self.length += piece.len() as u64;
-        // Of the tail and the piece together all but the last 32 bytes belong to the database.
-        let settled = (self.tail.len() + piece.len()).saturating_sub(TRAILER_BYTES);
-        let of_tail = settled.min(self.tail.len());
-        let of_piece = settled - of_tail;
-        self.database.update(&self.tail[..of_tail]);
-        self.database.update(&piece[..of_piece]);
-        self.tail.drain(..of_tail);
-        self.tail.extend_from_slice(&piece[of_piece..]);
+impl SnapshotHasher {
+    /// Hashes the next chunk.
+    pub fn update(&mut self, chunk: &[u8]) {
+        self.length += chunk.len() as u64;
+        // Of the tail and the chunk together, all but the last 32 bytes belong to the database.
+        let database_bytes = (self.tail.len() + chunk.len()).saturating_sub(TRAILER_BYTES);
+        let from_tail = database_bytes.min(self.tail.len());
+        let from_chunk = database_bytes - from_tail;
+        self.database.update(&self.tail[..from_tail]);
+        self.database.update(&chunk[..from_chunk]);
+        self.tail.drain(..from_tail);
+        self.tail.extend_from_slice(&chunk[from_chunk..]);
     }
 
-    /// All bytes have passed.
-    pub fn finish(self) -> Sealed {
-        let whole = self.database.clone().chain_update(&self.tail);
-        let holds = self.database.finalize().as_slice() == self.tail;
-        let sha256 = whole.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-        Sealed { holds, bytes: self.length, sha256 }
+    /// Compares the trailer with the hash, after the last chunk.
+    pub fn finish(self) -> SnapshotDigest {
+        let file_hash = self.database.clone().chain_update(&self.tail);
+        let is_valid = self.database.finalize().as_slice() == self.tail;
+        let sha256 = file_hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+        SnapshotDigest { is_valid, bytes: self.length, sha256 }
     }
 }
 
@@ -103,21 +102,21 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn sealed(pieces: &[&[u8]]) -> Sealed {
-        let mut trailer = Trailer::default();
-        pieces.iter().for_each(|piece| trailer.update(piece));
-        trailer.finish()
+    fn digest_of(chunks: &[&[u8]]) -> SnapshotDigest {
+        let mut hasher = SnapshotHasher::default();
+        chunks.iter().for_each(|chunk| hasher.update(chunk));
+        hasher.finish()
     }
 
     #[test]
-    fn less_than_a_trailer_holds_nothing() {
-        assert!(!sealed(&[]).holds);
-        assert!(!sealed(&[b"short"]).holds);
+    fn input_shorter_than_the_trailer_is_invalid() {
+        assert!(!digest_of(&[]).is_valid);
+        assert!(!digest_of(&[b"short"]).is_valid);
     }
 
     proptest! {
         #[test]
-        fn the_hash_is_found_however_the_bytes_arrive(
+        fn verifies_the_hash_for_any_chunking(
             database: Vec<u8>, cuts in prop::collection::vec(0usize..200, 0..8), flip in 0usize..1000,
         ) {
             let mut file = database.clone();
@@ -125,16 +124,16 @@ mod tests {
             let mut cuts: Vec<_> = cuts.into_iter().map(|cut| cut.min(file.len())).collect();
             cuts.extend([0, file.len()]);
             cuts.sort_unstable();
-            let pieces: Vec<_> = cuts.windows(2).map(|ends| &file[ends[0]..ends[1]]).collect();
-            let found = sealed(&pieces);
-            prop_assert!(found.holds);
-            prop_assert_eq!(found.bytes, file.len() as u64);
-            prop_assert_eq!(found.sha256, files::sha256_hex(&file));
-            // Any bit that flipped, and any byte that is missing, is noticed.
+            let chunks: Vec<_> = cuts.windows(2).map(|ends| &file[ends[0]..ends[1]]).collect();
+            let digest = digest_of(&chunks);
+            prop_assert!(digest.is_valid);
+            prop_assert_eq!(digest.bytes, file.len() as u64);
+            prop_assert_eq!(digest.sha256, files::sha256_hex(&file));
+            // A flipped bit and a missing byte are both detected.
             let mut bad = file.clone();
             bad[flip % file.len()] ^= 1;
-            prop_assert!(!sealed(&[&bad]).holds);
-            prop_assert!(!sealed(&[&file[..file.len() - 1]]).holds);
+            prop_assert!(!digest_of(&[&bad]).is_valid);
+            prop_assert!(!digest_of(&[&file[..file.len() - 1]]).is_valid);
         }
     }
 }

@@ -10,7 +10,7 @@ pub(crate) type Members = BTreeSet<Vec<u8>>;
 
 /// Returns the origin of a bolt file; none if it is too damaged to tell.
 pub(crate) fn origin(file: &File) -> Option<Origin> {
-    bolt::origin(file, file.metadata().ok()?.len()).ok()
+    bolt::read_origin(file, file.metadata().ok()?.len()).ok()
 }
 
 /// etcd remembers removed members, so two backups of one cluster always have a member in common.

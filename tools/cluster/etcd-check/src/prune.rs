@@ -120,7 +120,7 @@ fn backups(directory: &Path) -> cli::Result<Vec<Found>> {
         let file = fs::File::open(entry.path()).doing(format!("reading {}", entry.path().display()))?;
         let members = match cluster::origin(&file) {
             Some(Origin::Snapshot(members)) => Some(members),
-            None if bolt::is_one(&file) => None,
+            None if bolt::has_magic(&file) => None,
             _ => continue,
         };
         let modified = entry.metadata().and_then(|file| file.modified()).doing(doing())?;
@@ -216,12 +216,12 @@ mod tests {
     #[test]
     fn no_damaged_byte_makes_the_origin_panic() {
         assert!(
-            matches!(bolt::origin(REAL, REAL.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
+            matches!(bolt::read_origin(REAL, REAL.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
         );
         let mut damaged = REAL.to_vec();
         for at in 0..damaged.len() {
             damaged[at] ^= 0xff;
-            let _ = bolt::origin(damaged.as_slice(), REAL.len() as u64);
+            let _ = bolt::read_origin(damaged.as_slice(), REAL.len() as u64);
             damaged[at] ^= 0xff;
         }
     }

@@ -62,7 +62,7 @@ impl Options {
             _ => self.endpoints.iter().map(|endpoint| self.url(endpoint)).collect(),
         };
         let pair = self.cert.as_deref().zip(self.key.as_deref());
-        let tls = Tls::files(self.ca.as_deref(), pair).doing("reading certificates")?;
+        let tls = Tls::from_files(self.ca.as_deref(), pair).doing("reading certificates")?;
         let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();
         let identity = pair.map(|(cert, key)| http_client::Identity::files(cert, key)).transpose();
         let options = http_client::Options {

@@ -15,8 +15,8 @@ pub(crate) fn record(seen: &Seen) -> EtcdMember {
         endpoint: seen.endpoint.clone(),
         peer_urls: member.map(|member| member.peer_urls.clone()).unwrap_or_default(),
         client_urls: member.map(|member| member.client_urls.clone()).unwrap_or_default(),
-        started: member.map(Member::started),
-        learner: member.map(|member| member.learner),
+        started: member.map(Member::has_started),
+        learner: member.map(|member| member.is_learner),
         ..EtcdMember::default()
     };
     if let Some((word, text)) = &seen.failure {
@@ -26,13 +26,13 @@ pub(crate) fn record(seen: &Seen) -> EtcdMember {
     }
     let Some(answer) = &seen.answer else { return record };
     let status = &answer.status;
-    record.id = Some(id(status.member));
+    record.id = Some(id(status.member_id));
     // A learner is not asked to agree on anything.
-    record.healthy = Some(if status.learner { status.leader.is_some() } else { answer.agreed.is_ok() });
-    record.learner = Some(status.learner);
-    record.leads = Some(status.leader == Some(status.member));
+    record.healthy = Some(if status.is_learner { status.leader.is_some() } else { answer.agreed.is_ok() });
+    record.learner = Some(status.is_learner);
+    record.leads = Some(status.leader == Some(status.member_id));
     record.leader = status.leader.map(id);
-    record.cluster = Some(id(status.cluster));
+    record.cluster = Some(id(status.cluster_id));
     record.version = Some(status.version.clone());
     record.raft_term = Some(status.raft_term);
     record.raft_index = Some(status.raft_index);
@@ -42,11 +42,11 @@ pub(crate) fn record(seen: &Seen) -> EtcdMember {
     record.db_in_use_bytes = status.db_in_use_bytes;
     record.quota_bytes = status.quota_bytes.or(answer.metrics.and_then(|metrics| metrics.quota_bytes));
     record.leader_changes = answer.metrics.and_then(|metrics| metrics.leader_changes);
-    let own = answer.alarms.iter().flatten().filter(|alarm| alarm.member == status.member);
+    let own = answer.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
     record.alarms = own.map(|alarm| alarm_name(alarm.kind)).collect();
     match &answer.agreed {
         Ok(took) => record.agree_ms = Some((took.as_secs_f64() * 1e6).round() / 1e3),
-        Err(_) if status.learner => {}
+        Err(_) if status.is_learner => {}
         Err(why) => {
             record.error = Some("no-agreement".to_owned());
             record.error_text = Some(why.clone());

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Steps};
 use etcd::bolt::Origin;
-use etcd::{Snapshot, Trailer};
+use etcd::{Snapshot, SnapshotHasher};
 use nix::sys::statvfs::fstatvfs;
 use process::StopSignal;
 
@@ -56,7 +56,7 @@ pub(crate) fn save(
     // Not before: until the member begins to answer, a signal ends the run, which has left nothing yet.
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let part = Part::beside(target)?;
-    let mut trailer = Trailer::default();
+    let mut trailer = SnapshotHasher::default();
     let mut room = None;
     while let Some(piece) =
         next(&mut snapshot, deadline, &stop).map_err(|why| Error::unavailable(asking(), why))?
@@ -98,13 +98,13 @@ fn next(
     snapshot: &mut Snapshot,
     deadline: Instant,
     stop: &StopSignal,
-) -> Result<Option<etcd::Piece>, String> {
+) -> Result<Option<etcd::Chunk>, String> {
     loop {
         if stop.is_requested() {
             return Err("interrupted".to_owned());
         }
         let until = deadline.min(Instant::now() + PATIENCE);
-        match snapshot.next_piece(until) {
+        match snapshot.next_chunk(until) {
             Err(etcd::Error::Timeout) if until < deadline => {}
             next => return next.map_err(|error| error.to_string()),
         }
@@ -129,12 +129,12 @@ fn healthiest(survey: &Survey) -> Option<&str> {
     let farthest = survey.answers().map(|(_, answer)| answer.status.raft_index).max().unwrap_or_default();
     let best = survey.answers().max_by_key(|(_, answer)| {
         let status = &answer.status;
-        let own = answer.alarms.iter().flatten().filter(|alarm| alarm.member == status.member);
+        let own = answer.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
         let quick = answer.agreed.as_ref().ok().map(|took| Reverse(*took));
         let near = farthest.saturating_sub(status.raft_index) <= LAG_ENTRIES;
         let sound = own.count() == 0;
-        let follows = status.leader != Some(status.member);
-        (answer.agreed.is_ok(), !status.learner, near, sound, follows, quick)
+        let follows = status.leader != Some(status.member_id);
+        (answer.agreed.is_ok(), !status.is_learner, near, sound, follows, quick)
     });
     best?.0.endpoint.as_deref()
 }

@@ -93,7 +93,7 @@ impl Survey {
     /// Metrics from elsewhere say themselves whose they are.
     fn add_metrics(&mut self, metrics: &[Metrics]) {
         for answer in self.seen.iter_mut().filter_map(|seen| seen.answer.as_mut()) {
-            let own = metrics.iter().find(|metrics| metrics.member == Some(answer.status.member));
+            let own = metrics.iter().find(|metrics| metrics.member_id == Some(answer.status.member_id));
             answer.metrics = own.copied().or(answer.metrics);
         }
     }
@@ -103,7 +103,7 @@ fn ask(clients: Vec<Client>, deadline: Instant) -> Vec<Asked> {
     // A learner refuses to tell the membership.
     let said = |client: &Client| {
         let status = client.status(deadline)?;
-        let members = (!status.learner).then(|| client.members(deadline)).transpose()?;
+        let members = (!status.is_learner).then(|| client.members(deadline)).transpose()?;
         Ok((status, members))
     };
     thread::scope(|scope| {
@@ -125,7 +125,7 @@ fn best(asked: &[Asked]) -> Option<Members> {
 /// Where members can be asked that have not been heard of.
 fn unheard(members: &Members, asked: &[Asked]) -> Vec<String> {
     let answered =
-        |member: &&Member| asked.iter().any(|a| a.said.as_ref().is_ok_and(|(s, _)| s.member == member.id));
+        |member: &&Member| asked.iter().any(|a| a.said.as_ref().is_ok_and(|(s, _)| s.member_id == member.id));
     let is_new = |url: &&String| !asked.iter().any(|asked| same(asked.client.url(), url));
     let silent = members.list.iter().filter(|member| !answered(member));
     silent.filter_map(|member| member.client_urls.iter().find(is_new)).cloned().collect()
@@ -140,7 +140,7 @@ fn examined(asked: Asked, reach: &Reach, deadline: Instant) -> Seen {
     let endpoint = Some(asked.client.url().to_owned());
     match asked.said {
         Err(error) => {
-            let told = (error.word(), error.to_string());
+            let told = (error.code(), error.to_string());
             let cut_off = !["refused", "timeout", "tls"].contains(&told.0);
             let cause = if cut_off { reach.tls_failure_at(asked.client.url(), deadline) } else { None };
             Seen { endpoint, failure: Some(cause.unwrap_or(told)), ..Seen::default() }
@@ -150,7 +150,7 @@ fn examined(asked: Asked, reach: &Reach, deadline: Instant) -> Seen {
             let url = format!("{}/metrics", asked.client.url().trim_end_matches('/'));
             let metrics = reach.metrics_at(&url, deadline);
             let start = Instant::now();
-            let agreed = asked.client.agree(deadline);
+            let agreed = asked.client.check_quorum(deadline);
             let agreed = agreed.map(|()| start.elapsed()).map_err(|error| error.to_string());
             let answer = Some(Answer { status, members, alarms, agreed, metrics });
             Seen { endpoint, answer, ..Seen::default() }
@@ -163,7 +163,7 @@ fn arrange(mut asked: Vec<Seen>, members: Option<&Members>) -> Vec<Seen> {
     let mut seen = Vec::new();
     for member in members.iter().flat_map(|members| &members.list) {
         let answered =
-            |one: &Seen| one.answer.as_ref().is_some_and(|answer| answer.status.member == member.id);
+            |one: &Seen| one.answer.as_ref().is_some_and(|answer| answer.status.member_id == member.id);
         let listed = |one: &Seen| {
             let url = one.endpoint.as_deref().unwrap_or_default();
             one.answer.is_none() && member.client_urls.iter().any(|client| same(client, url))

@@ -8,8 +8,8 @@ use std::time::Instant;
 
 use cli::{Context, Error};
 use cluster_records::EtcdBackup;
-use etcd::bolt::{self, Database};
-use etcd::{Sealed, Trailer};
+use etcd::bolt::{self, DatabaseSummary};
+use etcd::{SnapshotDigest, SnapshotHasher};
 
 /// So much is read and hashed at once.
 const PIECE_BYTES: usize = 1 << 20;
@@ -27,7 +27,7 @@ pub(crate) fn file(path: &Path) -> cli::Result<EtcdBackup> {
     let sealed = hash(&file).doing(doing())?;
     let mut backup = judge(path, &file, &sealed, begin);
     let mut start = [0; 4];
-    if !sealed.holds
+    if !sealed.is_valid
         && file.read_exact_at(&mut start, 0).is_ok()
         && let Some(packing) = text_input::packing(&start)
     {
@@ -38,8 +38,8 @@ pub(crate) fn file(path: &Path) -> cli::Result<EtcdBackup> {
     Ok(backup)
 }
 
-fn hash(mut file: &File) -> io::Result<Sealed> {
-    let (mut trailer, mut piece) = (Trailer::default(), vec![0; PIECE_BYTES]);
+fn hash(mut file: &File) -> io::Result<SnapshotDigest> {
+    let (mut trailer, mut piece) = (SnapshotHasher::default(), vec![0; PIECE_BYTES]);
     loop {
         match file.read(&mut piece)? {
             0 => return Ok(trailer.finish()),
@@ -49,18 +49,18 @@ fn hash(mut file: &File) -> io::Result<Sealed> {
 }
 
 /// The verdict on a file whose bytes have been hashed.
-pub(crate) fn judge(path: &Path, file: &File, sealed: &Sealed, start: Instant) -> EtcdBackup {
+pub(crate) fn judge(path: &Path, file: &File, sealed: &SnapshotDigest, start: Instant) -> EtcdBackup {
     let database = bolt::check(file, sealed.bytes.saturating_sub(TRAILER_BYTES));
     let wrong = match &database {
         // As long as a database alone: a copy of member/snap/db, or a cut at a page.
-        _ if !sealed.holds && sealed.bytes.is_multiple_of(512) => {
+        _ if !sealed.is_valid && sealed.bytes.is_multiple_of(512) => {
             Some(("no-trailer", "no hash at its end: not an etcd snapshot, or cut off".to_owned()))
         }
-        _ if !sealed.holds => Some(("hash", "its content does not match the hash at its end".to_owned())),
+        _ if !sealed.is_valid => Some(("hash", "its content does not match the hash at its end".to_owned())),
         Err(damage) => Some(("structure", damage.to_string())),
         Ok(_) => None,
     };
-    let known = |of: fn(&Database) -> Option<u64>| database.as_ref().ok().and_then(of);
+    let known = |of: fn(&DatabaseSummary) -> Option<u64>| database.as_ref().ok().and_then(of);
     EtcdBackup {
         path: path.display().to_string(),
         ok: wrong.is_none(),
@@ -113,7 +113,7 @@ mod tests {
         assert_eq!(word(&REAL[..30_001]).as_deref(), Some("hash"));
         assert_eq!(word(b"").as_deref(), Some("no-trailer"));
         // A hash that is right over what is no database.
-        let mut nonsense = Trailer::default();
+        let mut nonsense = SnapshotHasher::default();
         nonsense.update(&[0; 32]);
         let hash = "66687aadf862bd776c8fc18b8e9f8e20089714856ee233b3902a591d0d5f2925";
         let bytes: Vec<u8> =

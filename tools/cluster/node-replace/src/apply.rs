@@ -175,7 +175,7 @@ pub(crate) fn undo(
     }
     // Where a step was begun only etcd knows whether it was done.
     if let Some(member) = journal.member.as_ref().filter(|_| journal.has_begun(Step::EtcdMember))
-        && reach.etcd(deadline)?.members.with_id(member.number()).is_none()
+        && reach.etcd(deadline)?.members.find_by_id(member.number()).is_none()
     {
         return refused(&gone(&journal.node), "undo", &mut steps);
     }
@@ -216,11 +216,11 @@ fn journal_of(job: &Job, reach: &Reach, look: &Look, kept: Option<Journal>) -> R
     if let Some(mut journal) = kept.filter(|journal| journal.state == State::Begun) {
         reach.same_cluster(&journal, &look.cluster)?;
         if let Some((etcd, member)) = look.etcd.as_ref().zip(journal.member.as_ref())
-            && format!("{:x}", etcd.members.cluster) != member.cluster
+            && format!("{:x}", etcd.members.cluster_id) != member.cluster
         {
             let why = format!(
                 "the journal is about etcd {}, this one is {:x}",
-                member.cluster, etcd.members.cluster
+                member.cluster, etcd.members.cluster_id
             );
             return Err(Refusal { word: "guard", why, hint: None });
         }
@@ -249,7 +249,7 @@ fn journal_of(job: &Job, reach: &Reach, look: &Look, kept: Option<Journal>) -> R
         Some(etcd) => {
             guard::member(etcd, reach.platform, reach.host, job.peer_url.as_deref())?.map(|member| Member {
                 id: format!("{:x}", member.id),
-                cluster: format!("{:x}", etcd.members.cluster),
+                cluster: format!("{:x}", etcd.members.cluster_id),
                 peer_urls: member.peer_urls.clone(),
             })
         }
@@ -272,7 +272,7 @@ fn same_node<'a>(look: &'a Look, journal: &Journal) -> Option<&'a Node> {
 
 fn member_there<'a>(look: &Look, journal: &'a Journal) -> Option<&'a Member> {
     let member = journal.member.as_ref()?;
-    look.etcd.as_ref()?.members.with_id(member.number())?;
+    look.etcd.as_ref()?.members.find_by_id(member.number())?;
     Some(member)
 }
 
@@ -405,7 +405,7 @@ impl Work<'_> {
         let id = member.number();
         let doing = format!("removing etcd's member {}", member.id);
         let etcd = self.reach.etcd(self.soon())?;
-        if etcd.members.with_id(id).is_none() {
+        if etcd.members.find_by_id(id).is_none() {
             return Ok(Ok(()));
         }
         // What held when it began may hold no more.
@@ -423,15 +423,15 @@ impl Work<'_> {
                 Err(error) => failure = Some(error),
             }
             // Without an answer it may have been removed all the same.
-            if self.reach.etcd(self.soon())?.members.with_id(id).is_none() {
+            if self.reach.etcd(self.soon())?.members.find_by_id(id).is_none() {
                 self.tell(format!("etcd-member/{}", member.id), Action::Delete)?;
                 return Ok(Ok(()));
             }
         }
         match failure {
-            Some(etcd::Error::Denied { code: Code::Precondition, text }) => {
+            Some(etcd::Error::Denied { code: Code::Precondition, message }) => {
                 let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
-                Ok(Err(Refusal { word: "quorum", why: format!("etcd refuses: {text}"), hint }))
+                Ok(Err(Refusal { word: "quorum", why: format!("etcd refuses: {message}"), hint }))
             }
             Some(error) => Err(error).doing(doing),
             None => Err(Error::unavailable(doing, "no other member is alive")),

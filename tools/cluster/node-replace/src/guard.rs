@@ -41,7 +41,7 @@ pub(crate) fn member<'a>(
     peer_url: Option<&str>,
 ) -> Result<Option<&'a Member>, Refusal> {
     if let Some(url) = peer_url {
-        let found = etcd.members.at_peer_url(url);
+        let found = etcd.members.find_by_peer_url(url);
         return found.map(Some).ok_or_else(|| guard(format!("no member of etcd has the peer URL {url}")));
     }
     let own = |member: &&Member| member.peer_hosts().any(|peer| is_host(platform, host, peer));
@@ -82,7 +82,7 @@ pub(crate) fn majority(etcd: &Etcd) -> Result<Quorum, Refusal> {
     let voters: Vec<u64> = etcd.members.voters().map(|member| member.id).collect();
     let alive = voters.iter().filter(|id| etcd.alive.contains(id)).count();
     let now = Quorum { voters: voters.len(), alive };
-    if now.holds() {
+    if now.is_met() {
         return Ok(now);
     }
     let voters = now.voters;
@@ -94,7 +94,7 @@ pub(crate) fn quorum(etcd: &Etcd, id: u64) -> Result<Quorum, Refusal> {
     let now = majority(etcd)?;
     let is_voter = etcd.members.voters().any(|member| member.id == id);
     let after = if is_voter { now.after_removal_of(etcd.alive.contains(&id)) } else { now };
-    if after.holds() {
+    if after.is_met() {
         return Ok(after);
     }
     let (alive, voters) = (after.alive, after.voters);
@@ -124,7 +124,7 @@ pub(crate) fn allows(
         });
     }
     if let Some((etcd, member)) = look.etcd.as_ref().zip(member)
-        && etcd.members.with_id(member.number()).is_some()
+        && etcd.members.find_by_id(member.number()).is_some()
     {
         quorum(etcd, member.number())?;
     }
@@ -190,10 +190,10 @@ mod tests {
             name: Some(format!("cp{id}")),
             peer_urls: vec![format!("https://10.77.0.2{id}:2380")],
             client_urls: vec![],
-            learner: false,
+            is_learner: false,
         });
         Etcd {
-            members: Members { cluster: 7, list: list.collect() },
+            members: Members { cluster_id: 7, list: list.collect() },
             alive: alive.to_vec(),
             leaderless: 0,
             urls: vec![],
@@ -274,7 +274,7 @@ mod tests {
             assert!(found.is_ok() || found.unwrap_err().word == "quorum");
         }
         let mut learner = etcd(3, &[1, 2]);
-        learner.members.list[2].learner = true;
+        learner.members.list[2].is_learner = true;
         assert!(quorum(&learner, 3).is_ok());
     }
 

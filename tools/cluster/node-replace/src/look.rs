@@ -71,7 +71,7 @@ impl<'a> Reach<'a> {
             .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
         let api = kubernetes::Client::new(&config).doing("reading the kubeconfig")?;
         let pair = job.cert.as_deref().zip(job.key.as_deref());
-        let tls = Tls::files(job.ca.as_deref(), pair).doing("reading certificates")?;
+        let tls = Tls::from_files(job.ca.as_deref(), pair).doing("reading certificates")?;
         let scheme = if job.ca.is_some() { "https" } else { "http" };
         let members = identify::etcd_hosts(platform);
         let urls = match members.iter().any(|member| member.name == host.name) {
@@ -175,7 +175,8 @@ impl<'a> Reach<'a> {
             told.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
         };
         let Some(members) = best(&said) else { return Err(nobody(&said)) };
-        let heard = |id: u64| said.iter().any(|said| said.answer.as_ref().is_ok_and(|(s, _)| s.member == id));
+        let heard =
+            |id: u64| said.iter().any(|said| said.answer.as_ref().is_ok_and(|(s, _)| s.member_id == id));
         let silent = members.list.iter().filter(|member| !heard(member.id));
         let more: Vec<_> = silent
             .filter_map(|member| member.client_urls.first())
@@ -190,7 +191,7 @@ impl<'a> Reach<'a> {
             .count();
         let well = said.iter().filter_map(|said| {
             let (status, _) = said.answer.as_ref().ok()?;
-            status.leader.map(|_| (status.member, said.url.clone()))
+            status.leader.map(|_| (status.member_id, said.url.clone()))
         });
         let mut urls: Vec<_> = well.collect();
         urls.sort();
@@ -204,7 +205,7 @@ impl<'a> Reach<'a> {
             let ask = |client: etcd::Client| {
                 let answer = client.status(deadline).and_then(|status| {
                     // A learner refuses to tell the membership.
-                    let members = if status.learner { None } else { Some(client.members(deadline)?) };
+                    let members = if status.is_learner { None } else { Some(client.members(deadline)?) };
                     Ok((status, members))
                 });
                 let url = client.url().to_owned();

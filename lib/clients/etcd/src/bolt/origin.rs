@@ -1,9 +1,9 @@
-//! Which program and which cluster a bolt file is from.
+//! Identifies the program and the cluster that a bolt file came from.
 
 use std::collections::{BTreeSet, HashSet};
 
 use super::page::{Element, Page};
-use super::{Damage, Meta, ReadAt, meta};
+use super::{CheckError, Meta, ReadAt, read_meta};
 
 /// The origin of a bolt file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,18 +15,18 @@ pub enum Origin {
     Other,
 }
 
-/// Reads the origin of a file of this length.
+/// Reads the origin of a file that is `bytes` long.
 ///
 /// # Errors
-/// Fails if the pages that tell it are damaged or cut off.
-pub fn origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, Damage> {
-    let meta = meta(file)?;
+/// Fails if the pages that identify it are corrupt or truncated.
+pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, CheckError> {
+    let meta = read_meta(file)?;
     if bytes.is_multiple_of(meta.page_bytes) && bytes / meta.page_bytes >= meta.pages {
         return Ok(Origin::Other);
     }
     let mut members = BTreeSet::new();
     let mut is_etcd = false;
-    for page in leaves(file, meta, meta.root)? {
+    for page in leaf_pages(file, meta, meta.root)? {
         for bucket in elements(file, &page)?.iter().filter(|element| element.is_bucket) {
             let name = page.key(file, bucket)?;
             is_etcd |= name == b"key";
@@ -34,8 +34,8 @@ pub fn origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, Damage
                 continue;
             }
             let pages = match page.bucket(file, bucket)? {
-                (0, _) => vec![page.inline(file, bucket)?],
-                (root, _) => leaves(file, meta, root)?,
+                (0, _) => vec![page.inline_leaf(file, bucket)?],
+                (root, _) => leaf_pages(file, meta, root)?,
             };
             for page in pages {
                 for member in elements(file, &page)? {
@@ -47,21 +47,21 @@ pub fn origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, Damage
     Ok(if is_etcd { Origin::Snapshot(members) } else { Origin::Other })
 }
 
-fn elements<F: ReadAt + ?Sized>(file: &F, page: &Page) -> Result<Vec<Element>, Damage> {
+fn elements<F: ReadAt + ?Sized>(file: &F, page: &Page) -> Result<Vec<Element>, CheckError> {
     (0..page.count).map(|index| page.element(file, index)).collect()
 }
 
-fn leaves<F: ReadAt + ?Sized>(file: &F, meta: Meta, root: u64) -> Result<Vec<Page>, Damage> {
+fn leaf_pages<F: ReadAt + ?Sized>(file: &F, meta: Meta, root: u64) -> Result<Vec<Page>, CheckError> {
     // Without this bound, a page number from a damaged file could overflow its offset.
     let pages = meta.pages.min(u64::MAX / meta.page_bytes / 2);
-    let (mut ahead, mut seen, mut leaves) = (vec![root], HashSet::new(), Vec::new());
-    while let Some(number) = ahead.pop() {
-        if !seen.insert(number) {
-            return Err(Damage::Page { page: number, why: "it is referenced twice" });
+    let (mut stack, mut visited, mut leaves) = (vec![root], HashSet::new(), Vec::new());
+    while let Some(number) = stack.pop() {
+        if !visited.insert(number) {
+            return Err(CheckError::Page { page: number, reason: "it is referenced twice" });
         }
         let page = Page::read(file, number, meta.page_bytes, pages)?;
         if page.is_branch() {
-            ahead.extend(elements(file, &page)?.iter().map(|element| element.child));
+            stack.extend(elements(file, &page)?.iter().map(|element| element.child));
         } else {
             leaves.push(page);
         }

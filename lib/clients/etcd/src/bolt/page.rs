@@ -1,50 +1,50 @@
-//! One page of a tree.
+//! Parses the branch and leaf pages of a bolt B+tree.
 
-use super::{Damage, ReadAt};
+use super::{CheckError, ReadAt};
 
 const HEADER_BYTES: u64 = 16;
 const ELEMENT_BYTES: u64 = 16;
-const BRANCH: u16 = 0x01;
-const LEAF: u16 = 0x02;
-const BUCKET: u32 = 0x01;
-/// No key of etcd's own buckets is longer; bolt allows 32 KiB.
-const KEY_BYTES: u32 = 32 << 10;
+const BRANCH_PAGE_FLAG: u16 = 0x01;
+const LEAF_PAGE_FLAG: u16 = 0x02;
+const BUCKET_LEAF_FLAG: u32 = 0x01;
+/// The longest key that bolt allows.
+const MAX_KEY_BYTES: u32 = 32 << 10;
 
-/// A page and those that continue it.
+/// A page together with its overflow pages.
 pub(super) struct Page {
     pub(super) number: u64,
     pub(super) count: u16,
     pub(super) overflow: u64,
     flags: u16,
-    /// The first of its pages; what lies in the others is read when it is asked for.
+    /// The contents of the first page. Overflow pages are read on demand.
     bytes: Vec<u8>,
     offset: u64,
     length: u64,
 }
 
-/// One entry of a page.
+/// An element of a branch or leaf page.
 pub(super) struct Element {
-    /// Of a branch: the page it leads to.
+    /// The child page, for a branch element.
     pub(super) child: u64,
-    /// Of a leaf: whether the value is a bucket.
+    /// Whether the value is a bucket, for a leaf element.
     pub(super) is_bucket: bool,
-    /// Where its key begins in the page.
-    key: u64,
+    /// The offset of the key in the page.
+    key_offset: u64,
     key_bytes: u32,
     value_bytes: u32,
 }
 
 impl Page {
-    /// Reads a page and checks that it is one, of a tree, with room for what it claims to hold.
+    /// Reads a page and checks that it is a branch or leaf with enough space for its elements.
     pub(super) fn read<F: ReadAt + ?Sized>(
         file: &F,
         number: u64,
         page_bytes: u64,
         pages: u64,
-    ) -> Result<Self, Damage> {
-        let wrong = |why| Damage::Page { page: number, why };
+    ) -> Result<Self, CheckError> {
+        let corrupt = |reason| CheckError::Page { page: number, reason };
         if !(2..pages).contains(&number) {
-            return Err(wrong("outside the database"));
+            return Err(corrupt("outside the database"));
         }
         let offset = number * page_bytes;
         let mut bytes = vec![0; usize::try_from(page_bytes).unwrap_or_default()];
@@ -54,112 +54,133 @@ impl Page {
         let count = u16_at(&bytes, 10).unwrap_or_default();
         let overflow = u64::from(u32_at(&bytes, 12).unwrap_or_default());
         if id != number {
-            return Err(wrong("it has the number of another page"));
+            return Err(corrupt("it has the number of another page"));
         }
-        if flags != BRANCH && flags != LEAF {
-            return Err(wrong("neither branch nor leaf"));
+        if flags != BRANCH_PAGE_FLAG && flags != LEAF_PAGE_FLAG {
+            return Err(corrupt("neither branch nor leaf"));
         }
         if number + overflow >= pages {
-            return Err(wrong("continues past the end of the database"));
+            return Err(corrupt("continues past the end of the database"));
         }
         let length = (overflow + 1) * page_bytes;
         if HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
-            return Err(wrong("has more elements than space"));
+            return Err(corrupt("has more elements than space"));
         }
         Ok(Self { number, count, overflow, flags, bytes, offset, length })
     }
 
     pub(super) fn is_branch(&self) -> bool {
-        self.flags == BRANCH
+        self.flags == BRANCH_PAGE_FLAG
     }
 
-    /// One of its elements, in order.
-    pub(super) fn element<F: ReadAt + ?Sized>(&self, file: &F, index: u16) -> Result<Element, Damage> {
-        let at = HEADER_BYTES + u64::from(index) * ELEMENT_BYTES;
-        let raw = self.bytes(file, at, 16)?;
-        let word = |at: usize| u32_at(&raw, at).unwrap_or_default();
+    /// Parses the element at `index`.
+    pub(super) fn element<F: ReadAt + ?Sized>(&self, file: &F, index: u16) -> Result<Element, CheckError> {
+        let start = HEADER_BYTES + u64::from(index) * ELEMENT_BYTES;
+        let raw = self.read_range(file, start, 16)?;
+        let read_u32 = |offset: usize| u32_at(&raw, offset).unwrap_or_default();
         let element = if self.is_branch() {
             let child = u64_at(&raw, 8).unwrap_or_default();
             Element {
                 child,
                 is_bucket: false,
-                key: at + u64::from(word(0)),
-                key_bytes: word(4),
+                key_offset: start + u64::from(read_u32(0)),
+                key_bytes: read_u32(4),
                 value_bytes: 0,
             }
         } else {
             Element {
                 child: 0,
-                is_bucket: word(0) & BUCKET != 0,
-                key: at + u64::from(word(4)),
-                key_bytes: word(8),
-                value_bytes: word(12),
+                is_bucket: read_u32(0) & BUCKET_LEAF_FLAG != 0,
+                key_offset: start + u64::from(read_u32(4)),
+                key_bytes: read_u32(8),
+                value_bytes: read_u32(12),
             }
         };
-        if element.key + u64::from(element.key_bytes) + u64::from(element.value_bytes) > self.length {
-            return Err(self.wrong("an element extends past its end"));
+        if element.key_offset + u64::from(element.key_bytes) + u64::from(element.value_bytes) > self.length {
+            return Err(self.corruption("an element extends past its end"));
         }
         Ok(element)
     }
 
-    pub(super) fn key<F: ReadAt + ?Sized>(&self, file: &F, element: &Element) -> Result<Vec<u8>, Damage> {
-        if element.key_bytes > KEY_BYTES {
-            return Err(self.wrong("a key longer than bolt allows"));
+    pub(super) fn key<F: ReadAt + ?Sized>(&self, file: &F, element: &Element) -> Result<Vec<u8>, CheckError> {
+        if element.key_bytes > MAX_KEY_BYTES {
+            return Err(self.corruption("a key longer than bolt allows"));
         }
-        self.bytes(file, element.key, element.key_bytes)
+        self.read_range(file, element.key_offset, element.key_bytes)
     }
 
-    /// The root page of a bucket; if that is 0, the number of keys of the leaf in its value.
+    /// Returns a bucket's root page and, for an inline bucket (root 0), the number of its keys.
     pub(super) fn bucket<F: ReadAt + ?Sized>(
         &self,
         file: &F,
         element: &Element,
-    ) -> Result<(u64, u16), Damage> {
-        let short = || self.wrong("a bucket without a header");
-        let value =
-            self.bytes(file, element.key + u64::from(element.key_bytes), element.value_bytes.min(32))?;
-        let root = u64_at(&value, 0).filter(|_| value.len() >= 16).ok_or_else(short)?;
-        let inline = if root == 0 { u16_at(&value, 26).ok_or_else(short)? } else { 0 };
-        Ok((root, inline))
+    ) -> Result<(u64, u16), CheckError> {
+        let truncated = || self.corruption("a bucket without a header");
+        let value = self.read_range(
+            file,
+            element.key_offset + u64::from(element.key_bytes),
+            element.value_bytes.min(32),
+        )?;
+        let root = u64_at(&value, 0).filter(|_| value.len() >= 16).ok_or_else(truncated)?;
+        let inline_keys = if root == 0 { u16_at(&value, 26).ok_or_else(truncated)? } else { 0 };
+        Ok((root, inline_keys))
     }
 
     /// Returns the leaf that is stored in the value of an inline bucket.
-    pub(super) fn inline<F: ReadAt + ?Sized>(&self, file: &F, element: &Element) -> Result<Self, Damage> {
+    pub(super) fn inline_leaf<F: ReadAt + ?Sized>(
+        &self,
+        file: &F,
+        element: &Element,
+    ) -> Result<Self, CheckError> {
         // The leaf follows the bucket's root page and sequence.
-        let at = element.key + u64::from(element.key_bytes) + 16;
+        let start = element.key_offset + u64::from(element.key_bytes) + 16;
         let length = u64::from(element.value_bytes).saturating_sub(16);
         let (_, count) = self.bucket(file, element)?;
         if HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
-            return Err(self.wrong("an inline bucket has more elements than space"));
+            return Err(self.corruption("an inline bucket has more elements than space"));
         }
-        let offset = self.offset + at;
-        Ok(Self { number: self.number, count, overflow: 0, flags: LEAF, bytes: Vec::new(), offset, length })
+        let offset = self.offset + start;
+        Ok(Self {
+            number: self.number,
+            count,
+            overflow: 0,
+            flags: LEAF_PAGE_FLAG,
+            bytes: Vec::new(),
+            offset,
+            length,
+        })
     }
 
-    /// Bytes of the page, which it has: of the part that was read, or of the file.
-    fn bytes<F: ReadAt + ?Sized>(&self, file: &F, at: u64, length: u32) -> Result<Vec<u8>, Damage> {
-        let (start, length) = (usize::try_from(at).unwrap_or(usize::MAX), length as usize);
-        if let Some(found) = self.bytes.get(start..).and_then(|rest| rest.get(..length)) {
-            return Ok(found.to_vec());
+    /// Reads a range that lies within the page, from the cached first page if possible and otherwise from the
+    /// file.
+    fn read_range<F: ReadAt + ?Sized>(
+        &self,
+        file: &F,
+        offset: u64,
+        length: u32,
+    ) -> Result<Vec<u8>, CheckError> {
+        let (start, length) = (usize::try_from(offset).unwrap_or(usize::MAX), length as usize);
+        if let Some(cached) = self.bytes.get(start..).and_then(|rest| rest.get(..length)) {
+            return Ok(cached.to_vec());
         }
-        let mut found = vec![0; length];
-        file.read_exact_at(&mut found, self.offset + at)?;
-        Ok(found)
+        let mut buffer = vec![0; length];
+        file.read_exact_at(&mut buffer, self.offset + offset)?;
+        Ok(buffer)
     }
 
-    fn wrong(&self, why: &'static str) -> Damage {
-        Damage::Page { page: self.number, why }
+    fn corruption(&self, reason: &'static str) -> CheckError {
+        CheckError::Page { page: self.number, reason }
     }
 }
 
-pub(super) fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
-    bytes.get(at..)?.first_chunk().map(|chunk| u16::from_le_bytes(*chunk))
+pub(super) fn u16_at(bytes: &[u8], offset: usize) -> Option<u16> {
+    bytes.get(offset..)?.first_chunk().map(|chunk| u16::from_le_bytes(*chunk))
 }
 
-pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
-    bytes.get(at..)?.first_chunk().map(|chunk| u32::from_le_bytes(*chunk))
+pub(super) fn u32_at(bytes: &[u8], offset: usize) -> Option<u32> {
+    bytes.get(offset..)?.first_chunk().map(|chunk| u32::from_le_bytes(*chunk))
 }
 
-pub(super) fn u64_at(bytes: &[u8], at: usize) -> Option<u64> {
-    bytes.get(at..)?.first_chunk().map(|chunk| u64::from_le_bytes(*chunk))
+pub(super) fn u64_at(bytes: &[u8], offset: usize) -> Option<u64> {
+    bytes.get(offset..)?.first_chunk().map(|chunk| u64::from_le_bytes(*chunk))
 }

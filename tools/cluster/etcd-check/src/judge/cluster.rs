@@ -22,7 +22,7 @@ pub(super) fn findings(survey: &Survey) -> Vec<Finding> {
 
 /// The voters, and those of them that answer.
 pub(super) fn quorum(survey: &Survey) -> Quorum {
-    let has_vote = |seen: &&Seen| seen.member.as_ref().is_some_and(|member| !member.learner);
+    let has_vote = |seen: &&Seen| seen.member.as_ref().is_some_and(|member| !member.is_learner);
     let voters = survey.seen.iter().filter(has_vote);
     Quorum { voters: voters.clone().count(), alive: voters.filter(|seen| seen.answer.is_some()).count() }
 }
@@ -30,9 +30,9 @@ pub(super) fn quorum(survey: &Survey) -> Quorum {
 fn quorum_finding(survey: &Survey) -> Finding {
     let quorum = quorum(survey);
     let agreed = survey.answers().any(|(_, answer)| answer.agreed.is_ok());
-    let (status, severity, why) = match (quorum.voters, quorum.holds(), agreed) {
+    let (status, severity, why) = match (quorum.voters, quorum.is_met(), agreed) {
         (0, ..) => (Status::Unknown, Severity::Critical, "no endpoint returned the member list"),
-        (_, true, true) if quorum.spare() == 0 && quorum.voters > 2 => {
+        (_, true, true) if quorum.failure_tolerance() == 0 && quorum.voters > 2 => {
             (Status::Warn, Severity::High, "losing one more member stops the cluster")
         }
         (_, true, true) => (Status::Pass, Severity::Critical, "a majority of the voters agrees"),
@@ -49,7 +49,7 @@ fn quorum_finding(survey: &Survey) -> Finding {
     };
     let mut finding = finding(CLUSTER, "quorum", status, severity, why);
     finding.current = Some(format!("{} of {} voters answer", quorum.alive, quorum.voters));
-    finding.want = Some(format!("at least {}", quorum.needed())).filter(|_| quorum.voters > 0);
+    finding.want = Some(format!("at least {}", quorum.majority())).filter(|_| quorum.voters > 0);
     if status == Status::Fail && quorum.voters > 0 {
         finding.fix =
             Some("start the members that do not answer; if they are lost for good, restore a backup".into());
@@ -104,7 +104,7 @@ fn even(survey: &Survey) -> Option<Finding> {
 }
 
 fn cluster_id(survey: &Survey) -> Option<Finding> {
-    let said = by(survey, |answer| id(answer.status.cluster));
+    let said = by(survey, |answer| id(answer.status.cluster_id));
     (said.len() > 1).then(|| {
         let why = "the endpoints belong to different clusters: one of them was initialised by itself";
         let mut finding = finding(CLUSTER, "cluster-id", Status::Fail, Severity::Critical, why);

@@ -34,10 +34,10 @@ pub(super) fn findings(seen: &Seen, survey: &Survey) -> Vec<Finding> {
             found.extend(alarms(seen, answer));
             found.extend(elections(seen, answer));
         }
-        (None, Some(member)) if !member.started() => found.push(unstarted(seen, member)),
+        (None, Some(member)) if !member.has_started() => found.push(unstarted(seen, member)),
         (None, _) => found.push(unreachable(seen)),
     }
-    if seen.member.as_ref().is_some_and(|member| member.learner && member.started()) {
+    if seen.member.as_ref().is_some_and(|member| member.is_learner && member.has_started()) {
         let why = "a learner has no vote and serves no linearizable read";
         let mut learner = finding(name(seen), "learner", Status::Warn, Severity::Medium, why);
         learner.fix = Some("promote it once it has caught up: etcdctl member promote".into());
@@ -48,13 +48,13 @@ pub(super) fn findings(seen: &Seen, survey: &Survey) -> Vec<Finding> {
 
 /// kubeadm leaves one behind when a join breaks off; every later join fails at it.
 fn unstarted(seen: &Seen, member: &Member) -> Finding {
-    let kind = if member.learner { "learner" } else { "voter" };
-    let why = if member.learner {
+    let kind = if member.is_learner { "learner" } else { "voter" };
+    let why = if member.is_learner {
         "a learner that never started blocks every later join"
     } else {
         "a voter that never started counts towards the majority, but does not vote"
     };
-    let severity = if member.learner { Severity::High } else { Severity::Critical };
+    let severity = if member.is_learner { Severity::High } else { Severity::Critical };
     let mut finding = finding(name(seen), "unstarted", Status::Fail, severity, why);
     finding.current = Some(format!("{kind} at {}", member.peer_urls.join(", ")));
     finding.fix = Some(format!("start it, or take it out: etcdctl member remove {}", id(member.id)));
@@ -63,7 +63,7 @@ fn unstarted(seen: &Seen, member: &Member) -> Finding {
 }
 
 fn unreachable(seen: &Seen) -> Finding {
-    let severity = if seen.member.as_ref().is_some_and(|member| member.learner) {
+    let severity = if seen.member.as_ref().is_some_and(|member| member.is_learner) {
         Severity::Medium
     } else {
         Severity::High
@@ -92,7 +92,7 @@ fn agreement(seen: &Seen, answer: &Answer, survey: &Survey) -> Option<Finding> {
             slow.want = Some(format!("at most {} ms", SLOW.as_millis()));
             Some(slow)
         }
-        Err(why) if !answer.status.learner && survey.answers().any(|(_, other)| other.agreed.is_ok()) => {
+        Err(why) if !answer.status.is_learner && survey.answers().any(|(_, other)| other.agreed.is_ok()) => {
             let text = "it answers, but is cut off from the other members";
             let mut cut = finding(name(seen), "cut-off", Status::Fail, Severity::High, text);
             cut.current = Some(why.clone());
@@ -157,13 +157,14 @@ fn database(seen: &Seen, answer: &Answer) -> Vec<Finding> {
 /// Every member tells the alarms of all: each is reported once, by the member that raised it.
 fn alarms(seen: &Seen, answer: &Answer) -> Vec<Finding> {
     let Some(alarms) = &answer.alarms else {
-        if answer.status.learner {
+        if answer.status.is_learner {
             return Vec::new();
         }
         let why = "the member did not report its alarms";
         return vec![finding(name(seen), "alarm", Status::Unknown, Severity::High, why)];
     };
-    let own = alarms.iter().filter(|alarm| alarm.member == answer.status.member || alarm.member == 0);
+    let own =
+        alarms.iter().filter(|alarm| alarm.member_id == answer.status.member_id || alarm.member_id == 0);
     own.map(|alarm| {
         let (check, why, fix) = match alarm.kind {
             AlarmKind::Nospace => (
@@ -207,16 +208,18 @@ fn elections(seen: &Seen, answer: &Answer) -> Option<Finding> {
 
 /// Alarms of members that do not answer themselves.
 pub(super) fn orphaned_alarms(survey: &Survey) -> Vec<Finding> {
-    let answered: Vec<_> = survey.answers().map(|(_, answer)| answer.status.member).collect();
+    let answered: Vec<_> = survey.answers().map(|(_, answer)| answer.status.member_id).collect();
     let told = survey.answers().find_map(|(_, answer)| answer.alarms.as_ref());
-    let orphans =
-        told.into_iter().flatten().filter(|alarm| alarm.member != 0 && !answered.contains(&alarm.member));
+    let orphans = told
+        .into_iter()
+        .flatten()
+        .filter(|alarm| alarm.member_id != 0 && !answered.contains(&alarm.member_id));
     orphans
         .map(|alarm| {
             let why = "a member that does not answer has raised an alarm";
             let check = alarm_name(alarm.kind);
             let mut armed = finding(CLUSTER, &check, Status::Fail, Severity::Critical, why);
-            armed.current = Some(format!("raised by {}", id(alarm.member)));
+            armed.current = Some(format!("raised by {}", id(alarm.member_id)));
             armed
         })
         .collect()

@@ -24,11 +24,11 @@ pub(super) fn findings(survey: &Survey, hosts: Option<&[Host]>) -> Vec<Finding> 
 fn views(survey: &Survey) -> Option<Finding> {
     let of = |list: &[etcd::Member]| list.iter().map(|member| member.id).collect::<BTreeSet<_>>();
     let right = of(&survey.members.as_ref()?.list);
-    let cluster = survey.members.as_ref()?.cluster;
+    let cluster = survey.members.as_ref()?.cluster_id;
     let differ: Vec<_> = survey
         .answers()
         .filter(|(_, answer)| {
-            answer.status.cluster == cluster
+            answer.status.cluster_id == cluster
                 && answer.members.as_ref().is_some_and(|members| of(&members.list) != right)
         })
         .map(|(seen, _)| name(seen))
@@ -46,12 +46,12 @@ fn strangers(survey: &Survey) -> Vec<Finding> {
     let Some(members) = &survey.members else { return Vec::new() };
     let strange = survey
         .answers()
-        .filter(|(seen, answer)| seen.member.is_none() && answer.status.cluster == members.cluster);
+        .filter(|(seen, answer)| seen.member.is_none() && answer.status.cluster_id == members.cluster_id);
     strange
         .map(|(seen, answer)| {
             let why = "it runs, but was removed from the membership";
             let mut finding = finding(name(seen), "no-member", Status::Fail, Severity::High, why);
-            finding.current = Some(id(answer.status.member));
+            finding.current = Some(id(answer.status.member_id));
             finding.fix = Some("stop it and empty its data directory".into());
             finding
         })

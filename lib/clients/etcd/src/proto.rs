@@ -1,15 +1,14 @@
-//! The messages of etcd's gRPC API this crate uses, and of those the fields
-//! it reads. Field numbers are those of etcd's `rpc.proto`, which are never
-//! reused; unknown fields are passed over.
+//! The protobuf messages of etcd's gRPC API, reduced to the fields that this crate uses. The field numbers
+//! come from etcd's `rpc.proto` and are never reused. Unknown fields are ignored.
 
 use prost::Message;
 
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Header {
     #[prost(uint64, tag = "1")]
-    pub(crate) cluster: u64,
+    pub(crate) cluster_id: u64,
     #[prost(uint64, tag = "2")]
-    pub(crate) member: u64,
+    pub(crate) member_id: u64,
     #[prost(int64, tag = "3")]
     pub(crate) revision: i64,
 }
@@ -60,7 +59,7 @@ pub(crate) struct Member {
     pub(crate) is_learner: bool,
 }
 
-/// The answers to `MemberList`, `MemberRemove` and `MemberPromote`.
+/// The response to `MemberList`, `MemberRemove` and `MemberPromote`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MembersResponse {
     #[prost(message, optional, tag = "1")]
@@ -69,7 +68,7 @@ pub(crate) struct MembersResponse {
     pub(crate) members: Vec<Member>,
 }
 
-/// Of `MemberList` (since 3.5), `MemberRemove`, `MemberPromote`.
+/// The request for `MemberRemove` and `MemberPromote`.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct MemberRequest {
     #[prost(uint64, tag = "1")]
@@ -90,7 +89,7 @@ pub(crate) struct MemberAddResponse {
     pub(crate) member: Option<Member>,
 }
 
-/// Action 0 (get) of all members, alarm 0 (any): all fields at their default.
+/// The response to an empty `AlarmRequest`, whose defaults mean: get any alarm of all members.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AlarmResponse {
     #[prost(message, repeated, tag = "2")]
@@ -100,7 +99,7 @@ pub(crate) struct AlarmResponse {
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct AlarmMember {
     #[prost(uint64, tag = "1")]
-    pub(crate) member: u64,
+    pub(crate) member_id: u64,
     #[prost(int32, tag = "2")]
     pub(crate) alarm: i32,
 }
