@@ -38,9 +38,9 @@ pub(crate) fn of_container(set: Set) -> Result<Option<Credentials>, FailureReaso
     if let Some(token) = token {
         request = request.header("authorization", &token);
     }
-    let answer = ask(&client()?, &request).and_then(|answer| answer.success()?.json(ANSWER_BYTES));
+    let answer = ask(&client()?, &request).and_then(|answer| answer.error_for_status()?.json(ANSWER_BYTES));
     let answer: Value = answer.map_err(|error| {
-        FailureReason::new(error.word(), error.kind(), format!("asking the container's agent: {error}"))
+        FailureReason::new(error.code(), error.kind(), format!("asking the container's agent: {error}"))
     })?;
     given(&answer).map(Some)
 }
@@ -82,7 +82,7 @@ impl Instance {
         let request = Request::new("PUT", &format!("{server}/latest/api/token"))
             .header("x-aws-ec2-metadata-token-ttl-seconds", "300");
         // Elsewhere nobody answers.
-        let token = ask(&client, &request).and_then(|answer| answer.success()?.text(ANSWER_BYTES));
+        let token = ask(&client, &request).and_then(|answer| answer.error_for_status()?.text(ANSWER_BYTES));
         Ok(token.ok().map(|token| Self { client, server, token }))
     }
 
@@ -105,10 +105,10 @@ impl Instance {
             .header("x-aws-ec2-metadata-token", &self.token);
         let answer = ask(&self.client, &request).and_then(|answer| match answer.status() {
             404 => Ok(None),
-            _ => answer.success()?.text(ANSWER_BYTES).map(Some),
+            _ => answer.error_for_status()?.text(ANSWER_BYTES).map(Some),
         });
         answer.map_err(|error| {
-            FailureReason::new(error.word(), error.kind(), format!("asking the instance's metadata: {error}"))
+            FailureReason::new(error.code(), error.kind(), format!("asking the instance's metadata: {error}"))
         })
     }
 }

@@ -169,7 +169,7 @@ impl Index {
                 }
                 Err(error)
                     if error.kind() == FaultKind::Unavailable
-                        || matches!(error, http_client::Error::Garbled(_)) =>
+                        || matches!(error, http_client::Error::InvalidBody(_)) =>
                 {
                     (which.clone(), error.to_string(), error.retry_after())
                 }
@@ -195,8 +195,8 @@ impl Index {
         };
         *sent_bytes += body.len() as u64;
         let answer = self.client.send(&request.body(body), Instant::now() + self.attempt)?;
-        let answer = answer.success()?.bytes(ANSWER_BYTES)?;
-        outcomes(&answer).map_err(|error| http_client::Error::Garbled(error.to_string()))
+        let answer = answer.error_for_status()?.bytes(ANSWER_BYTES)?;
+        outcomes(&answer).map_err(|error| http_client::Error::InvalidBody(error.to_string()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Asking.
+//! The HTTP client and its options.
 
 use std::io::Read;
 use std::net::SocketAddr;
@@ -12,30 +12,30 @@ use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{Error, Header, Identity, Request, Response, Result, Token, Trust, named, stream, system};
+use crate::{Error, Header, Identity, Request, Response, Result, Token, Trust, pinned, stream, system_roots};
 
-/// Whom to trust, and who we are.
+/// The TLS, credential and proxy settings of a [`Client`].
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whose certificates are believed.
+    /// The server certificates to accept.
     pub trust: Trust,
-    /// The certificate we show; `None` shows none.
+    /// The client certificate, if any.
     pub identity: Option<Identity>,
-    /// The token we carry; `None` carries none.
+    /// The credentials for the `Authorization` header, if any.
     pub token: Option<Token>,
-    /// Where a host really is, whatever its name resolves to: asks one server
-    /// of many under the name its certificate has.
+    /// Addresses that override DNS for host names. This reaches one server of several under the name in its
+    /// certificate.
     pub resolve: Vec<(String, SocketAddr)>,
-    /// Sent with every call.
+    /// Headers that are sent with every request.
     pub headers: Vec<Header>,
-    /// The proxy calls go through; `None` goes straight, whatever the environment says.
+    /// The proxy URL. `None` connects directly and ignores the proxy environment variables.
     pub proxy: Option<String>,
 }
 
-/// How often a call looks whether it is to end.
-const GLANCE: Duration = Duration::from_millis(100);
+/// The interval at which a request checks for shutdown.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Makes calls; connections are kept between them.
+/// Blocking HTTP client that reuses connections between requests.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: reqwest::Client,
@@ -46,32 +46,36 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of these options.
+    /// Creates a client.
     ///
     /// # Errors
-    /// Fails if the certificates or the key cannot be used.
+    /// Fails if the certificates or the key are invalid.
     pub fn new(options: &Options) -> Result<Self> {
-        // Somebody may have chosen before: it is ring all the same (deny.toml).
+        // A provider may already be installed; it can only be ring (see deny.toml).
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut builder =
             reqwest::Client::builder().no_proxy().redirect(Policy::none()).user_agent("bareplane");
         builder = match &options.trust {
-            Trust::System => builder.tls_backend_preconfigured(system::tls(options.identity.as_ref())?),
-            Trust::Ca(pem) => builder.tls_backend_preconfigured(named::only(pem, options.identity.as_ref())?),
-            Trust::Anybody => builder.tls_danger_accept_invalid_certs(true),
+            Trust::System => {
+                builder.tls_backend_preconfigured(system_roots::tls_config(options.identity.as_ref())?)
+            }
+            Trust::Ca(pem) => {
+                builder.tls_backend_preconfigured(pinned::config_from_pem(pem, options.identity.as_ref())?)
+            }
+            Trust::Insecure => builder.tls_danger_accept_invalid_certs(true),
         };
-        if let Some(identity) = options.identity.as_ref().filter(|_| matches!(options.trust, Trust::Anybody))
+        if let Some(identity) = options.identity.as_ref().filter(|_| matches!(options.trust, Trust::Insecure))
         {
-            builder = builder.identity(identity.identity()?);
+            builder = builder.identity(identity.to_reqwest()?);
         }
         for (host, address) in &options.resolve {
             builder = builder.resolve(host, *address);
         }
         if let Some(url) = &options.proxy {
-            let proxy = reqwest::Proxy::all(url).map_err(|error| Error::Request(cause(&error)))?;
+            let proxy = reqwest::Proxy::all(url).map_err(|error| Error::Request(root_cause(&error)))?;
             builder = builder.proxy(proxy);
         }
-        let http = builder.build().map_err(|error| Error::Certificates(cause(&error)))?;
+        let http = builder.build().map_err(|error| Error::Certificates(root_cause(&error)))?;
         let runtime = Builder::new_current_thread().enable_all().build().map_err(Error::Local)?;
         Ok(Self {
             http,
@@ -82,110 +86,110 @@ impl Client {
         })
     }
 
-    /// The same client, whose calls end with [`Error::Stopped`] once the end is asked for.
+    /// Returns a client whose requests fail with [`Error::Stopped`] once shutdown is requested.
     #[must_use]
-    pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
+    pub fn with_stop(&self, stop: &Arc<StopSignal>) -> Self {
         Self { stop: Some(Arc::clone(stop)), ..self.clone() }
     }
 
-    /// Asks for a URL; see [`Client::send`].
+    /// Sends a GET request.
     ///
     /// # Errors
-    /// As [`Client::send`].
+    /// See [`Client::send`].
     pub fn get(&self, url: &str, deadline: Instant) -> Result<Response> {
         self.send(&Request::get(url), deadline)
     }
 
-    /// Makes a call. The deadline holds for all of it, the body included.
-    /// Any HTTP status is an answer, a redirect too; [`Response::success`]
-    /// wants a good one.
+    /// Sends a request. The deadline covers all of it, including the response body. Any HTTP status, even a
+    /// redirect, is returned as a response; [`Response::error_for_status`] requires 2xx.
     ///
     /// # Errors
-    /// Fails if the request makes no sense, or no answer came by the deadline.
+    /// Fails if the request is invalid, or no response arrives by the deadline.
     pub fn send(&self, request: &Request, deadline: Instant) -> Result<Response> {
-        let call = self.build(request, request.body.len() as u64)?.body(request.body.clone()).send();
-        let answer = self.within(request.patience(deadline), call)?;
-        Ok(Response::new(answer?, self.clone(), request.stall, deadline))
+        let pending = self.build(request, request.body.len() as u64)?.body(request.body.clone()).send();
+        let response = self.block_on_until(request.progress_deadline(deadline), pending)?;
+        Ok(Response::new(response?, self.clone(), request.stall_timeout, deadline))
     }
 
-    /// Makes a call whose body is read while it is sent: exactly `length`
-    /// bytes of `body`, in place of the request's own. An answer that comes
-    /// before all is sent ends the reading.
+    /// Sends a request whose body is streamed: exactly `length` bytes from `body`, instead of the request's
+    /// own. An early response stops the upload.
     ///
     /// # Errors
-    /// As [`Client::send`]; [`Error::Body`] if the body cannot be read or is shorter.
-    pub fn send_from(
+    /// Fails like [`Client::send`], or with [`Error::Body`] if `body` cannot be read or is too short.
+    pub fn send_streaming(
         &self,
         request: &Request,
         body: &mut dyn Read,
         length: u64,
         deadline: Instant,
     ) -> Result<Response> {
-        let (pieces, sent) = stream::body(length);
-        let mut call = Box::pin(self.build(request, length)?.body(sent).send());
-        let mut left = length;
-        while left > 0 {
-            let piece = stream::read(body, left).map_err(Error::Body)?;
-            left -= piece.len() as u64;
-            // The connection works while this thread waits here, and rests while it reads.
-            let offer = stream::offer(&pieces, piece, &mut call);
-            if let Some(early) = self.within(request.patience(deadline), offer)? {
-                return Ok(Response::new(early?, self.clone(), request.stall, deadline));
+        let (sender, request_body) = stream::channel_body(length);
+        let mut pending = Box::pin(self.build(request, length)?.body(request_body).send());
+        let mut remaining = length;
+        while remaining > 0 {
+            let chunk = stream::read_chunk(body, remaining).map_err(Error::Body)?;
+            remaining -= chunk.len() as u64;
+            // The connection makes progress only while this thread waits here, not while it reads the body.
+            let sending = stream::send_chunk(&sender, chunk, &mut pending);
+            if let Some(early_response) = self.block_on_until(request.progress_deadline(deadline), sending)? {
+                return Ok(Response::new(early_response?, self.clone(), request.stall_timeout, deadline));
             }
         }
-        drop(pieces);
-        let answer = self.within(request.patience(deadline), call)?;
-        Ok(Response::new(answer?, self.clone(), request.stall, deadline))
+        drop(sender);
+        let response = self.block_on_until(request.progress_deadline(deadline), pending)?;
+        Ok(Response::new(response?, self.clone(), request.stall_timeout, deadline))
     }
 
-    /// The request without its body, which will have this length.
+    /// Builds the request without its body, which will have `length` bytes.
     fn build(&self, request: &Request, length: u64) -> Result<reqwest::RequestBuilder> {
         let method = Method::from_bytes(request.method.as_bytes())
             .map_err(|_| Error::Request(format!("`{}` is not a method", request.method)))?;
-        // Where a body belongs, some servers want to be told that there is none (411; RFC 9110 §8.6).
-        let says_none = length == 0 && [Method::POST, Method::PUT, Method::PATCH].contains(&method);
-        let mut built = self.http.request(method, &request.url);
-        if says_none {
-            built = built.header(CONTENT_LENGTH, 0);
+        // For methods that take a body, some servers require an explicit length of 0 (status 411; RFC 9110
+        // §8.6).
+        let needs_zero_length = length == 0 && [Method::POST, Method::PUT, Method::PATCH].contains(&method);
+        let mut builder = self.http.request(method, &request.url);
+        if needs_zero_length {
+            builder = builder.header(CONTENT_LENGTH, 0);
         }
-        let ours = self.headers.iter().map(|header| (&header.name, &header.value));
-        for (name, value) in request.headers.iter().map(|(name, value)| (name, value)).chain(ours) {
-            let wrong = || Error::Request(format!("`{name}` is not a valid header, or its value is invalid"));
-            let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| wrong())?;
-            built = built.header(name, HeaderValue::from_str(value).map_err(|_| wrong())?);
+        let defaults = self.headers.iter().map(|header| (&header.name, &header.value));
+        for (name, value) in request.headers.iter().map(|(name, value)| (name, value)).chain(defaults) {
+            let invalid =
+                || Error::Request(format!("`{name}` is not a valid header, or its value is invalid"));
+            let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| invalid())?;
+            builder = builder.header(name, HeaderValue::from_str(value).map_err(|_| invalid())?);
         }
         if let Some(token) = &self.token {
             let mut value = HeaderValue::from_str(&token.header()?)
                 .map_err(|_| Error::Request("the token has invalid characters".into()))?;
             value.set_sensitive(true);
-            built = built.header(AUTHORIZATION, value);
+            builder = builder.header(AUTHORIZATION, value);
         }
-        Ok(built)
+        Ok(builder)
     }
 
-    pub(crate) fn within<T>(&self, deadline: Instant, work: impl Future<Output = T>) -> Result<T> {
-        let mut work = pin!(work);
+    pub(crate) fn block_on_until<T>(&self, deadline: Instant, future: impl Future<Output = T>) -> Result<T> {
+        let mut future = pin!(future);
         loop {
             let now = Instant::now();
             if deadline <= now {
                 return Err(Error::Timeout);
             }
-            let mut until = deadline;
+            let mut wake_at = deadline;
             if let Some(stop) = &self.stop {
                 if stop.is_requested() {
                     return Err(Error::Stopped(stop.reason()));
                 }
-                until = until.min(now + GLANCE);
+                wake_at = wake_at.min(now + STOP_POLL_INTERVAL);
             }
-            let done = async { tokio::time::timeout_at(until.into(), work.as_mut()).await };
-            if let Ok(done) = self.runtime.block_on(done) {
-                return Ok(done);
+            let slice = async { tokio::time::timeout_at(wake_at.into(), future.as_mut()).await };
+            if let Ok(output) = self.runtime.block_on(slice) {
+                return Ok(output);
             }
         }
     }
 }
 
-fn cause(error: &dyn std::error::Error) -> String {
+fn root_cause(error: &dyn std::error::Error) -> String {
     let mut last = error;
     while let Some(inner) = last.source() {
         last = inner;

@@ -1,4 +1,4 @@
-//! What went wrong, and whether another try could help.
+//! HTTP errors, classified by whether a retry could help.
 
 use std::error::Error as StdError;
 use std::io::{self, ErrorKind};
@@ -6,91 +6,91 @@ use std::time::Duration;
 
 use fault::{Fault, FaultKind};
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a call has no answer, or not the one that was hoped for.
+/// A request that failed or got an unacceptable response.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not a URL, a header or a method.
+    /// The URL, a header or the method is invalid.
     #[error("{0}")]
     Request(String),
     /// A file of certificates, a key or a token cannot be read.
     #[error(transparent)]
     File(#[from] files::Error),
-    /// Certificates or a key cannot be used.
+    /// A certificate or key is invalid.
     #[error("{0}")]
     Certificates(String),
-    /// This machine has no descriptor or memory left.
+    /// The local host ran out of file descriptors or memory.
     #[error("{0}")]
     Local(io::Error),
-    /// What was to be sent cannot be read.
+    /// The request body could not be read.
     #[error("reading the request body: {0}")]
     Body(io::Error),
-    /// The deadline came first.
+    /// The deadline passed.
     #[error("no answer in time")]
     Timeout,
-    /// The end was asked for first.
+    /// Shutdown was requested before the request finished.
     #[error("{0}")]
     Stopped(&'static str),
-    /// Nobody there, or the conversation broke off.
+    /// The connection could not be established or was lost.
     #[error("{text}")]
-    Broken {
-        /// The lower-case word records carry.
-        word: &'static str,
-        /// What the system said.
+    Connection {
+        /// The lowercase error code used in records.
+        code: &'static str,
+        /// The operating system's message.
         text: String,
     },
-    /// The other side is not who it should be, or does not want to know us.
+    /// The server's certificate is not trusted, or the server rejected the handshake.
     #[error("{text}")]
     Tls {
-        /// The lower-case word records carry.
-        word: &'static str,
-        /// What the TLS library said, or what that means.
+        /// The lowercase error code used in records.
+        code: &'static str,
+        /// The TLS library's message, or an explanation of it.
         text: String,
-        /// The way out, where it is known.
+        /// A suggested fix, if one is known.
         hint: Option<&'static str>,
     },
-    /// The answer is no.
-    #[error("answered {status}{}", quoted(text))]
+    /// The response status is not 2xx.
+    #[error("answered {status}{}", body_suffix(text))]
     Status {
         /// The HTTP status.
         status: u16,
-        /// How long the server asks to wait; `None` if it does not say.
+        /// The delay requested by `Retry-After`, if any.
         retry_after: Option<Duration>,
-        /// The beginning of the body on one line; may be empty.
+        /// The start of the body, on one line; may be empty.
         text: String,
     },
-    /// The body is longer than the caller takes.
+    /// The response body exceeds the caller's limit.
     #[error("the answer is longer than {limit_bytes} bytes")]
     TooLong {
-        /// The bound, bytes.
+        /// The limit in bytes.
         limit_bytes: u64,
     },
-    /// The body is not what it should be.
+    /// The response body does not have the expected format.
     #[error("unexpected answer: {0}")]
-    Garbled(String),
+    InvalidBody(String),
 }
 
-fn quoted(text: &str) -> String {
+fn body_suffix(text: &str) -> String {
     if text.is_empty() { String::new() } else { format!(": {text}") }
 }
 
 impl Error {
-    /// The lower-case word records carry.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lowercase error code used in records.
+    pub fn code(&self) -> &'static str {
         match self {
             Self::Request(_) | Self::File(_) | Self::Certificates(_) => "invalid",
             Self::Local(_) | Self::Body(_) => "local",
             Self::Timeout => "timeout",
             Self::Stopped(_) => "interrupted",
-            Self::Broken { word, .. } | Self::Tls { word, .. } => word,
+            Self::Connection { code, .. } | Self::Tls { code, .. } => code,
             Self::Status { .. } => "status",
-            Self::TooLong { .. } | Self::Garbled(_) => "garbled",
+            Self::TooLong { .. } | Self::InvalidBody(_) => "garbled",
         }
     }
 
-    /// How long the server asks to wait before another try; `None` if it does not say.
+    /// Returns the delay that the server requested before a retry, if any.
     pub fn retry_after(&self) -> Option<Duration> {
         match self {
             Self::Status { retry_after, .. } => *retry_after,
@@ -100,19 +100,21 @@ impl Error {
 }
 
 impl Fault for Error {
-    /// Who is gone, slow or overloaded may be well next time; a certificate,
-    /// a refusal or a wrong address stays what it is.
+    /// An unreachable, slow or overloaded server is transient; a bad certificate, a rejection or an invalid
+    /// address is permanent.
     fn kind(&self) -> FaultKind {
         match self {
             Self::File(error) => error.kind(),
             Self::Body(error) => Fault::kind(error),
-            Self::Status { status, .. } => of_status(*status),
-            Self::Local(_) | Self::Timeout | Self::Stopped(_) | Self::Broken { .. } => FaultKind::Unavailable,
+            Self::Status { status, .. } => classify_status(*status),
+            Self::Local(_) | Self::Timeout | Self::Stopped(_) | Self::Connection { .. } => {
+                FaultKind::Unavailable
+            }
             Self::Request(_)
             | Self::Certificates(_)
             | Self::Tls { .. }
             | Self::TooLong { .. }
-            | Self::Garbled(_) => FaultKind::Invalid,
+            | Self::InvalidBody(_) => FaultKind::Invalid,
         }
     }
 
@@ -124,9 +126,9 @@ impl Fault for Error {
     }
 }
 
-fn of_status(status: u16) -> FaultKind {
+fn classify_status(status: u16) -> FaultKind {
     match status {
-        // Not Implemented, Version Not Supported: that will not change.
+        // Not Implemented and Version Not Supported are permanent.
         501 | 505 => FaultKind::Invalid,
         // Request Timeout, Too Early, Too Many Requests.
         408 | 425 | 429 | 500.. => FaultKind::Unavailable,
@@ -141,75 +143,75 @@ impl From<reqwest::Error> for Error {
             return Self::Timeout;
         }
         if error.is_builder() {
-            return Self::Request(last(&error));
+            return Self::Request(root_message(&error));
         }
         if error.is_dns() {
-            return Self::Broken { word: "resolve", text: last(&error) };
+            return Self::Connection { code: "resolve", text: root_message(&error) };
         }
         if let Some(tls) = causes(&error).find_map(|cause| cause.downcast_ref::<rustls::Error>()) {
-            return of_tls(tls);
+            return convert_tls_error(tls);
         }
         match causes(&error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last() {
-            Some(system) => of_system(system, last(&error)),
-            None => Self::Broken {
-                word: if error.is_connect() { "connect" } else { "reset" },
-                text: last(&error),
+            Some(system) => convert_io_error(system, root_message(&error)),
+            None => Self::Connection {
+                code: if error.is_connect() { "connect" } else { "reset" },
+                text: root_message(&error),
             },
         }
     }
 }
 
-/// An error and its causes. The system's errors hide what they carry from
-/// `source`, and the TLS library's travel inside them.
+/// Iterates over an error and its causes. `io::Error::source` skips the wrapped error, which is where rustls
+/// errors are found.
 fn causes<'a>(error: &'a (dyn StdError + 'static)) -> impl Iterator<Item = &'a (dyn StdError + 'static)> {
     std::iter::successors(Some(error), |&error| {
-        let carried = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-        carried.map(|carried| carried as &(dyn StdError + 'static)).or_else(|| error.source())
+        let wrapped = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        wrapped.map(|wrapped| wrapped as &(dyn StdError + 'static)).or_else(|| error.source())
     })
 }
 
-/// The innermost cause says what happened, those around it where.
-fn last(error: &(dyn StdError + 'static)) -> String {
+/// Returns the message of the innermost cause; the outer errors only add context.
+fn root_message(error: &(dyn StdError + 'static)) -> String {
     causes(error).last().map(ToString::to_string).unwrap_or_default()
 }
 
-/// Machines outlive the TLS of their day; what they then answer means nothing to most people.
-fn of_tls(error: &rustls::Error) -> Error {
+/// Converts a TLS error, with an explanation for the cryptic alerts of servers whose TLS is outdated.
+fn convert_tls_error(error: &rustls::Error) -> Error {
     use rustls::{AlertDescription as Alert, Error as E, InvalidMessage, PeerIncompatible as Not};
-    const OLD: &str = "update its firmware or software, put a proxy with TLS 1.2 before it, or use http:// in a trusted network";
+    const OUTDATED_TLS_HINT: &str = "update its firmware or software, put a proxy with TLS 1.2 before it, or use http:// in a trusted network";
     let (text, hint) = match error {
         E::InvalidCertificate(_) | E::NoCertificatesPresented => {
-            return Error::Tls { word: "certificate", text: error.to_string(), hint: None };
+            return Error::Tls { code: "certificate", text: error.to_string(), hint: None };
         }
         E::AlertReceived(Alert::ProtocolVersion)
         | E::PeerIncompatible(
             Not::ServerDoesNotSupportTls12Or13 | Not::ServerTlsVersionIsDisabledByOurConfig,
-        ) => ("it only supports TLS versions older than 1.2", OLD),
+        ) => ("it only supports TLS versions older than 1.2", OUTDATED_TLS_HINT),
         E::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => {
-            ("no common TLS cipher, or it requires a client certificate", OLD)
+            ("no common TLS cipher, or it requires a client certificate", OUTDATED_TLS_HINT)
         }
         E::InvalidMessage(InvalidMessage::InvalidContentType) => {
             ("no TLS on this port", "use http:// instead of https://, or another port")
         }
-        other => return Error::Tls { word: "tls", text: other.to_string(), hint: None },
+        other => return Error::Tls { code: "tls", text: other.to_string(), hint: None },
     };
-    Error::Tls { word: "tls", text: text.to_owned(), hint: Some(hint) }
+    Error::Tls { code: "tls", text: text.to_owned(), hint: Some(hint) }
 }
 
-fn of_system(error: &io::Error, text: String) -> Error {
+fn convert_io_error(error: &io::Error, text: String) -> Error {
     // EMFILE and ENFILE have no kind of their own.
-    const NO_DESCRIPTOR: [i32; 2] = [23, 24];
-    let word = match error.kind() {
+    const OUT_OF_DESCRIPTORS: [i32; 2] = [23, 24];
+    let code = match error.kind() {
         ErrorKind::TimedOut | ErrorKind::WouldBlock => return Error::Timeout,
         ErrorKind::ConnectionRefused => "refused",
         ErrorKind::ConnectionReset | ErrorKind::ConnectionAborted | ErrorKind::BrokenPipe => "reset",
         ErrorKind::UnexpectedEof => "eof",
         ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable | ErrorKind::NetworkDown => "unreachable",
         ErrorKind::AddrNotAvailable | ErrorKind::OutOfMemory => "local",
-        _ if error.raw_os_error().is_some_and(|code| NO_DESCRIPTOR.contains(&code)) => "local",
+        _ if error.raw_os_error().is_some_and(|code| OUT_OF_DESCRIPTORS.contains(&code)) => "local",
         _ => "other",
     };
-    Error::Broken { word, text }
+    Error::Connection { code, text }
 }
 
 #[cfg(test)]
@@ -221,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overloaded_server_is_worth_another_try_and_a_refusal_is_not() {
+    fn overload_is_retryable_and_a_rejection_is_not() {
         for status in [408, 425, 429, 500, 502, 503, 504] {
             assert_eq!(kind(status), FaultKind::Unavailable, "{status}");
         }
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_said_is_quoted() {
+    fn quotes_the_response_body() {
         let error = Error::Status { status: 503, retry_after: None, text: "etcd is gone".into() };
         assert_eq!(error.to_string(), "answered 503: etcd is gone");
     }

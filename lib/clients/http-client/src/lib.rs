@@ -1,47 +1,43 @@
-//! HTTP for commands: one call, one deadline, one judgement.
+//! Blocking HTTP client with one deadline per request and classified errors.
 //!
-//! A [`Client`] knows whom to trust and who we are. [`Client::send`] makes a
-//! call that ends at its deadline, whatever the other side does: name,
-//! connection, handshake, answer and body all count. What comes back is a
-//! [`Response`] whose body is read up to a bound, or as a stream;
-//! [`Client::send_from`] sends one that way. An [`Error`] already knows
-//! whether another try could help ([`fault::Fault`]) and has a word for
-//! records ([`Error::word`]).
+//! A [`Client`] holds the TLS trust settings and credentials. [`Client::send`] returns by its deadline
+//! whatever the server does; name resolution, connection, handshake, response and body all count. The body of
+//! the [`Response`] is read up to a size limit or as a stream, and [`Client::send_streaming`] streams a
+//! request body. An [`Error`] tells whether a retry could help ([`fault::Fault`]) and has an error code for
+//! records ([`Error::code`]).
 //!
-//! Redirects are not followed unless asked for, proxies used only where
-//! [`Options::proxy`] names one, TLS
-//! (rustls with ring) is verified unless [`Trust::Anybody`] says otherwise.
+//! Redirects are not followed automatically, a proxy is used only if [`Options::proxy`] names one, and TLS
+//! (rustls with ring) is verified unless the trust setting is [`Trust::Insecure`].
 //!
 //! ```
 //! use std::time::{Duration, Instant};
 //! let client = http_client::Client::new(&http_client::Options::default())?;
-//! // Port 1 of this machine: nobody listens.
-//! let soon = Instant::now() + Duration::from_secs(1);
-//! let error = client.get("http://127.0.0.1:1/healthz", soon).unwrap_err();
-//! assert_eq!(error.word(), "refused");
+//! // Nothing listens on port 1 of localhost.
+//! let deadline = Instant::now() + Duration::from_secs(1);
+//! let error = client.get("http://127.0.0.1:1/healthz", deadline).unwrap_err();
+//! assert_eq!(error.code(), "refused");
 //! # Ok::<(), http_client::Error>(())
 //! ```
 //!
-//! Calls block. A client may be shared between threads, but not be used
-//! inside an async runtime.
+//! All calls block. A client can be shared between threads, but must not be used inside an async runtime.
 
 mod client;
 mod error;
-mod named;
+mod pinned;
 mod request;
 mod response;
 mod retry_after;
 mod stream;
-mod system;
+mod system_roots;
 mod trust;
 
 pub use client::{Client, Options};
 pub use error::{Error, Result};
-pub use named::tls;
+pub use pinned::tls_config;
 pub use quoting::percent_encode;
 pub use request::Request;
-pub use response::{Reader, Response};
-pub use trust::{Header, Identity, Token, Trust, basic};
+pub use response::{BodyReader, Response};
+pub use trust::{Header, Identity, Token, Trust, basic_auth};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

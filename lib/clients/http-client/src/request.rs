@@ -1,42 +1,42 @@
-//! What is asked.
+//! The HTTP request builder.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-/// One request: a method, a URL, headers, a body.
+/// An HTTP request with its method, URL, headers and body.
 #[derive(Clone, Debug)]
 pub struct Request {
     pub(crate) method: String,
     pub(crate) url: String,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Bytes,
-    pub(crate) stall: Option<Duration>,
+    pub(crate) stall_timeout: Option<Duration>,
 }
 
 impl Request {
-    /// Any method. What is no method, URL or header, [`Client::send`](crate::Client::send) refuses.
+    /// Creates a request. [`Client::send`](crate::Client::send) rejects an invalid method, URL or header.
     pub fn new(method: &str, url: &str) -> Self {
         Self {
             method: method.to_owned(),
             url: url.to_owned(),
             headers: Vec::new(),
             body: Bytes::new(),
-            stall: None,
+            stall_timeout: None,
         }
     }
 
-    /// A GET.
+    /// Creates a GET request.
     pub fn get(url: &str) -> Self {
         Self::new("GET", url)
     }
 
-    /// A POST of a JSON text.
+    /// Creates a POST request with a JSON body.
     pub fn post_json(url: &str, json: impl Into<Bytes>) -> Self {
         Self::new("POST", url).header("content-type", "application/json").body(json)
     }
 
-    /// Where it goes.
+    /// Returns the URL.
     pub fn url(&self) -> &str {
         &self.url
     }
@@ -55,20 +55,20 @@ impl Request {
         self
     }
 
-    /// Gives the call up before its deadline if nothing moves for so long: no
-    /// answer begins, no piece of a body comes or goes. For what may rightly take hours.
+    /// Fails the request before its deadline if it makes no progress for this long: no response starts, and
+    /// no body chunk is sent or received. Meant for transfers that may take hours.
     #[must_use]
-    pub fn stall(mut self, stall: Duration) -> Self {
-        self.stall = Some(stall);
+    pub fn stall_timeout(mut self, stall_timeout: Duration) -> Self {
+        self.stall_timeout = Some(stall_timeout);
         self
     }
 
-    /// When the next thing has to have moved.
-    pub(crate) fn patience(&self, deadline: Instant) -> Instant {
-        patience(self.stall, deadline)
+    /// Returns the time by which the request must next make progress.
+    pub(crate) fn progress_deadline(&self, deadline: Instant) -> Instant {
+        progress_deadline(self.stall_timeout, deadline)
     }
 }
 
-pub(crate) fn patience(stall: Option<Duration>, deadline: Instant) -> Instant {
-    stall.map_or(deadline, |stall| deadline.min(Instant::now() + stall))
+pub(crate) fn progress_deadline(stall_timeout: Option<Duration>, deadline: Instant) -> Instant {
+    stall_timeout.map_or(deadline, |stall_timeout| deadline.min(Instant::now() + stall_timeout))
 }

@@ -1,15 +1,15 @@
-//! `Retry-After`: seconds, or a date (RFC 9110 §10.2.3).
+//! Parses `Retry-After`, which holds seconds or a date (RFC 9110 §10.2.3).
 
 use std::time::{Duration, SystemTime};
 
-/// How long the header asks to wait from `now` on; `None` if it makes no sense.
+/// Returns the delay from `now` that the header requests; `None` if it is invalid.
 pub(crate) fn parse(value: &str, now: SystemTime) -> Option<Duration> {
     let value = value.trim();
     if !value.is_empty() && value.bytes().all(|byte| byte.is_ascii_digit()) {
         return value.parse().ok().map(Duration::from_secs);
     }
-    // A moment that is over asks for no wait at all.
-    httpdate::parse_http_date(value).ok().map(|moment| moment.duration_since(now).unwrap_or_default())
+    // A date in the past means no delay.
+    httpdate::parse_http_date(value).ok().map(|date| date.duration_since(now).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -18,19 +18,19 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn seconds_and_dates_are_understood() {
+    fn parses_seconds_and_dates() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(784_111_777 - 60);
         assert_eq!(parse(" 120 ", now), Some(Duration::from_mins(2)));
         assert_eq!(parse("Sun, 06 Nov 1994 08:49:37 GMT", now), Some(Duration::from_mins(1)));
         assert_eq!(parse("Sat, 06 Nov 1993 08:49:37 GMT", now), Some(Duration::ZERO));
-        for nonsense in ["", "-1", "soon", "1.5", "99999999999999999999999"] {
-            assert_eq!(parse(nonsense, now), None, "{nonsense}");
+        for invalid in ["", "-1", "soon", "1.5", "99999999999999999999999"] {
+            assert_eq!(parse(invalid, now), None, "{invalid}");
         }
     }
 
     proptest! {
         #[test]
-        fn no_text_breaks_it(text: String) {
+        fn never_panics_on_arbitrary_text(text: String) {
             parse(&text, SystemTime::UNIX_EPOCH);
         }
     }

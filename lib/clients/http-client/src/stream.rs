@@ -1,4 +1,4 @@
-//! A body that is read while it is sent.
+//! Streams a request body from a blocking reader.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -10,51 +10,51 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
-/// How much is read at once, bytes: enough for the connection to be busy meanwhile.
-const PIECE_BYTES: u64 = 256 << 10;
-/// How many pieces may wait for the connection.
-const WAITING: usize = 2;
+/// The chunk size, large enough to keep the connection busy while the next chunk is read.
+const CHUNK_BYTES: u64 = 256 << 10;
+/// The maximum number of chunks that wait for the connection.
+const MAX_QUEUED_CHUNKS: usize = 2;
 
-/// The far end of a body.
+/// The receiving end of a streamed body, which the connection polls.
 #[derive(Debug)]
-pub(crate) struct Sent {
-    pieces: Receiver<Bytes>,
-    left: u64,
+pub(crate) struct ChannelBody {
+    chunks: Receiver<Bytes>,
+    remaining: u64,
 }
 
-/// Both ends of a body of this length.
-pub(crate) fn body(length: u64) -> (Sender<Bytes>, reqwest::Body) {
-    let (near, pieces) = channel(WAITING);
-    (near, reqwest::Body::wrap(Sent { pieces, left: length }))
+/// Creates a body of `length` bytes and the sender that feeds it.
+pub(crate) fn channel_body(length: u64) -> (Sender<Bytes>, reqwest::Body) {
+    let (sender, chunks) = channel(MAX_QUEUED_CHUNKS);
+    (sender, reqwest::Body::wrap(ChannelBody { chunks, remaining: length }))
 }
 
-/// The next piece of a body of which `left` bytes are still to come.
-pub(crate) fn read(body: &mut dyn Read, left: u64) -> io::Result<Bytes> {
-    let wanted = left.min(PIECE_BYTES);
-    let mut piece = Vec::with_capacity(usize::try_from(wanted).unwrap_or_default());
-    body.take(wanted).read_to_end(&mut piece)?;
-    if (piece.len() as u64) < wanted {
+/// Reads the next chunk of a body that has `remaining` bytes to go.
+pub(crate) fn read_chunk(body: &mut dyn Read, remaining: u64) -> io::Result<Bytes> {
+    let size = remaining.min(CHUNK_BYTES);
+    let mut chunk = Vec::with_capacity(usize::try_from(size).unwrap_or_default());
+    body.take(size).read_to_end(&mut chunk)?;
+    if (chunk.len() as u64) < size {
         return Err(io::Error::new(ErrorKind::UnexpectedEof, "it is shorter than announced"));
     }
-    Ok(piece.into())
+    Ok(chunk.into())
 }
 
-/// Hands a piece over as soon as there is room, or gives the answer that came before.
-pub(crate) async fn offer<C: Future + Unpin>(
-    pieces: &Sender<Bytes>,
-    piece: Bytes,
-    call: &mut C,
+/// Queues a chunk while driving `request`, and returns the response if that arrives first.
+pub(crate) async fn send_chunk<C: Future + Unpin>(
+    sender: &Sender<Bytes>,
+    chunk: Bytes,
+    request: &mut C,
 ) -> Option<C::Output> {
-    let mut offered = pin!(pieces.send(piece));
-    poll_fn(|context| match Pin::new(&mut *call).poll(context) {
-        Poll::Ready(answer) => Poll::Ready(Some(answer)),
-        // Whether it was taken, or nobody listens any more: then the call says why.
-        Poll::Pending => offered.as_mut().poll(context).map(|_| None),
+    let mut sending = pin!(sender.send(chunk));
+    poll_fn(|context| match Pin::new(&mut *request).poll(context) {
+        Poll::Ready(response) => Poll::Ready(Some(response)),
+        // The chunk was queued or the receiver is gone; in the latter case the request reports the error.
+        Poll::Pending => sending.as_mut().poll(context).map(|_| None),
     })
     .await
 }
 
-impl Body for Sent {
+impl Body for ChannelBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -62,18 +62,18 @@ impl Body for Sent {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let piece = ready!(self.pieces.poll_recv(context));
-        Poll::Ready(piece.map(|piece| {
-            self.left = self.left.saturating_sub(piece.len() as u64);
-            Ok(Frame::data(piece))
+        let chunk = ready!(self.chunks.poll_recv(context));
+        Poll::Ready(chunk.map(|chunk| {
+            self.remaining = self.remaining.saturating_sub(chunk.len() as u64);
+            Ok(Frame::data(chunk))
         }))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.left == 0
+        self.remaining == 0
     }
 
     fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.left)
+        SizeHint::with_exact(self.remaining)
     }
 }

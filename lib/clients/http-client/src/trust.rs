@@ -1,4 +1,4 @@
-//! Whose certificates are believed, and how we show who we are.
+//! TLS trust settings and client credentials.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -7,64 +7,62 @@ use data_encoding::BASE64;
 
 use crate::{Error, Result};
 
-/// Far above any bundle of certificates.
-const PEM_BYTES: u64 = 4 << 20;
-/// Far above any token.
-const TOKEN_BYTES: u64 = 64 << 10;
+/// The size limit of a PEM file, far above any real bundle.
+const MAX_PEM_BYTES: u64 = 4 << 20;
+/// The size limit of a token file, far above any real token.
+const MAX_TOKEN_BYTES: u64 = 64 << 10;
 
-/// Whose certificates are believed.
+/// The server certificates that a client accepts.
 #[derive(Clone, Debug, Default)]
 pub enum Trust {
-    /// Those the machine believes (its ca-certificates).
+    /// Certificates signed by the system's roots (ca-certificates).
     #[default]
     System,
-    /// These certificates themselves (PEM), and those they signed; no others.
+    /// Only these certificates (PEM) and those that they signed.
     Ca(Vec<u8>),
-    /// Anybody's. Says that something answers, not who.
-    Anybody,
+    /// Any certificate; the server is not authenticated.
+    Insecure,
 }
 
 impl Trust {
-    /// Believes the certificates of a PEM file and those they signed, and no others.
+    /// Trusts only the certificates in a PEM file and those that they signed.
     ///
     /// # Errors
-    /// Fails if the file cannot be read; what it holds is judged by
-    /// [`Client::new`](crate::Client::new).
+    /// Fails if the file cannot be read. Its content is validated by [`Client::new`](crate::Client::new).
     pub fn ca_file(path: &Path) -> Result<Self> {
-        Ok(Self::Ca(files::read(path, PEM_BYTES)?))
+        Ok(Self::Ca(files::read(path, MAX_PEM_BYTES)?))
     }
 }
 
-/// The certificate and key we show.
+/// A TLS client certificate and its private key.
 #[derive(Clone)]
 pub struct Identity {
     pub(crate) pem: Vec<u8>,
 }
 
 impl Identity {
-    /// A certificate (with its chain) and its key, both PEM.
-    pub fn pem(certificate: &[u8], key: &[u8]) -> Self {
+    /// Creates an identity from a certificate (with its chain) and its key, both PEM.
+    pub fn from_pem(certificate: &[u8], key: &[u8]) -> Self {
         let mut pem = certificate.to_vec();
         pem.push(b'\n');
         pem.extend_from_slice(key);
         Self { pem }
     }
 
-    /// The same from two files.
+    /// Reads an identity from a certificate file and a key file.
     ///
     /// # Errors
-    /// Fails if a file cannot be read; what they hold is judged by
-    /// [`Client::new`](crate::Client::new).
-    pub fn files(certificate: &Path, key: &Path) -> Result<Self> {
-        Ok(Self::pem(&files::read(certificate, PEM_BYTES)?, &files::read(key, PEM_BYTES)?))
+    /// Fails if a file cannot be read. The content is validated by [`Client::new`](crate::Client::new).
+    pub fn from_files(certificate: &Path, key: &Path) -> Result<Self> {
+        Ok(Self::from_pem(&files::read(certificate, MAX_PEM_BYTES)?, &files::read(key, MAX_PEM_BYTES)?))
     }
 
-    /// Both, for who speaks TLS without HTTP.
+    /// Returns the certificate and key as one PEM text, for protocols other than HTTP.
     pub fn into_pem(self) -> Vec<u8> {
         self.pem
     }
 
-    pub(crate) fn identity(&self) -> Result<reqwest::Identity> {
+    pub(crate) fn to_reqwest(&self) -> Result<reqwest::Identity> {
         reqwest::Identity::from_pem(&self.pem)
             .map_err(|_| Error::Certificates("no certificate with its key in the PEM".into()))
     }
@@ -76,16 +74,16 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// What a call says of who we are.
+/// The credentials for the `Authorization` header.
 #[derive(Clone)]
 pub enum Token {
-    /// Read again for every call: those Kubernetes mounts are renewed in place.
+    /// A bearer token file. It is read for every request, because Kubernetes rotates mounted tokens in place.
     File(PathBuf),
-    /// The token itself.
+    /// A literal bearer token.
     Text(String),
-    /// A name and a password (RFC 7617).
+    /// A user name and password for basic authentication (RFC 7617).
     Login {
-        /// The name; it has no colon.
+        /// The user name, which must not contain a colon.
         user: String,
         /// The password.
         password: String,
@@ -96,24 +94,24 @@ impl Token {
     pub(crate) fn header(&self) -> Result<String> {
         let token = match self {
             Self::Text(token) => token.clone(),
-            Self::Login { user, password } => return Ok(basic(user, password)),
-            Self::File(path) => String::from_utf8_lossy(&files::read(path, TOKEN_BYTES)?).into_owned(),
+            Self::Login { user, password } => return Ok(basic_auth(user, password)),
+            Self::File(path) => String::from_utf8_lossy(&files::read(path, MAX_TOKEN_BYTES)?).into_owned(),
         };
         Ok(format!("Bearer {}", token.trim()))
     }
 }
 
-/// A name and a password as the header `authorization` takes them (RFC 7617).
-pub fn basic(user: &str, password: &str) -> String {
+/// Returns the `Authorization` header value for basic authentication (RFC 7617).
+pub fn basic_auth(user: &str, password: &str) -> String {
     format!("Basic {}", BASE64.encode(format!("{user}:{password}").as_bytes()))
 }
 
-/// A header of every call; its value may be a secret, and is never shown.
+/// A header that is sent with every request. Its value may be secret, so `Debug` omits it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Header {
-    /// Its name.
+    /// The header name.
     pub name: String,
-    /// Its value.
+    /// The header value.
     pub value: String,
 }
 
@@ -138,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_is_read_again_for_every_call_and_never_shown() {
+    fn rereads_the_token_file_and_hides_secrets() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("token");
         let token = Token::File(path.clone());
@@ -147,14 +145,14 @@ mod tests {
             assert_eq!(token.header().unwrap(), format!("Bearer {}", text.trim()));
         }
         assert!(
-            !format!("{:?} {:?}", Token::Text("secret".into()), Identity::pem(b"", b"secret"))
+            !format!("{:?} {:?}", Token::Text("secret".into()), Identity::from_pem(b"", b"secret"))
                 .contains("secret")
         );
     }
 
     #[test]
-    fn a_file_without_certificates_is_refused() {
-        assert!(crate::named::only(b"nonsense", None).is_err());
-        assert!(Identity::pem(b"nonsense", b"").identity().is_err());
+    fn rejects_a_file_without_certificates() {
+        assert!(crate::pinned::config_from_pem(b"nonsense", None).is_err());
+        assert!(Identity::from_pem(b"nonsense", b"").to_reqwest().is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Calls against small servers of our own, over plain TCP and over TLS.
+//! Tests requests against small local servers, over plain TCP and TLS.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,29 +13,29 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair}
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-fn soon() -> Instant {
+fn default_deadline() -> Instant {
     Instant::now() + Duration::from_secs(5)
 }
 
-fn plain() -> Client {
+fn default_client() -> Client {
     Client::new(&Options::default()).unwrap()
 }
 
-/// Serves each connection with `serve`, which gets what was asked.
+/// Starts a server that calls `serve` with each connection and its request head.
 fn server(serve: impl Fn(&mut TcpStream, String) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for connection in listener.incoming() {
             let mut connection = connection.unwrap();
-            let asked = head(&mut connection);
-            serve(&mut connection, asked);
+            let head = read_head(&mut connection);
+            serve(&mut connection, head);
         }
     });
     address
 }
 
-fn head(connection: &mut impl Read) -> String {
+fn read_head(connection: &mut impl Read) -> String {
     let mut text = Vec::new();
     let mut byte = [0];
     while !text.ends_with(b"\r\n\r\n") && connection.read(&mut byte).unwrap() == 1 {
@@ -44,81 +44,90 @@ fn head(connection: &mut impl Read) -> String {
     String::from_utf8(text).unwrap()
 }
 
-fn answering(answer: &'static str) -> String {
-    let address = server(move |connection, _| connection.write_all(answer.as_bytes()).unwrap());
+fn serve_fixed(response: &'static str) -> String {
+    let address = server(move |connection, _| connection.write_all(response.as_bytes()).unwrap());
     format!("http://{address}/")
 }
 
 #[test]
-fn an_answer_has_a_status_headers_and_a_body() {
-    let url = answering("HTTP/1.1 200 OK\r\nX-Is: there\r\nContent-Length: 7\r\n\r\n{\"a\":1}");
-    let answer = plain().get(&url, soon()).unwrap().success().unwrap();
-    assert_eq!((answer.status(), answer.header("x-is"), answer.length()), (200, Some("there"), Some(7)));
-    let json: serde_json::Value = answer.json(100).unwrap();
+fn a_response_has_a_status_headers_and_a_body() {
+    let url = serve_fixed("HTTP/1.1 200 OK\r\nX-Is: there\r\nContent-Length: 7\r\n\r\n{\"a\":1}");
+    let response = default_client().get(&url, default_deadline()).unwrap().error_for_status().unwrap();
+    assert_eq!(
+        (response.status(), response.header("x-is"), response.content_length()),
+        (200, Some("there"), Some(7))
+    );
+    let json: serde_json::Value = response.json(100).unwrap();
     assert_eq!(json["a"], 1);
 }
 
 #[test]
-fn a_body_above_its_bound_is_refused_and_one_at_its_bound_is_not() {
-    let url = answering("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
-    assert_eq!(plain().get(&url, soon()).unwrap().text(5).unwrap(), "hello");
-    let error = plain().get(&url, soon()).unwrap().text(4).unwrap_err();
+fn accepts_a_body_at_the_limit_and_rejects_a_longer_one() {
+    let url = serve_fixed("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
+    assert_eq!(default_client().get(&url, default_deadline()).unwrap().text(5).unwrap(), "hello");
+    let error = default_client().get(&url, default_deadline()).unwrap().text(4).unwrap_err();
     assert!(matches!(error, Error::TooLong { limit_bytes: 4 }), "{error:?}");
 }
 
 #[test]
-fn a_stream_gives_every_byte_in_order() {
+fn streams_every_byte_in_order() {
     let address = server(|connection, _| {
         connection.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n").unwrap();
-        for piece in 0..1000u32 {
-            write!(connection, "{:x}\r\n{piece:04}\r\n", 4).unwrap();
+        for number in 0..1000u32 {
+            write!(connection, "{:x}\r\n{number:04}\r\n", 4).unwrap();
         }
         connection.write_all(b"0\r\n\r\n").unwrap();
     });
     let mut text = String::new();
-    plain().get(&format!("http://{address}/"), soon()).unwrap().reader().read_to_string(&mut text).unwrap();
-    assert_eq!(text, (0..1000).map(|piece| format!("{piece:04}")).collect::<String>());
+    default_client()
+        .get(&format!("http://{address}/"), default_deadline())
+        .unwrap()
+        .reader()
+        .read_to_string(&mut text)
+        .unwrap();
+    assert_eq!(text, (0..1000).map(|number| format!("{number:04}")).collect::<String>());
 }
 
 #[test]
-fn a_body_that_breaks_off_is_worth_another_try() {
-    let url = answering("HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello");
-    let error = plain().get(&url, soon()).unwrap().bytes(100).unwrap_err();
+fn a_truncated_body_is_retryable() {
+    let url = serve_fixed("HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello");
+    let error = default_client().get(&url, default_deadline()).unwrap().bytes(100).unwrap_err();
     assert_eq!(error.kind(), FaultKind::Unavailable, "{error:?}");
 }
 
 #[test]
-fn the_deadline_holds_before_the_answer_and_within_the_body() {
-    for begun in ["", "HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello"] {
+fn the_deadline_covers_the_head_and_the_body() {
+    for partial in ["", "HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello"] {
         let address = server(move |connection, _| {
-            connection.write_all(begun.as_bytes()).unwrap();
+            connection.write_all(partial.as_bytes()).unwrap();
             thread::sleep(Duration::from_hours(1));
         });
         let deadline = Instant::now() + Duration::from_millis(200);
-        let answer =
-            plain().get(&format!("http://{address}/"), deadline).and_then(|answer| answer.bytes(100));
-        let error = answer.unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("timeout", FaultKind::Unavailable));
+        let response = default_client()
+            .get(&format!("http://{address}/"), deadline)
+            .and_then(|response| response.bytes(100));
+        let error = response.unwrap_err();
+        assert_eq!((error.code(), error.kind()), ("timeout", FaultKind::Unavailable));
     }
 }
 
 #[test]
-fn a_call_ends_when_the_end_is_asked_for() {
+fn shutdown_interrupts_a_request() {
     let address = server(|_, _| thread::sleep(Duration::from_hours(1)));
     let start = Instant::now();
     let stop =
         StopSignal::on_signals().unwrap().with_deadline(Some(start + Duration::from_millis(200))).unwrap();
-    let client = plain().stopped_by(&Arc::new(stop));
+    let client = default_client().with_stop(&Arc::new(stop));
     let error = client.get(&format!("http://{address}/"), start + Duration::from_hours(1)).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("interrupted", FaultKind::Unavailable), "{error:?}");
+    assert_eq!((error.code(), error.kind()), ("interrupted", FaultKind::Unavailable), "{error:?}");
 }
 
 #[test]
-fn a_refusal_is_quoted_and_says_how_long_to_wait() {
-    let url = answering(
+fn a_status_error_quotes_the_body_and_reports_retry_after() {
+    let url = serve_fixed(
         "HTTP/1.1 429 Too Many Requests\r\nRetry-After: 7\r\nContent-Length: 12\r\n\r\nslow\n\ndown\u{1b}\n",
     );
-    let error = plain().get(&url, soon()).unwrap().success().unwrap_err();
+    let error = default_client().get(&url, default_deadline()).unwrap().error_for_status().unwrap_err();
     assert_eq!(error.retry_after(), Some(Duration::from_secs(7)));
     assert_eq!(
         (error.to_string().as_str(), error.kind()),
@@ -127,91 +136,100 @@ fn a_refusal_is_quoted_and_says_how_long_to_wait() {
 }
 
 #[test]
-fn a_redirect_is_an_answer() {
-    let url = answering("HTTP/1.1 302 Found\r\nLocation: /new\r\nContent-Length: 0\r\n\r\n");
-    assert_eq!(plain().get(&url, soon()).unwrap().status(), 302);
+fn returns_a_redirect_without_following_it() {
+    let url = serve_fixed("HTTP/1.1 302 Found\r\nLocation: /new\r\nContent-Length: 0\r\n\r\n");
+    assert_eq!(default_client().get(&url, default_deadline()).unwrap().status(), 302);
 }
 
 #[test]
 fn headers_body_and_token_arrive() {
-    let address = server(|connection, asked| {
-        let asked = asked.to_lowercase();
-        let right = asked.starts_with("post /x")
-            && asked.contains("authorization: bearer t0")
-            && asked.contains("x-a: b");
+    let address = server(|connection, head| {
+        let head = head.to_lowercase();
+        let is_expected = head.starts_with("post /x")
+            && head.contains("authorization: bearer t0")
+            && head.contains("x-a: b");
         let mut body = [0; 2];
         connection.read_exact(&mut body).unwrap();
-        let status = if right && &body == b"{}" { 200 } else { 400 };
+        let status = if is_expected && &body == b"{}" { 200 } else { 400 };
         write!(connection, "HTTP/1.1 {status} .\r\nContent-Length: 0\r\n\r\n").unwrap();
     });
     let options = Options { token: Some(Token::Text("t0\n".into())), ..Options::default() };
     let request = Request::post_json(&format!("http://{address}/x"), "{}").header("x-a", "b");
-    assert_eq!(Client::new(&options).unwrap().send(&request, soon()).unwrap().status(), 200);
+    assert_eq!(Client::new(&options).unwrap().send(&request, default_deadline()).unwrap().status(), 200);
 }
 
-/// Reads as many bytes as the head says, and says how many came and what they add up to.
-fn swallow(connection: &mut TcpStream, asked: &str) -> (u64, u64) {
-    let asked = asked.to_lowercase();
-    let length = asked.split("content-length: ").nth(1).unwrap().lines().next().unwrap().parse().unwrap();
+/// Reads the body that `head` announces and returns the count and sum of its bytes.
+fn consume_body(connection: &mut TcpStream, head: &str) -> (u64, u64) {
+    let head = head.to_lowercase();
+    let length = head.split("content-length: ").nth(1).unwrap().lines().next().unwrap().parse().unwrap();
     let mut body = connection.take(length);
-    let (mut count, mut sum, mut room) = (0, 0, [0; 4096]);
-    while let Ok(read @ 1..) = body.read(&mut room) {
-        count += read as u64;
-        sum += room[..read].iter().map(|byte| u64::from(*byte)).sum::<u64>();
+    let (mut count, mut sum, mut buffer) = (0, 0, [0; 4096]);
+    while let Ok(filled @ 1..) = body.read(&mut buffer) {
+        count += filled as u64;
+        sum += buffer[..filled].iter().map(|byte| u64::from(*byte)).sum::<u64>();
     }
     (count, sum)
 }
 
 #[test]
-fn a_body_is_sent_while_it_is_read() {
-    let address = server(|connection, asked| {
-        let (count, sum) = swallow(connection, &asked);
+fn streams_a_request_body() {
+    let address = server(|connection, head| {
+        let (count, sum) = consume_body(connection, &head);
         let text = format!("{count} {sum}");
         write!(connection, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{text}", text.len()).unwrap();
     });
     let request = Request::new("PATCH", &format!("http://{address}/"));
-    // An odd length, above all that may wait; and none at all.
+    // An odd length that exceeds the queue, a single byte, and an empty body.
     for length in [3_000_001, 1, 0] {
         let mut body = std::io::repeat(3);
-        let answer = plain().send_from(&request, &mut body, length, soon()).unwrap();
-        assert_eq!(answer.text(100).unwrap(), format!("{length} {}", length * 3));
+        let response =
+            default_client().send_streaming(&request, &mut body, length, default_deadline()).unwrap();
+        assert_eq!(response.text(100).unwrap(), format!("{length} {}", length * 3));
     }
-    let error = plain().send_from(&request, &mut &b"short"[..], 6, soon()).unwrap_err();
+    let error =
+        default_client().send_streaming(&request, &mut &b"short"[..], 6, default_deadline()).unwrap_err();
     assert!(matches!(error, Error::Body(_)), "{error:?}");
 }
 
 #[test]
-fn a_refusal_ends_the_sending() {
+fn an_early_rejection_stops_the_upload() {
     let address = server(|connection, _| {
         connection.write_all(b"HTTP/1.1 413 .\r\nContent-Length: 0\r\n\r\n").unwrap();
-        let _ = swallow(connection, "content-length: 1000000000000\n");
+        let _ = consume_body(connection, "content-length: 1000000000000\n");
     });
     let request = Request::new("PUT", &format!("http://{address}/"));
-    let answer = plain().send_from(&request, &mut std::io::repeat(0), 1 << 40, soon()).unwrap();
-    assert_eq!(answer.status(), 413);
+    let response = default_client()
+        .send_streaming(&request, &mut std::io::repeat(0), 1 << 40, default_deadline())
+        .unwrap();
+    assert_eq!(response.status(), 413);
 }
 
 #[test]
-fn a_body_that_stalls_is_given_up_before_the_deadline() {
-    let address = server(|connection, asked| {
-        if asked.starts_with("GET") {
+fn a_stalled_body_times_out_before_the_deadline() {
+    let address = server(|connection, head| {
+        if head.starts_with("GET") {
             connection.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 50\r\n\r\nhello").unwrap();
         }
         thread::sleep(Duration::from_secs(20));
     });
     let url = format!("http://{address}/");
-    let stall = Duration::from_millis(200);
-    let late = Instant::now() + Duration::from_mins(5);
-    let error = plain().send(&Request::get(&url).stall(stall), late).unwrap().bytes(100).unwrap_err();
-    assert_eq!(error.word(), "timeout");
-    // The server still sleeps over the first call: this one is never accepted.
-    let request = Request::new("PUT", &url).stall(stall);
-    let error = plain().send_from(&request, &mut std::io::repeat(0), 1 << 40, late).unwrap_err();
-    assert_eq!(error.word(), "timeout");
+    let stall_timeout = Duration::from_millis(200);
+    let deadline = Instant::now() + Duration::from_mins(5);
+    let error = default_client()
+        .send(&Request::get(&url).stall_timeout(stall_timeout), deadline)
+        .unwrap()
+        .bytes(100)
+        .unwrap_err();
+    assert_eq!(error.code(), "timeout");
+    // The server is still sleeping on the first connection, so it never accepts this one.
+    let request = Request::new("PUT", &url).stall_timeout(stall_timeout);
+    let error =
+        default_client().send_streaming(&request, &mut std::io::repeat(0), 1 << 40, deadline).unwrap_err();
+    assert_eq!(error.code(), "timeout");
 }
 
 #[test]
-fn nonsense_is_refused_before_anybody_is_asked() {
+fn rejects_an_invalid_request_before_connecting() {
     for request in [
         Request::get("nonsense"),
         Request::get("http://"),
@@ -219,26 +237,26 @@ fn nonsense_is_refused_before_anybody_is_asked() {
         Request::get("http://127.0.0.1:1/").header("a b", "c"),
         Request::get("http://127.0.0.1:1/").header("a", "b\nc"),
     ] {
-        let error = plain().send(&request, soon()).unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("invalid", FaultKind::Invalid), "{request:?}: {error:?}");
+        let error = default_client().send(&request, default_deadline()).unwrap_err();
+        assert_eq!((error.code(), error.kind()), ("invalid", FaultKind::Invalid), "{request:?}: {error:?}");
     }
 }
 
 #[test]
-fn a_name_without_an_address_is_worth_another_try() {
-    let error = plain().get("http://nobody.invalid/", soon()).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("resolve", FaultKind::Unavailable), "{error:?}");
+fn an_unresolvable_name_is_retryable() {
+    let error = default_client().get("http://nobody.invalid/", default_deadline()).unwrap_err();
+    assert_eq!((error.code(), error.kind()), ("resolve", FaultKind::Unavailable), "{error:?}");
 }
 
-/// A certificate authority, a server that wants certificates of it, a client's certificate.
-struct Tls {
+/// A certificate authority, a server that requires client certificates from it, and a client identity.
+struct TlsFixture {
     ca: String,
-    own: String,
+    server_cert: String,
     address: SocketAddr,
     client: Identity,
 }
 
-fn tls() -> Tls {
+fn tls() -> TlsFixture {
     let mut params = CertificateParams::new(Vec::<String>::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
@@ -269,49 +287,54 @@ fn tls() -> Tls {
         for connection in listener.incoming() {
             let session = rustls::ServerConnection::new(Arc::clone(&config)).unwrap();
             let mut stream = rustls::StreamOwned::new(session, connection.unwrap());
-            let mut asked = [0; 4096];
-            if stream.read(&mut asked).is_ok() {
+            let mut buffer = [0; 4096];
+            if stream.read(&mut buffer).is_ok() {
                 let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok");
                 let _ = stream.flush();
             }
         }
     });
-    let own = certificate;
+    let server_cert = certificate;
     let (certificate, key) = issue("client");
-    Tls { ca: ca.pem(), own, address, client: Identity::pem(certificate.as_bytes(), key.as_bytes()) }
+    TlsFixture {
+        ca: ca.pem(),
+        server_cert,
+        address,
+        client: Identity::from_pem(certificate.as_bytes(), key.as_bytes()),
+    }
 }
 
 #[test]
-fn both_sides_show_their_certificates() {
+fn verifies_both_sides_with_mutual_tls() {
     let tls = tls();
     let url = format!("https://etcd.lan:{}/", tls.address.port());
-    let right = Options {
+    let valid = Options {
         trust: Trust::Ca(tls.ca.clone().into_bytes()),
         identity: Some(tls.client.clone()),
         resolve: vec![("etcd.lan".into(), tls.address)],
         ..Options::default()
     };
-    let ask = |options: &Options, url: &str| {
-        Client::new(options).unwrap().get(url, soon()).and_then(|answer| answer.text(10))
+    let get = |options: &Options, url: &str| {
+        Client::new(options).unwrap().get(url, default_deadline()).and_then(|response| response.text(10))
     };
-    assert_eq!(ask(&right, &url).unwrap(), "ok");
-    // Another authority, another name, no certificate of our own.
-    let stranger = Options { trust: Trust::System, ..right.clone() };
-    let error = ask(&stranger, &url).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
-    let error = ask(&right, &format!("https://{}/", tls.address)).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
-    // Who named exactly this one means it, whatever name it is for.
-    let named = Options { trust: Trust::Ca(tls.own.into_bytes()), ..right.clone() };
-    assert_eq!(ask(&named, &format!("https://{}/", tls.address)).unwrap(), "ok");
-    let nobody = Options { identity: None, ..right.clone() };
-    let error = ask(&nobody, &url).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
-    assert_eq!(ask(&Options { trust: Trust::Anybody, ..right }, &url).unwrap(), "ok");
+    assert_eq!(get(&valid, &url).unwrap(), "ok");
+    // The failures: another authority, another name, and no client certificate.
+    let other_ca = Options { trust: Trust::System, ..valid.clone() };
+    let error = get(&other_ca, &url).unwrap_err();
+    assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
+    let error = get(&valid, &format!("https://{}/", tls.address)).unwrap_err();
+    assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
+    // A pinned certificate is accepted for any name.
+    let pinned = Options { trust: Trust::Ca(tls.server_cert.into_bytes()), ..valid.clone() };
+    assert_eq!(get(&pinned, &format!("https://{}/", tls.address)).unwrap(), "ok");
+    let anonymous = Options { identity: None, ..valid.clone() };
+    let error = get(&anonymous, &url).unwrap_err();
+    assert_eq!((error.code(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
+    assert_eq!(get(&Options { trust: Trust::Insecure, ..valid }, &url).unwrap(), "ok");
 }
 
-/// A server that answers whoever greets it with these bytes.
-fn answers(bytes: Vec<u8>) -> String {
+/// Starts a server that responds to the `ClientHello` with `bytes`, and returns its URL.
+fn serve_raw_handshake(bytes: Vec<u8>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("https://{}/", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -324,18 +347,22 @@ fn answers(bytes: Vec<u8>) -> String {
 }
 
 #[test]
-fn who_speaks_an_old_tls_or_none_is_named_with_a_way_out() {
-    // Fatal alerts: 70 is protocol_version, 40 handshake_failure. Then a greeting of TLS 1.0 with AES-128-CBC.
+fn explains_outdated_or_missing_tls_with_a_hint() {
+    // Fatal alerts: 70 is protocol_version, 40 handshake_failure. Then a `ServerHello` for TLS 1.0 with
+    // AES-128-CBC.
     let alert = |number| vec![21, 3, 1, 0, 2, 2, number];
     let old = [&[22, 3, 1, 0, 42, 2, 0, 0, 38, 3, 1][..], &[7; 32], &[0, 0, 47, 0]].concat();
-    for (bytes, why) in [
+    for (bytes, expected) in [
         (alert(70), "older than 1.2"),
         (alert(40), "no common TLS cipher"),
         (old, "older than 1.2"),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec(), "no TLS on this port"),
     ] {
-        let error = plain().get(&answers(bytes), soon()).unwrap_err();
-        assert_eq!((error.word(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
-        assert!(error.to_string().contains(why) && error.hint().unwrap().contains("http://"), "{error:?}");
+        let error = default_client().get(&serve_raw_handshake(bytes), default_deadline()).unwrap_err();
+        assert_eq!((error.code(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
+        assert!(
+            error.to_string().contains(expected) && error.hint().unwrap().contains("http://"),
+            "{error:?}"
+        );
     }
 }

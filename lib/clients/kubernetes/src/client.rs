@@ -71,7 +71,7 @@ impl Client {
     /// The same client, whose calls end once the end is asked for.
     #[must_use]
     pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
-        Self { http: self.http.stopped_by(stop), server: self.server.clone() }
+        Self { http: self.http.with_stop(stop), server: self.server.clone() }
     }
 
     /// Where it asks.
@@ -109,7 +109,7 @@ impl Client {
                 return Ok(found);
             }
         }
-        Err(http_client::Error::Garbled("a list without end".to_owned()).into())
+        Err(http_client::Error::InvalidBody("a list without end".to_owned()).into())
     }
 
     /// Changes of the objects of a list from `version` on, a resource version; `query` selects as for

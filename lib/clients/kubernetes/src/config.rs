@@ -211,7 +211,7 @@ fn credentials(user: &Field, folder: &Path) -> Option<Credentials> {
                 Ok(found) => who.expires = found.first().map(|first| first.not_after),
                 Err(error) => user.report(format!("the client certificate: {error}")),
             }
-            who.identity = Some(Identity::pem(&certificate, &key));
+            who.identity = Some(Identity::from_pem(&certificate, &key));
         }
         (Found::Nothing, Found::Nothing) => {}
         (Found::Pem(_), Found::Nothing) => user.report("a client certificate without its key"),

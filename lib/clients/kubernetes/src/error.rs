@@ -49,7 +49,7 @@ impl Error {
     pub fn word(&self) -> &'static str {
         match self {
             Self::Config(_) | Self::File(_) => "invalid",
-            Self::Http(error) => error.word(),
+            Self::Http(error) => error.code(),
             Self::Refused { budget: true, .. } => "budget",
             Self::Refused { status, .. } => match status {
                 401 => "unauthorized",

@@ -28,7 +28,7 @@ pub enum Event<T> {
 /// [`Client::watch`](crate::Client::watch).
 #[derive(Debug)]
 pub struct Events<T> {
-    lines: LineReader<http_client::Reader>,
+    lines: LineReader<http_client::BodyReader>,
     ready: VecDeque<Result<Event<T>>>,
     of: PhantomData<T>,
 }
@@ -76,7 +76,7 @@ impl<T: DeserializeOwned> Iterator for Events<T> {
 
 /// What a line tells; none if nothing happened to an object.
 fn event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<Event<T>>> {
-    let garbled = |error: serde_json::Error| Error::from(http_client::Error::Garbled(error.to_string()));
+    let garbled = |error: serde_json::Error| Error::from(http_client::Error::InvalidBody(error.to_string()));
     let told: Told = serde_json::from_slice(line).map_err(garbled)?;
     match told.kind.as_str() {
         "ADDED" | "MODIFIED" => Ok(Some(Event::Is(serde_json::from_value(told.object).map_err(garbled)?))),
@@ -97,7 +97,7 @@ fn event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<Event<T>>> {
 fn broken(error: io::Error) -> Error {
     match error.downcast::<http_client::Error>() {
         Ok(error) => error.into(),
-        Err(error) => http_client::Error::Broken { word: "broken", text: error.to_string() }.into(),
+        Err(error) => http_client::Error::Connection { code: "broken", text: error.to_string() }.into(),
     }
 }
 

@@ -90,7 +90,7 @@ impl Api {
     /// The same server, which is asked nothing more once the end is asked for.
     #[must_use]
     pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
-        Self { http: self.http.stopped_by(stop), base: self.base.clone(), deadline: self.deadline }
+        Self { http: self.http.with_stop(stop), base: self.base.clone(), deadline: self.deadline }
     }
 
     /// Asks for something.
@@ -106,7 +106,7 @@ impl Api {
         if let Some(body) = body {
             request = request.header("content-type", "application/json").body(body.to_string());
         }
-        let response = match self.http.send(&request, self.deadline)?.success() {
+        let response = match self.http.send(&request, self.deadline)?.error_for_status() {
             // A conflict: what is asked for does not go with what is there.
             Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Refused(text)),
             response => response?,

@@ -93,7 +93,7 @@ impl<'a> Bmc<'a> {
     pub fn open(address: &str, access: &'a Access) -> Result<Self> {
         let bmc = Self {
             access,
-            asking: access.client.stopped_by(&access.stop),
+            asking: access.client.with_stop(&access.stop),
             url: url(address),
             session: Mutex::default(),
             requests: AtomicU64::new(0),
@@ -176,7 +176,7 @@ impl<'a> Bmc<'a> {
     fn failed(&self, error: &http_client::Error) -> Error {
         // One resource that hangs is missed, and the others are asked.
         let is_over = Instant::now() >= self.access.deadline;
-        let (word, why) = match error.word() {
+        let (word, why) = match error.code() {
             "timeout" if is_over => ("deadline", "no answer before --timeout".to_owned()),
             "eof" => ("truncated", "its answer is cut off".to_owned()),
             word => (word, error.to_string()),
@@ -210,7 +210,7 @@ impl<'a> Bmc<'a> {
         match (&session.token, &self.access.login) {
             (Some(token), _) => request.header("x-auth-token", token),
             (None, Some((user, password))) if session.is_basic => {
-                request.header("authorization", &http_client::basic(user, password))
+                request.header("authorization", &http_client::basic_auth(user, password))
             }
             _ => request,
         }
@@ -283,7 +283,10 @@ fn judged(answer: Response) -> Result<Response> {
         500.. => ("status", FaultKind::Unavailable),
         _ => ("status", FaultKind::Invalid),
     };
-    let why = answer.success().err().map_or_else(|| format!("answered {status}"), |error| error.to_string());
+    let why = answer
+        .error_for_status()
+        .err()
+        .map_or_else(|| format!("answered {status}"), |error| error.to_string());
     Err(Error::new(error.0, error.1, why))
 }
 

@@ -120,7 +120,7 @@ fn is_local(server: &str) -> bool {
 
 /// Whether a server answered a handshake with something else, rather than with a certificate nobody knows.
 fn speaks_no_tls(error: &Error) -> bool {
-    matches!(error, Error::Call { source, .. } if source.word() == "tls")
+    matches!(error, Error::Call { source, .. } if source.code() == "tls")
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use http_client::Reader;
+use http_client::BodyReader;
 use oci::{Descriptor, Source, Store};
 use url::Url;
 
@@ -78,7 +78,7 @@ struct Stream {
     url: Url,
     size: u64,
     at: u64,
-    open: Option<(Reader, Lent)>,
+    open: Option<(BodyReader, Lent)>,
     patience: Patience,
 }
 
@@ -96,7 +96,7 @@ impl Stream {
         }
     }
 
-    fn fetch(&self) -> Result<(Reader, Lent)> {
+    fn fetch(&self) -> Result<(BodyReader, Lent)> {
         let deadline = self.repository.host.access.deadline;
         let mut call = Call::new("GET", self.url.clone());
         if self.at > 0 {
@@ -124,7 +124,7 @@ impl Stream {
                 return Err(nonsense("it sends another part than requested".to_owned()));
             }
             let wanted = if whole { self.size } else { self.size - self.at };
-            if let Some(length) = answer.length().filter(|length| *length != wanted) {
+            if let Some(length) = answer.content_length().filter(|length| *length != wanted) {
                 return Err(nonsense(format!("it sends {length} bytes instead of {wanted}")));
             }
             let mut reader = answer.reader();
@@ -165,7 +165,7 @@ impl Read for Stream {
 /// A body that broke off, as the error of its call.
 fn broken(what: &str, error: io::Error) -> Error {
     let source = error.downcast::<http_client::Error>();
-    let text = |error: io::Error| http_client::Error::Broken { word: "reset", text: error.to_string() };
+    let text = |error: io::Error| http_client::Error::Connection { code: "reset", text: error.to_string() };
     asking(what)(source.unwrap_or_else(text))
 }
 

@@ -178,7 +178,7 @@ impl Repository {
         let access = &self.host.access;
         let deadline = access.deadline.min(Instant::now() + access.stall * MOVING);
         let (_client, answer) = self.open(&call, deadline, &mut |client, request| {
-            client.send(&request.clone().stall(access.stall * MOVING), deadline)
+            client.send(&request.clone().stall_timeout(access.stall * MOVING), deadline)
         })?;
         let answer = Answer::read(answer).and_then(Answer::good).map_err(asking(&call.what()))?;
         let said = answer.digest.filter(|said| said.algorithm() == blob.digest.algorithm());
@@ -197,7 +197,7 @@ impl Repository {
         let deadline = self.host.access.deadline;
         let (_client, answer) = self.open(&call, deadline, &mut |client, request| {
             let mut body = source.from(upload.at).map_err(|error| http_client::Error::Body(error.into()))?;
-            client.send_from(request, &mut body, length, deadline)
+            client.send_streaming(request, &mut body, length, deadline)
         })?;
         let answer = Answer::read(answer).and_then(Answer::good).map_err(asking(&call.what()))?;
         upload.url = self.host.follow(&call.url, answer.location.as_deref().unwrap_or_default())?;

@@ -166,7 +166,7 @@ impl Repository {
                 request = request.header("authorization", &ticket.header);
             }
             let client = self.host.clients.lend().map_err(&wrong)?;
-            let answer = send(&client, &request.stall(self.host.access.stall)).map_err(&wrong)?;
+            let answer = send(&client, &request.stall_timeout(self.host.access.stall)).map_err(&wrong)?;
             refused += 1;
             let again =
                 answer.status() == 401 && is_own && refused <= REFUSED_TICKETS && Instant::now() < deadline;

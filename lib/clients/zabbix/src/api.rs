@@ -153,7 +153,7 @@ impl Api {
             }
         }
         let until = until.min(self.patience.deadline);
-        let answer = self.client.send(&request.body(question.to_string()), until)?.success()?;
+        let answer = self.client.send(&request.body(question.to_string()), until)?.error_for_status()?;
         let answer: Answer = answer.json(ANSWER_BYTES)?;
         match (answer.result, answer.error) {
             (_, Some(Refusal { message, data })) => {

@@ -150,7 +150,7 @@ impl Access {
     /// # Errors
     /// As [`Server::site`].
     pub fn site(&self, url: &Url, look: &Look) -> Result<Site> {
-        let client = Client::new(&self.options()?).doing(format!("asking {url}"))?.stopped_by(&look.stop);
+        let client = Client::new(&self.options()?).doing(format!("asking {url}"))?.with_stop(&look.stop);
         Ok(Site {
             client,
             stop: Arc::clone(&look.stop),
@@ -199,7 +199,7 @@ impl Way {
         };
         let identity = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => {
-                Some(Identity::files(certificate, key).doing("reading the client certificate")?)
+                Some(Identity::from_files(certificate, key).doing("reading the client certificate")?)
             }
             _ => None,
         };

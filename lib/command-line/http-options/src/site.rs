@@ -40,7 +40,7 @@ impl Site {
     /// # Errors
     /// As [`Site::get`].
     pub fn ask<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
-        self.patiently(request, |answer| answer.success()?.json(LIMIT_BYTES))
+        self.patiently(request, |answer| answer.error_for_status()?.json(LIMIT_BYTES))
     }
 
     /// The same, with none for what is not there (404).
@@ -51,7 +51,7 @@ impl Site {
         let request = Request::get(&self.at(path));
         self.patiently(&request, |answer| match answer.status() {
             404 => Ok(None),
-            _ => answer.success()?.json(LIMIT_BYTES).map(Some),
+            _ => answer.error_for_status()?.json(LIMIT_BYTES).map(Some),
         })
     }
 
@@ -71,7 +71,7 @@ impl Site {
     pub fn delete(&self, path: &str) -> Result<()> {
         self.patiently(&Request::new("DELETE", &self.at(path)), |answer| match answer.status() {
             404 => Ok(()),
-            _ => answer.success().map(drop),
+            _ => answer.error_for_status().map(drop),
         })
     }
 
@@ -80,7 +80,7 @@ impl Site {
     /// # Errors
     /// As [`Site::get`].
     pub fn send(&self, request: &Request) -> Result<()> {
-        self.patiently(request, |answer| answer.success().map(drop))
+        self.patiently(request, |answer| answer.error_for_status().map(drop))
     }
 
     /// Sends something that must not be done twice: it is tried once.
@@ -101,7 +101,7 @@ impl Site {
     /// # Errors
     /// As [`Site::get`].
     pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http_client::Result<T>) -> Result<T> {
-        let request = Request::get(&self.at(path)).stall(self.attempt);
+        let request = Request::get(&self.at(path)).stall_timeout(self.attempt);
         self.client.send(&request, self.deadline).and_then(read).doing(format!("asking {}", request.url()))
     }
 

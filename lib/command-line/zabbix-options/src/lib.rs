@@ -24,7 +24,7 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>
     };
     // How it is told differs between versions: the API does it itself.
     let options = http_client::Options { token: None, ..access.options()? };
-    let client = http_client::Client::new(&options).doing(&doing)?.stopped_by(stop);
+    let client = http_client::Client::new(&options).doing(&doing)?.with_stop(stop);
     let patience =
         Patience { attempt: *access.request_timeout, tries: access.tries, deadline, stop: Arc::clone(stop) };
     Api::open(client, url, login, patience).doing(doing)

@@ -81,9 +81,11 @@ const LIMIT_BYTES: u64 = 1 << 20;
 /// # Errors
 /// Fails if there is no such answer by the deadline.
 pub fn fetch(endpoint: &str, deadline: Instant) -> http_client::Result<String> {
-    let client =
-        http_client::Client::new(&http_client::Options { trust: http_client::Trust::Anybody, ..http_client::Options::default() })?;
-    let answer = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.success()?;
+    let client = http_client::Client::new(&http_client::Options {
+        trust: http_client::Trust::Insecure,
+        ..http_client::Options::default()
+    })?;
+    let answer = client.get(&format!("https://{endpoint}{PATH}"), deadline)?.error_for_status()?;
     Ok(String::from_utf8_lossy(&answer.bytes(LIMIT_BYTES)?).into_owned())
 }
 

@@ -64,7 +64,7 @@ impl Options {
         let pair = self.cert.as_deref().zip(self.key.as_deref());
         let tls = Tls::from_files(self.ca.as_deref(), pair).doing("reading certificates")?;
         let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();
-        let identity = pair.map(|(cert, key)| http_client::Identity::files(cert, key)).transpose();
+        let identity = pair.map(|(cert, key)| http_client::Identity::from_files(cert, key)).transpose();
         let options = http_client::Options {
             trust: trust.doing("reading certificates")?.unwrap_or_default(),
             identity: identity.doing("reading certificates")?,

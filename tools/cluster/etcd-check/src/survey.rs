@@ -180,7 +180,7 @@ fn arrange(mut asked: Vec<Seen>, members: Option<&Members>) -> Vec<Seen> {
 
 /// The metrics behind a URL; `None` if there are none.
 pub(crate) fn metrics(client: &http_client::Client, url: &str, deadline: Instant) -> Option<Metrics> {
-    let answer = client.get(url, deadline).and_then(http_client::Response::success).ok()?;
+    let answer = client.get(url, deadline).and_then(http_client::Response::error_for_status).ok()?;
     Some(Metrics::parse(&answer.text(METRICS_BYTES).ok()?))
 }
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Look, Result};
 use fault::FaultKind;
-use http_client::{Reader, Request, percent_encode};
+use http_client::{BodyReader, Request, percent_encode};
 use http_options::Site;
 use kubernetes::{Client, Event, Events};
 use ndjson::LineReader;
@@ -36,7 +36,7 @@ pub(crate) struct Name {
 
 /// Changes of an application as they come.
 pub(crate) enum Changes {
-    Server(Box<LineReader<Reader>>),
+    Server(Box<LineReader<BodyReader>>),
     Cluster(Box<Events<Application>>),
 }
 
@@ -115,7 +115,8 @@ impl Place {
                 let parts = [format!("name={only}"), format!("resourceVersion={version}"), name.namespace()];
                 let question = question(&parts.each_ref().map(String::as_str));
                 let request = Request::get(&site.at(&format!("/api/v1/stream/applications{question}")));
-                let reader = site.by(until).send_once(&request, |answer| Ok(answer.success()?.reader()));
+                let reader =
+                    site.by(until).send_once(&request, |answer| Ok(answer.error_for_status()?.reader()));
                 Some(Changes::Server(Box::new(LineReader::new(reader.ok()?, LINE_BYTES))))
             }
             Self::Cluster(client, _) => {
@@ -147,9 +148,9 @@ fn ask_server(site: &Site, name: &Name, more: &str) -> Result<Option<Application
     let request = Request::get(&site.at(&path));
     site.patiently(&request, |answer| {
         if answer.status() != 403 {
-            return answer.success()?.json(BYTES).map(Some);
+            return answer.error_for_status()?.json(BYTES).map(Some);
         }
-        match answer.success() {
+        match answer.error_for_status() {
             Err(http_client::Error::Status { text, .. }) if text.contains("permission denied") => Ok(None),
             Err(error) => Err(error),
             Ok(_) => Ok(None),

@@ -53,7 +53,7 @@ impl<'a> MergeRequests<'a> {
         };
         let client = Client::new(&Options { trust, token, ..Options::default() }).doing("asking GitLab")?;
         let url = format!("{api}/projects/{}/merge_requests", percent_encode(&path, ""));
-        Ok(Self { client: client.stopped_by(&look.stop), url, look })
+        Ok(Self { client: client.with_stop(&look.stop), url, look })
     }
 
     /// Lists the newest requests for a branch, in any state.
@@ -64,7 +64,7 @@ impl<'a> MergeRequests<'a> {
     ) -> Result<Vec<MergeRequest>, FailureReason> {
         let listed = self.query("all", source, target);
         listed.map_err(|error| {
-            FailureReason::new(error.word(), error.kind(), format!("asking {}: {error}", self.url))
+            FailureReason::new(error.code(), error.kind(), format!("asking {}: {error}", self.url))
         })
     }
 
@@ -78,7 +78,7 @@ impl<'a> MergeRequests<'a> {
             target.map(|name| format!("&target_branch={}", percent_encode(name, ""))).unwrap_or_default();
         let url = format!("{}?state={state}&source_branch={}{target}", self.url, percent_encode(source, ""));
         let response = self.client.send(&Request::get(&url), self.look.deadline)?;
-        let mut requests: Vec<MergeRequest> = response.success()?.json(LIMIT_BYTES)?;
+        let mut requests: Vec<MergeRequest> = response.error_for_status()?.json(LIMIT_BYTES)?;
         // A fork may have a branch of the same name.
         requests.retain(|request| request.source_project_id == request.target_project_id);
         Ok(requests)
@@ -101,7 +101,7 @@ impl<'a> MergeRequests<'a> {
                     None => self
                         .client
                         .send(&open, self.look.deadline)
-                        .and_then(|answer| answer.success()?.json::<MergeRequest>(LIMIT_BYTES)),
+                        .and_then(|answer| answer.error_for_status()?.json::<MergeRequest>(LIMIT_BYTES)),
                 },
                 Err(error) => Err(error),
             };
@@ -112,7 +112,7 @@ impl<'a> MergeRequests<'a> {
                     backoff.wait(&doing, "conflict", &text, None)?;
                 }
                 Err(error) if error.kind() == FaultKind::Unavailable => {
-                    backoff.wait(&doing, error.word(), &error.to_string(), error.retry_after())?;
+                    backoff.wait(&doing, error.code(), &error.to_string(), error.retry_after())?;
                 }
                 Err(error) => return Err(error).doing(doing),
             }

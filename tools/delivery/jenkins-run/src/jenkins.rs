@@ -254,13 +254,13 @@ impl Jenkins<'_> {
             match answer.status() {
                 200 | 201 | 302 | 303 => Ok(place.map_or(Asked::Taken, Asked::Queued)),
                 429 | 503 => Ok(Asked::Busy),
-                403 if crumb.is_empty() => match answer.success() {
+                403 if crumb.is_empty() => match answer.error_for_status() {
                     Err(http_client::Error::Status { text, .. }) if text.to_lowercase().contains("crumb") => {
                         Ok(Asked::Crumb)
                     }
                     answer => answer.map(|_| Asked::Taken),
                 },
-                _ => answer.success().map(|_| Asked::Taken),
+                _ => answer.error_for_status().map(|_| Asked::Taken),
             }
         })
     }
@@ -269,7 +269,7 @@ impl Jenkins<'_> {
     pub(crate) fn crumb(&self) -> Result<Vec<(String, String)>> {
         self.patiently(|| {
             self.site.patiently(&Request::get(&self.site.at("/crumbIssuer/api/json")), |answer| {
-                let answer = answer.success()?;
+                let answer = answer.error_for_status()?;
                 let cookies = answer.headers("set-cookie").filter_map(|cookie| cookie.split(';').next());
                 let cookies = cookies.collect::<Vec<_>>().join("; ");
                 let Crumb { crumb, field } = answer.json(64 << 10)?;
@@ -342,7 +342,7 @@ impl Jenkins<'_> {
             self.site.patiently(&request, |answer| match answer.status() {
                 204 | 302 | 303 | 404 => Ok(true),
                 403 if crumb.is_empty() => Ok(false),
-                _ => answer.success().map(|_| true),
+                _ => answer.error_for_status().map(|_| true),
             })
         };
         if send(&[])? { Ok(()) } else { send(&self.crumb()?).map(drop) }

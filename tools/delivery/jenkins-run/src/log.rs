@@ -44,14 +44,18 @@ impl Log {
     ///
     /// # Errors
     /// The inner one if the log cannot be printed.
-    pub(crate) fn take(&mut self, answer: Response, out: &mut dyn Write) -> http_client::Result<io::Result<Came>> {
+    pub(crate) fn take(
+        &mut self,
+        answer: Response,
+        out: &mut dyn Write,
+    ) -> http_client::Result<io::Result<Came>> {
         if answer.status() == 404 {
             return Ok(Ok(Came::Nothing));
         }
-        let answer = answer.success()?;
+        let answer = answer.error_for_status()?;
         let number = |name| answer.header(name).and_then(|size| size.trim().parse::<u64>().ok());
-        let size =
-            number("x-text-size").ok_or_else(|| http_client::Error::Garbled("a log without its size".to_owned()))?;
+        let size = number("x-text-size")
+            .ok_or_else(|| http_client::Error::InvalidBody("a log without its size".to_owned()))?;
         let has_more = answer.header("x-more-data").is_some_and(|more| more.eq_ignore_ascii_case("true"));
         if size < self.start {
             // Asked for what is behind its end, it sends the whole log again.
@@ -114,7 +118,7 @@ impl Log {
 fn broken(error: io::Error) -> http_client::Error {
     let text = error.to_string();
     let inner = error.into_inner().and_then(|inner| inner.downcast::<http_client::Error>().ok());
-    inner.map_or(http_client::Error::Broken { word: "reset", text }, |inner| *inner)
+    inner.map_or(http_client::Error::Connection { code: "reset", text }, |inner| *inner)
 }
 
 #[cfg(test)]

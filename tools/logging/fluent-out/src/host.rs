@@ -52,10 +52,10 @@ fn tls(who: &Who) -> cli::Result<Arc<ClientConfig>> {
     };
     let doing = "reading the client certificate";
     let identity = match (&who.cert_file, &who.key_file) {
-        (Some(certificate), Some(key)) => Some(Identity::files(certificate, key).doing(doing)?),
+        (Some(certificate), Some(key)) => Some(Identity::from_files(certificate, key).doing(doing)?),
         _ => None,
     };
-    http_client::tls(&trust, identity.as_ref()).map(Arc::new).doing("reading certificates")
+    http_client::tls_config(&trust, identity.as_ref()).map(Arc::new).doing("reading certificates")
 }
 
 /// What nobody has heard before.

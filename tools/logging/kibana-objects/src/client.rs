@@ -53,7 +53,7 @@ impl Client {
         let request = request.body(question.to_string());
         let text = self.site.patiently(&request, |answer| {
             if answer.status() != 400 {
-                return answer.success()?.text(EXPORT_BYTES).map(Some);
+                return answer.error_for_status()?.text(EXPORT_BYTES).map(Some);
             }
             let told: Value = answer.json(EXPORT_BYTES)?;
             let is_missing = list(&told["attributes"]["objects"]).any(|it| it["error"]["statusCode"] == 404);
@@ -106,7 +106,7 @@ impl Client {
         let request = self.request("DELETE", &format!("saved_objects/{}", percent_encode(name, "/")));
         self.site.patiently(&request, |answer| match answer.status() {
             404 => Ok(()),
-            _ => answer.success().map(drop),
+            _ => answer.error_for_status().map(drop),
         })
     }
 }

@@ -89,19 +89,19 @@ impl Api {
         if answer.status() == 409 {
             return Ok(Asked::Known);
         }
-        answer.success().map(|_| Asked::New)
+        answer.error_for_status().map(|_| Asked::New)
     }
 
     /// Whether Airflow begins nothing of the DAG until somebody says so.
     pub(crate) fn is_paused(&self) -> Result<bool> {
-        let dag: Dag = self.http.get(&self.url(""), self.until())?.success()?.json(LIMIT_BYTES)?;
+        let dag: Dag = self.http.get(&self.url(""), self.until())?.error_for_status()?.json(LIMIT_BYTES)?;
         Ok(dag.is_paused)
     }
 
     /// How a run is.
     pub(crate) fn run(&self, run: &str) -> Result<Run> {
         let url = self.url(&format!("/dagRuns/{}", percent_encode(run, "")));
-        self.http.get(&url, self.until())?.success()?.json(LIMIT_BYTES)
+        self.http.get(&url, self.until())?.error_for_status()?.json(LIMIT_BYTES)
     }
 
     /// A run's tasks.
@@ -113,7 +113,8 @@ impl Api {
                 "/dagRuns/{}/taskInstances?limit={PAGE}&offset={from}&order_by=id",
                 percent_encode(run, "")
             );
-            let page: Tasks = self.http.get(&self.url(&rest), self.until())?.success()?.json(LIMIT_BYTES)?;
+            let page: Tasks =
+                self.http.get(&self.url(&rest), self.until())?.error_for_status()?.json(LIMIT_BYTES)?;
             let last = page.task_instances.is_empty();
             tasks.extend(page.task_instances);
             if last || tasks.len() >= page.total_entries {
@@ -126,7 +127,7 @@ impl Api {
     pub(crate) fn clear(&self, run: &str) -> Result<()> {
         let body = json!({"dry_run": false, "dag_run_id": run, "only_failed": true, "reset_dag_runs": true});
         let request = Request::post_json(&self.url("/clearTaskInstances"), body.to_string());
-        self.http.send(&request, self.until())?.success().map(drop)
+        self.http.send(&request, self.until())?.error_for_status().map(drop)
     }
 }
 
@@ -145,7 +146,7 @@ pub(crate) fn final_word(error: &Error, about_run: bool) -> Option<&'static str>
 pub(crate) fn may_be_done(error: &Error) -> bool {
     match error {
         Error::Timeout | Error::Status { status: 500 | 502 | 504, .. } => true,
-        Error::Broken { word, .. } => ["reset", "eof", "other"].contains(word),
+        Error::Connection { code: word, .. } => ["reset", "eof", "other"].contains(word),
         _ => false,
     }
 }
@@ -173,7 +174,8 @@ mod tests {
         let status = |status| Error::Status { status, retry_after: None, text: String::new() };
         assert_eq!(final_word(&status(401), false), Some("auth"));
         assert_eq!(final_word(&status(404), false), Some("no_such_dag"));
-        for again in [status(429), status(500), status(503), Error::Timeout, Error::Garbled("cut".into())] {
+        for again in [status(429), status(500), status(503), Error::Timeout, Error::InvalidBody("cut".into())]
+        {
             assert_eq!(final_word(&again, false), None);
         }
     }

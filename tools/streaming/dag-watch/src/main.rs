@@ -127,7 +127,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let http = http_client::Client::new(&options).doing("using the certificates")?;
     let end = Instant::now() + *args.timeout;
     let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
-    let (http, base) = (http.stopped_by(&stop), format!("{base}/api/v2"));
+    let (http, base) = (http.with_stop(&stop), format!("{base}/api/v2"));
     let api = Api { http, base, dag: args.dag.clone(), attempt: *args.request_timeout, end };
     let place = args.state.as_deref().map(Place::open).transpose()?;
     let left = place.as_ref().map(|place| place.read(&args.dag, &api.base)).transpose()?.flatten();

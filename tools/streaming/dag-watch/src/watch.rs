@@ -293,7 +293,7 @@ mod tests {
 
     fn api(airflow: &TcpListener, stop: &Arc<StopSignal>) -> Api {
         Api {
-            http: http_client::Client::new(&http_client::Options::default()).unwrap().stopped_by(stop),
+            http: http_client::Client::new(&http_client::Options::default()).unwrap().with_stop(stop),
             base: format!("http://{}", airflow.local_addr().unwrap()),
             dag: "shop".into(),
             attempt: Duration::from_secs(20),

@@ -185,7 +185,7 @@ impl<'a> Service<'a> {
 
     /// Calls until there is an answer, or another try makes no sense, or the end is asked for.
     fn call(&self, what: &str, body: &Value) -> cli::Result<Value> {
-        self.call_with(&self.client.stopped_by(self.stop), what, body)
+        self.call_with(&self.client.with_stop(self.stop), what, body)
     }
 
     fn call_with(&self, client: &Client, what: &str, body: &Value) -> cli::Result<Value> {

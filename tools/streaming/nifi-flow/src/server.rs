@@ -49,7 +49,7 @@ impl Server {
         let trust = self.ca_file.as_deref().map(Trust::ca_file).transpose().doing("reading certificates")?;
         let identity = match (&self.certificate, &self.key) {
             (Some(certificate), Some(key)) => {
-                Some(Identity::files(certificate, key).doing("reading the client certificate")?)
+                Some(Identity::from_files(certificate, key).doing("reading the client certificate")?)
             }
             _ => None,
         };

@@ -219,7 +219,7 @@ impl S3 {
                     _ => Ok(None),
                 };
             }
-            let body = answer.success().and_then(|answer| answer.bytes(LIMIT_BYTES));
+            let body = answer.error_for_status().and_then(|answer| answer.bytes(LIMIT_BYTES));
             body.map(Some).map_err(self.of(name))
         })
     }
@@ -250,8 +250,10 @@ impl S3 {
     pub(super) fn holds(&self, name: &str, spooled: &Path) -> Result<bool> {
         self.patiently(|| {
             let ours = fs::File::open(spooled).map_err(at(spooled))?;
-            let theirs =
-                self.once(&Call::new("GET", name)).and_then(Response::success).map_err(self.of(name))?;
+            let theirs = self
+                .once(&Call::new("GET", name))
+                .and_then(Response::error_for_status)
+                .map_err(self.of(name))?;
             let same = super::same(ours, theirs.reader());
             same.map_err(|error| Error::Store { what: self.shown(name), why: error.to_string() })
         })
@@ -291,7 +293,8 @@ impl S3 {
     /// A file from there on, to its end or to where is said.
     pub(super) fn part(&self, name: &str, from: u64, to: Option<u64>) -> Result<Vec<u8>> {
         self.patiently(|| {
-            let answer = self.once(&Call { from, to, ..Call::new("GET", name) }).and_then(Response::success);
+            let answer =
+                self.once(&Call { from, to, ..Call::new("GET", name) }).and_then(Response::error_for_status);
             answer.and_then(|answer| answer.bytes(LIMIT_BYTES)).map_err(self.of(name))
         })
     }
@@ -447,7 +450,7 @@ fn again(error: &Error) -> bool {
         Error::S3 { source: http_client::Error::Status { status: 400, text, .. }, .. } => {
             text.contains("RequestTimeout")
         }
-        Error::S3 { source: http_client::Error::Garbled(_), .. } => true,
+        Error::S3 { source: http_client::Error::InvalidBody(_), .. } => true,
         other => other.kind() == FaultKind::Unavailable,
     }
 }

@@ -1,6 +1,6 @@
-//! The certificates that the machine believes, read when a server first shows one.
+//! Verifies servers against the system's root certificates, which are loaded on first use.
 //!
-//! They are some hundred files, and most calls need none of them.
+//! There are a few hundred files to read, and most requests need none of them.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,10 +10,10 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls12_signature, ve
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-use crate::{Identity, Result, named};
+use crate::{Identity, Result, pinned};
 
-/// `None` on a machine that believes nobody.
-static AUTHORITIES: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {
+/// The verifier for the system's roots; `None` if the host has no root certificates.
+static SYSTEM_ROOTS: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(|| {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(ring::default_provider()))
@@ -21,43 +21,46 @@ static AUTHORITIES: LazyLock<Option<Arc<WebPkiServerVerifier>>> = LazyLock::new(
         .ok()
 });
 
-/// TLS that believes whom the machine does.
-pub(crate) fn tls(identity: Option<&Identity>) -> Result<ClientConfig> {
-    named::judged_by(Arc::new(System(ring::default_provider().signature_verification_algorithms)), identity)
+/// Builds a TLS configuration that trusts the system's root certificates.
+pub(crate) fn tls_config(identity: Option<&Identity>) -> Result<ClientConfig> {
+    pinned::config_with_verifier(
+        Arc::new(SystemVerifier(ring::default_provider().signature_verification_algorithms)),
+        identity,
+    )
 }
 
 #[derive(Debug)]
-struct System(WebPkiSupportedAlgorithms);
+struct SystemVerifier(WebPkiSupportedAlgorithms);
 
-impl ServerCertVerifier for System {
+impl ServerCertVerifier for SystemVerifier {
     fn verify_server_cert(
         &self,
-        shown: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
         ocsp: &[u8],
         now: UnixTime,
     ) -> std::result::Result<ServerCertVerified, rustls::Error> {
-        let authorities = AUTHORITIES.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-        authorities.verify_server_cert(shown, between, name, ocsp, now)
+        let authorities = SYSTEM_ROOTS.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+        authorities.verify_server_cert(end_entity, intermediates, name, ocsp, now)
     }
 
     fn verify_tls12_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        end_entity: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, shown, signature, &self.0)
+        verify_tls12_signature(message, end_entity, signature, &self.0)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
-        shown: &CertificateDer<'_>,
+        end_entity: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> std::result::Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, shown, signature, &self.0)
+        verify_tls13_signature(message, end_entity, signature, &self.0)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
