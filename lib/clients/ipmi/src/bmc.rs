@@ -1,7 +1,7 @@
-//! A management controller (BMC) that is asked, and our session there.
+//! An authenticated session with a BMC, and the commands sent through it.
 //!
-//! A session that is left open counts against the few a controller has, until nobody can log in.
-//! So every session ends with the [`Bmc`] that began it, whatever else went wrong.
+//! A BMC has only a few sessions, and leaked ones eventually block all logins. Dropping a [`Bmc`] therefore
+//! always closes its session, even after an error.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,72 +12,72 @@ use process::StopSignal;
 
 use crate::cipher::Cipher;
 use crate::error::code;
-use crate::link::Link;
 use crate::login::{Session, log_in};
-use crate::wire::{CONTROLLER, Head, Packet, first, secure};
+use crate::transport::Transport;
+use crate::wire::{BMC_ADDRESS, MessageHeader, Packet, session_packet, sessionless_packet};
 use crate::{Error, Result};
 
-/// Groups of commands.
-pub(crate) const CHASSIS: u8 = 0x00;
-pub(crate) const SENSOR: u8 = 0x04;
-pub(crate) const APPLICATION: u8 = 0x06;
-pub(crate) const STORAGE: u8 = 0x0a;
-pub(crate) const EXTENSION: u8 = 0x2c;
+/// Network function (`NetFn`) codes.
+pub(crate) const NETFN_CHASSIS: u8 = 0x00;
+pub(crate) const NETFN_SENSOR: u8 = 0x04;
+pub(crate) const NETFN_APP: u8 = 0x06;
+pub(crate) const NETFN_STORAGE: u8 = 0x0a;
+pub(crate) const NETFN_GROUP_EXTENSION: u8 = 0x2c;
 
-/// The first pause of a busy controller, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// How often we ask for a cipher suite while there is another.
-const GUESSES: u32 = 2;
-/// The longest name and password of IPMI.
-const NAME: usize = 16;
-const PASSWORD: usize = 20;
+/// The initial and the maximum delay before retrying a busy BMC.
+const BUSY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+/// The number of attempts with the first cipher suite before falling back to the other one.
+const FIRST_CIPHER_TRIES: u32 = 2;
+/// IPMI's length limits for user names and passwords.
+const MAX_USER_BYTES: usize = 16;
+const MAX_PASSWORD_BYTES: usize = 20;
 
-/// What an account may do; reading takes no more than the lowest.
+/// The privilege level of a session. Reading needs only the lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Privilege {
-    /// May read.
+    /// Can read sensors and status.
     User = 2,
-    /// May also switch.
+    /// Can also control the power.
     Operator = 3,
-    /// May also configure.
+    /// Can also change the configuration.
     Admin = 4,
 }
 
-/// What all controllers of one run are asked with.
+/// The credentials and time limits shared by all BMC sessions of a run.
 #[derive(Clone)]
-pub struct Access {
-    /// Who we are.
+pub struct SessionOptions {
+    /// The user name.
     pub user: String,
     /// The password.
     pub password: String,
-    /// The key a controller has beside its passwords (Kg); few have one.
+    /// The BMC key (Kg), which few BMCs require in addition to the password.
     pub kg: Option<String>,
-    /// The cipher suite; `None` takes the best there is.
+    /// The cipher suite; `None` selects the best one that the BMC supports.
     pub cipher: Option<Cipher>,
-    /// The level we ask for.
+    /// The privilege level to request.
     pub privilege: Privilege,
-    /// How long one answer may take.
-    pub attempt: Duration,
-    /// How often a question is tried.
-    pub tries: u32,
-    /// When everything has to be over.
+    /// The time to wait for one response.
+    pub response_timeout: Duration,
+    /// The maximum number of attempts per request.
+    pub max_tries: u32,
+    /// The deadline for the whole run.
     pub deadline: Instant,
-    /// Tells that the end was asked for.
+    /// The shutdown signal, which interrupts waits.
     pub stop: Arc<StopSignal>,
 }
 
-impl fmt::Debug for Access {
+impl fmt::Debug for SessionOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Access").field("user", &self.user).finish_non_exhaustive()
     }
 }
 
-/// A controller, and our session there.
+/// An open session with a BMC.
 pub struct Bmc<'a> {
-    access: &'a Access,
-    link: Link<'a>,
+    options: &'a SessionOptions,
+    transport: Transport<'a>,
     session: Option<Session>,
-    number: u8,
+    request_sequence: u8,
 }
 
 impl fmt::Debug for Bmc<'_> {
@@ -86,160 +86,213 @@ impl fmt::Debug for Bmc<'_> {
     }
 }
 
-/// Whom a command is for: the controller that we log in to, or one behind it.
+/// The destination of a command: the BMC itself, or a satellite controller that it bridges to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct To {
-    pub(crate) owner: u8,
-    pub(crate) unit: u8,
-    /// On which of its buses that one is.
+pub(crate) struct Destination {
+    pub(crate) address: u8,
+    pub(crate) lun: u8,
+    /// The BMC channel that a satellite controller is attached to.
     pub(crate) channel: u8,
 }
 
-impl To {
-    pub(crate) const ITSELF: Self = Self { owner: CONTROLLER, unit: 0, channel: 0 };
+impl Destination {
+    pub(crate) const BMC: Self = Self { address: BMC_ADDRESS, lun: 0, channel: 0 };
 
-    pub(crate) fn is_behind(self) -> bool {
-        self.owner != CONTROLLER
+    pub(crate) fn is_bridged(self) -> bool {
+        self.address != BMC_ADDRESS
     }
 }
 
 impl<'a> Bmc<'a> {
-    /// Logs in at an address: a host, perhaps with a port. `known` is the cipher suite it took the
-    /// last time.
+    /// Logs in to the BMC at `address`, a host with an optional port. `last_cipher` is the suite that worked
+    /// in the previous run.
     ///
     /// # Errors
-    /// Fails if it does not answer, has only IPMI 1.5, or refuses the login.
-    pub fn open(address: &str, access: &'a Access, known: Option<Cipher>) -> Result<Self> {
-        let too_long = |what, most| {
-            let why = format!("IPMI has no {what} of more than {most} bytes");
-            Err(Error::new("auth", FaultKind::Invalid, why).the_end())
+    /// Fails if the BMC does not respond, supports only IPMI 1.5, or rejects the login.
+    pub fn open(address: &str, options: &'a SessionOptions, last_cipher: Option<Cipher>) -> Result<Self> {
+        let too_long = |field, max_bytes| {
+            let message = format!("IPMI has no {field} of more than {max_bytes} bytes");
+            Err(Error::new("auth", FaultKind::Invalid, message).into_fatal())
         };
-        if access.user.len() > NAME {
-            return too_long("name", NAME);
+        if options.user.len() > MAX_USER_BYTES {
+            return too_long("name", MAX_USER_BYTES);
         }
-        if access.password.len() > PASSWORD || access.kg.as_ref().is_some_and(|kg| kg.len() > PASSWORD) {
-            return too_long("password or key", PASSWORD);
+        if options.password.len() > MAX_PASSWORD_BYTES
+            || options.kg.as_ref().is_some_and(|kg| kg.len() > MAX_PASSWORD_BYTES)
+        {
+            return too_long("password or key", MAX_PASSWORD_BYTES);
         }
-        let mut bmc = Self { access, link: Link::open(address, access)?, session: None, number: 0 };
-        bmc.greet()?;
-        bmc.session = Some(match access.cipher {
-            Some(cipher) => log_in(&mut bmc.link, access, cipher, access.tries)?,
-            None => bmc.choose(known.unwrap_or(Cipher::Seventeen))?,
+        let mut bmc = Self {
+            options,
+            transport: Transport::open(address, options)?,
+            session: None,
+            request_sequence: 0,
+        };
+        bmc.check_capabilities()?;
+        bmc.session = Some(match options.cipher {
+            Some(cipher) => log_in(&mut bmc.transport, options, cipher, options.max_tries)?,
+            None => bmc.negotiate_cipher(last_cipher.unwrap_or(Cipher::Suite17))?,
         });
-        if access.privilege > Privilege::User {
-            bmc.ask(APPLICATION, 0x3b, &[access.privilege as u8])?;
+        if options.privilege > Privilege::User {
+            bmc.request(NETFN_APP, 0x3b, &[options.privilege as u8])?;
         }
         Ok(bmc)
     }
 
-    /// Logs in with this cipher suite, or else with the other one.
-    fn choose(&mut self, first: Cipher) -> Result<Session> {
-        let error = match log_in(&mut self.link, self.access, first, GUESSES.min(self.access.tries)) {
-            // Some leave a suite they do not know without an answer.
+    /// Logs in with the cipher suite `first`, falling back to the other one.
+    fn negotiate_cipher(&mut self, first: Cipher) -> Result<Session> {
+        let error = match log_in(
+            &mut self.transport,
+            self.options,
+            first,
+            FIRST_CIPHER_TRIES.min(self.options.max_tries),
+        ) {
+            // Some BMCs do not respond at all to an unsupported suite.
             Err(error) if matches!(error.reason.code, "cipher" | "timeout") => error,
             session => return session,
         };
-        let other = if first == Cipher::Three { Cipher::Seventeen } else { Cipher::Three };
-        let session = log_in(&mut self.link, self.access, other, self.access.tries);
+        let fallback = if first == Cipher::Suite3 { Cipher::Suite17 } else { Cipher::Suite3 };
+        let session = log_in(&mut self.transport, self.options, fallback, self.options.max_tries);
         session.map_err(|second| if second.reason.code == "cipher" { error } else { second })
     }
 
-    /// Asks what it can, which needs no login: who answers this is there, whatever follows.
-    fn greet(&mut self) -> Result<()> {
-        let head = Head { to: CONTROLLER, unit: 0, group: APPLICATION, command: 0x38, number: 0 };
-        // This channel, with what version 2.0 added.
-        let question = first(&head.message(&[0x8e, self.access.privilege as u8]));
-        let (code, can) = self.link.ask(
-            self.access.tries,
-            || question.clone(),
-            |bytes| head.answer(Packet::parse(bytes, 0)?.payload).map(|(code, data)| (code, data.to_vec())),
+    /// Sends Get Channel Authentication Capabilities, which needs no session. A response proves that the BMC
+    /// is reachable, even if the login then fails.
+    fn check_capabilities(&mut self) -> Result<()> {
+        let header =
+            MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: 0x38, sequence: 0 };
+        // 0x8e requests the current channel, with the IPMI 2.0 extended data.
+        let request = sessionless_packet(&header.encode(&[0x8e, self.options.privilege as u8]));
+        let (code, capabilities) = self.transport.request(
+            self.options.max_tries,
+            || request.clone(),
+            |bytes| {
+                header
+                    .parse_response(Packet::parse(bytes, 0)?.payload)
+                    .map(|(code, data)| (code, data.to_vec()))
+            },
         )?;
-        let is_old = code == 0 && can.get(1).is_some_and(|can| can & 0x80 == 0);
-        if is_old {
-            return Err(Error::protocol("it only supports IPMI 1.5, which is not encrypted").the_end());
+        let is_v15_only = code == 0 && capabilities.get(1).is_some_and(|flags| flags & 0x80 == 0);
+        if is_v15_only {
+            return Err(Error::protocol("it only supports IPMI 1.5, which is not encrypted").into_fatal());
         }
         Ok(())
     }
 
-    /// Datagrams sent so far.
+    /// Returns the number of datagrams sent so far.
     pub fn requests(&self) -> u64 {
-        self.link.sent
+        self.transport.datagrams_sent
     }
 
-    /// The cipher suite of the session.
+    /// Returns the session's cipher suite.
     pub fn cipher(&self) -> Option<Cipher> {
         self.session.as_ref().map(|session| session.cipher)
     }
 
-    /// Asks the controller itself.
-    pub(crate) fn ask(&mut self, group: u8, command: u8, data: &[u8]) -> Result<Vec<u8>> {
-        self.ask_at(To::ITSELF, group, command, data)
+    /// Sends a command to the BMC itself and returns the response data.
+    pub(crate) fn request(&mut self, netfn: u8, command: u8, data: &[u8]) -> Result<Vec<u8>> {
+        self.request_to(Destination::BMC, netfn, command, data)
     }
 
-    /// Asks, and again while it is busy.
-    pub(crate) fn ask_at(&mut self, to: To, group: u8, command: u8, data: &[u8]) -> Result<Vec<u8>> {
-        let mut tried = 0;
+    /// Sends a command to `destination`, retrying while it is busy.
+    pub(crate) fn request_to(
+        &mut self,
+        destination: Destination,
+        netfn: u8,
+        command: u8,
+        data: &[u8],
+    ) -> Result<Vec<u8>> {
+        let mut tries = 0;
         loop {
-            tried += 1;
-            match self.exchange(to, group, command, data)? {
-                (0, answer) => return Ok(answer),
-                (code::BUSY, _) if tried < self.access.tries => {
-                    self.access.stop.sleep(process::backoff_delay(PAUSES.0, PAUSES.1, tried));
+            tries += 1;
+            match self.exchange(destination, netfn, command, data)? {
+                (0, response) => return Ok(response),
+                (code::BUSY, _) if tries < self.options.max_tries => {
+                    self.options.stop.sleep(process::backoff_delay(
+                        BUSY_BACKOFF_RANGE.0,
+                        BUSY_BACKOFF_RANGE.1,
+                        tries,
+                    ));
                 }
-                (code, _) => return Err(Error::of_code(code)),
+                (code, _) => return Err(Error::from_completion_code(code)),
             }
         }
     }
 
-    fn exchange(&mut self, to: To, group: u8, command: u8, data: &[u8]) -> Result<(u8, Vec<u8>)> {
-        self.number = (self.number + 1) & 0x3f;
+    fn exchange(
+        &mut self,
+        destination: Destination,
+        netfn: u8,
+        command: u8,
+        data: &[u8],
+    ) -> Result<(u8, Vec<u8>)> {
+        self.request_sequence = (self.request_sequence + 1) & 0x3f;
         let session = self.session.as_mut().ok_or_else(|| Error::protocol("not logged in"))?;
-        let inner = Head { to: to.owner, unit: to.unit, group, command, number: self.number };
-        let outer = Head { to: CONTROLLER, unit: 0, group: APPLICATION, command: 0x34, number: self.number };
-        let message = if to.is_behind() {
-            // It passes the message on, and remembers whose it was.
-            let passed = [&[0x40 | to.channel], &inner.message_from(CONTROLLER, data)[..]].concat();
-            outer.message(&passed)
+        let inner = MessageHeader {
+            responder: destination.address,
+            lun: destination.lun,
+            netfn,
+            command,
+            sequence: self.request_sequence,
+        };
+        let outer = MessageHeader {
+            responder: BMC_ADDRESS,
+            lun: 0,
+            netfn: NETFN_APP,
+            command: 0x34,
+            sequence: self.request_sequence,
+        };
+        let message = if destination.is_bridged() {
+            // Wrap the request in Send Message with request tracking, so that the BMC routes the response
+            // back.
+            let bridged = [&[0x40 | destination.channel], &inner.encode_from(BMC_ADDRESS, data)[..]].concat();
+            outer.encode(&bridged)
         } else {
-            inner.message(data)
+            inner.encode(data)
         };
-        let (keys, theirs, ours) = (&session.keys, session.theirs, session.ours);
-        let (sequence, signature) = (&mut session.sequence, session.cipher.signature());
-        let question = || {
+        let (keys, bmc_id, console_id) = (&session.keys, session.bmc_id, session.console_id);
+        let (sequence, auth_code_bytes) = (&mut session.sequence, session.cipher.auth_code_bytes());
+        let build_request = || {
             *sequence = sequence.wrapping_add(1).max(1);
-            secure(theirs, *sequence, &keys.seal(&message), |bytes| keys.sign(bytes))
+            session_packet(bmc_id, *sequence, &keys.encrypt(&message), |bytes| keys.sign(bytes))
         };
-        let hear = |bytes: &[u8]| {
-            let packet = Packet::parse(bytes, signature)?;
-            let (signed, signature) = packet.signed?;
-            if packet.session != ours || packet.kind != 0 || !is_same(signature, &keys.sign(signed)) {
+        let parse_response = |bytes: &[u8]| {
+            let packet = Packet::parse(bytes, auth_code_bytes)?;
+            let (signed, auth_code) = packet.signed?;
+            if packet.session_id != console_id
+                || packet.payload_type != 0
+                || !constant_time_eq(auth_code, &keys.sign(signed))
+            {
                 return None;
             }
             let message =
-                if packet.is_sealed { keys.unseal(packet.payload)? } else { packet.payload.to_vec() };
-            let answer = inner.answer(&message);
-            let answer = answer.or_else(|| match outer.answer(&message).filter(|_| to.is_behind())? {
-                // Passed on: the answer comes by itself, or came along.
-                (0, []) => None,
-                (0, along) => inner.answer(along),
-                refusal => Some(refusal),
+                if packet.is_encrypted { keys.decrypt(packet.payload)? } else { packet.payload.to_vec() };
+            let response = inner.parse_response(&message);
+            let response = response.or_else(|| {
+                match outer.parse_response(&message).filter(|_| destination.is_bridged())? {
+                    // The request was forwarded. Its response arrives separately, or is embedded in this one.
+                    (0, []) => None,
+                    (0, embedded) => inner.parse_response(embedded),
+                    failure => Some(failure),
+                }
             });
-            answer.map(|(code, data)| (code, data.to_vec()))
+            response.map(|(code, data)| (code, data.to_vec()))
         };
-        self.link.ask(self.access.tries, question, hear)
+        self.transport.request(self.options.max_tries, build_request, parse_response)
     }
 }
 
 impl Drop for Bmc<'_> {
     fn drop(&mut self) {
         let Some(session) = &self.session else { return };
-        let id = session.theirs.to_le_bytes();
-        self.link.leave();
-        let _ = self.ask(APPLICATION, 0x3c, &id);
+        let id = session.bmc_id.to_le_bytes();
+        self.transport.start_closing();
+        let _ = self.request(NETFN_APP, 0x3c, &id);
     }
 }
 
-/// Compares in a time that does not tell where they differ.
-fn is_same(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).fold(0, |differ, (a, b)| differ | (a ^ b)) == 0
+/// Compares two byte strings in constant time.
+fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
+    left.len() == right.len()
+        && left.iter().zip(right).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }

@@ -1,12 +1,12 @@
-//! The machine as a whole: whether it is on, what it takes, and what it knows to be broken.
+//! Reads the chassis power state and faults, and the DCMI power consumption.
 
 use monitoring_records::{Health, Metric};
 
-use crate::bmc::{Bmc, CHASSIS, EXTENSION};
+use crate::bmc::{Bmc, NETFN_CHASSIS, NETFN_GROUP_EXTENSION};
 use crate::error::code;
 use crate::{Error, Result};
 
-/// What the status has as bits (table 28-3): where, which, and what it means.
+/// The fault bits of Get Chassis Status (table 28-3): byte index, mask, state name and severity.
 const FAULTS: [(usize, u8, &str, Health); 7] = [
     (0, 0x02, "power_overload", Health::Critical),
     (0, 0x08, "power_fault", Health::Critical),
@@ -16,17 +16,17 @@ const FAULTS: [(usize, u8, &str, Health); 7] = [
     (2, 0x08, "cooling_fault", Health::Critical),
     (0, 0x04, "interlock", Health::Warning),
 ];
-/// The group of DCMI, which every question and answer repeats.
-const DCMI: u8 = 0xdc;
+/// The DCMI group extension ID, which starts every DCMI request and response.
+const DCMI_GROUP_ID: u8 = 0xdc;
 
-/// Whether the machine is on, and how it is.
-pub(crate) fn status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
-    let status = bmc.ask(CHASSIS, 0x01, &[])?;
+/// Reads the power state and the chassis health.
+pub(crate) fn read_status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
+    let status = bmc.request(NETFN_CHASSIS, 0x01, &[])?;
     let [power, _, _, ..] = status[..] else { return Err(Error::protocol("no status in its answer")) };
-    let faults = FAULTS.iter().filter(|(at, bit, ..)| status[*at] & bit != 0);
+    let faults = FAULTS.iter().filter(|(index, bit, ..)| status[*index] & bit != 0);
     let health = faults.clone().map(|fault| fault.3).max().unwrap_or(Health::Ok);
-    let words: Vec<_> = faults.map(|fault| fault.2).collect();
-    let state = if words.is_empty() { "enabled".to_owned() } else { words.join(",") };
+    let fault_names: Vec<_> = faults.map(|fault| fault.2).collect();
+    let state = if fault_names.is_empty() { "enabled".to_owned() } else { fault_names.join(",") };
     let on = f64::from(power & 1);
     Ok(vec![
         Metric::new("power_on", Some(on), "", labels("chassis", "Chassis")),
@@ -43,20 +43,20 @@ pub(crate) fn status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     ])
 }
 
-/// The power the whole machine takes, if the controller has DCMI.
-pub(crate) fn power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
-    // Who has it tells everybody what it can; some refuse what they do not know as forbidden.
-    match bmc.ask(EXTENSION, 0x01, &[DCMI, 0x01]) {
-        Err(error) if error.code.is_some_and(|code| code != code::BUSY) => return Ok(Vec::new()),
-        can => can?,
+/// Reads the system's power consumption, if the BMC supports DCMI.
+pub(crate) fn read_power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
+    // Get DCMI Capabilities needs no privilege, so even "forbidden" means that DCMI is unsupported.
+    match bmc.request(NETFN_GROUP_EXTENSION, 0x01, &[DCMI_GROUP_ID, 0x01]) {
+        Err(error) if error.completion_code.is_some_and(|code| code != code::BUSY) => return Ok(Vec::new()),
+        capabilities => capabilities?,
     };
-    // The mode of now, not that of an average.
-    let answer = match bmc.ask(EXTENSION, 0x02, &[DCMI, 0x01, 0x00, 0x00]) {
+    // Request the current reading, not a rolling average.
+    let response = match bmc.request(NETFN_GROUP_EXTENSION, 0x02, &[DCMI_GROUP_ID, 0x01, 0x00, 0x00]) {
         Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
-        answer => answer?,
+        response => response?,
     };
-    let (Some(&DCMI), Some(&[low, high]), Some(state)) =
-        (answer.first(), answer.get(1..3).and_then(<[u8]>::first_chunk), answer.get(17))
+    let (Some(&DCMI_GROUP_ID), Some(&[low, high]), Some(state)) =
+        (response.first(), response.get(1..3).and_then(<[u8]>::first_chunk), response.get(17))
     else {
         return Err(Error::protocol("no power reading in its answer"));
     };

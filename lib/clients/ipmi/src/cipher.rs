@@ -1,109 +1,110 @@
-//! Cipher suites: how a session proves who is there, and what keeps its messages secret.
+//! Cipher suites: the authentication, integrity and encryption algorithms of a session.
 //!
-//! Chapter 13.31 of the IPMI specification 2.0. We know the two suites that encrypt and that real
-//! controllers have; those without encryption, and those with MD5, are none we would use.
+//! See chapter 13.31 of the IPMI 2.0 specification. Only suites 3 and 17 are supported, the two encrypting
+//! suites that real BMCs offer. Suites without encryption or with MD5 are deliberately left out.
 
 use aes::Aes128;
 use aes::cipher::{BlockModeDecrypt, BlockModeEncrypt, KeyIvInit};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// A cipher suite, by its number.
+/// A cipher suite, named by its ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cipher {
     /// HMAC-SHA1 and AES-128.
-    Three,
+    Suite3,
     /// HMAC-SHA256 and AES-128.
-    Seventeen,
+    Suite17,
 }
 
-const BLOCK: usize = 16;
+const AES_BLOCK_BYTES: usize = 16;
 
 impl Cipher {
-    /// Its number.
-    pub fn number(self) -> u8 {
+    /// Returns the cipher suite ID.
+    pub fn id(self) -> u8 {
         match self {
-            Self::Three => 3,
-            Self::Seventeen => 17,
+            Self::Suite3 => 3,
+            Self::Suite17 => 17,
         }
     }
 
-    /// That with this number, if we know it.
-    pub fn of_number(number: u8) -> Option<Self> {
-        [Self::Three, Self::Seventeen].into_iter().find(|cipher| cipher.number() == number)
+    /// Returns the suite with this ID, if it is supported.
+    pub fn from_id(id: u8) -> Option<Self> {
+        [Self::Suite3, Self::Suite17].into_iter().find(|cipher| cipher.id() == id)
     }
 
-    /// The numbers of its algorithms: authentication, integrity, encryption.
+    /// Returns the IDs of the authentication, integrity and confidentiality algorithms.
     pub(crate) fn algorithms(self) -> [u8; 3] {
         match self {
-            Self::Three => [1, 1, 1],
-            Self::Seventeen => [3, 4, 1],
+            Self::Suite3 => [1, 1, 1],
+            Self::Suite17 => [3, 4, 1],
         }
     }
 
-    /// How long the signature of a message is; the rest of the hash is cut off.
-    pub(crate) fn signature(self) -> usize {
+    /// Returns the length to which the HMAC of a packet is truncated.
+    pub(crate) fn auth_code_bytes(self) -> usize {
         match self {
-            Self::Three => 12,
-            Self::Seventeen => 16,
+            Self::Suite3 => 12,
+            Self::Suite17 => 16,
         }
     }
 
-    pub(crate) fn key(self, secret: &[u8]) -> hmac::Key {
+    pub(crate) fn hmac_key(self, secret: &[u8]) -> hmac::Key {
         let algorithm = match self {
-            Self::Three => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
-            Self::Seventeen => hmac::HMAC_SHA256,
+            Self::Suite3 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+            Self::Suite17 => hmac::HMAC_SHA256,
         };
         hmac::Key::new(algorithm, secret)
     }
 }
 
-/// What a session signs and encrypts with.
-pub(crate) struct Keys {
+/// The integrity and encryption keys of a session.
+pub(crate) struct SessionKeys {
     cipher: Cipher,
-    signing: hmac::Key,
-    sealing: [u8; BLOCK],
+    integrity_key: hmac::Key,
+    encryption_key: [u8; AES_BLOCK_BYTES],
 }
 
-impl Keys {
-    /// By the key of the session.
-    pub(crate) fn new(cipher: Cipher, session: &hmac::Key) -> Self {
-        let derived = |of: u8| hmac::sign(session, &[of; 20]);
-        let mut sealing = [0; BLOCK];
-        sealing.copy_from_slice(&derived(2).as_ref()[..BLOCK]);
-        Self { cipher, signing: cipher.key(derived(1).as_ref()), sealing }
+impl SessionKeys {
+    /// Derives the keys from the session integrity key (SIK).
+    pub(crate) fn new(cipher: Cipher, sik: &hmac::Key) -> Self {
+        let derive = |constant: u8| hmac::sign(sik, &[constant; 20]);
+        let mut encryption_key = [0; AES_BLOCK_BYTES];
+        encryption_key.copy_from_slice(&derive(2).as_ref()[..AES_BLOCK_BYTES]);
+        Self { cipher, integrity_key: cipher.hmac_key(derive(1).as_ref()), encryption_key }
     }
 
     pub(crate) fn sign(&self, bytes: &[u8]) -> Vec<u8> {
-        hmac::sign(&self.signing, bytes).as_ref()[..self.cipher.signature()].to_vec()
+        hmac::sign(&self.integrity_key, bytes).as_ref()[..self.cipher.auth_code_bytes()].to_vec()
     }
 
-    /// Encrypts a message: a random block, then the message filled up to whole blocks.
-    pub(crate) fn seal(&self, message: &[u8]) -> Vec<u8> {
-        let mut sealed = vec![0; BLOCK];
-        SystemRandom::new().fill(&mut sealed).expect("the system has random numbers");
-        sealed.extend(message);
-        let fill = u8::try_from(BLOCK - 1 - message.len() % BLOCK).expect("less than a block");
-        sealed.extend(1..=fill);
-        sealed.push(fill);
-        let (start, rest) = sealed.split_at_mut(BLOCK);
-        let start: &[u8; BLOCK] = (&*start).try_into().expect("a block");
-        cbc::Encryptor::<Aes128>::new(&self.sealing.into(), &(*start).into())
+    /// Encrypts a message with AES-CBC. The result is a random IV followed by the padded ciphertext.
+    pub(crate) fn encrypt(&self, message: &[u8]) -> Vec<u8> {
+        let mut payload = vec![0; AES_BLOCK_BYTES];
+        SystemRandom::new().fill(&mut payload).expect("the system has random numbers");
+        payload.extend(message);
+        let pad_length =
+            u8::try_from(AES_BLOCK_BYTES - 1 - message.len() % AES_BLOCK_BYTES).expect("less than a block");
+        payload.extend(1..=pad_length);
+        payload.push(pad_length);
+        let (iv, rest) = payload.split_at_mut(AES_BLOCK_BYTES);
+        let iv: &[u8; AES_BLOCK_BYTES] = (&*iv).try_into().expect("a block");
+        cbc::Encryptor::<Aes128>::new(&self.encryption_key.into(), &(*iv).into())
             .encrypt_blocks(aes::Block::slice_as_chunks_mut(rest).0);
-        sealed
+        payload
     }
 
-    /// The message in what was encrypted; `None` if it is none of ours.
-    pub(crate) fn unseal(&self, sealed: &[u8]) -> Option<Vec<u8>> {
-        let (start, rest) = sealed.split_first_chunk::<BLOCK>()?;
+    /// Decrypts a payload, or returns `None` if its length or padding is invalid.
+    pub(crate) fn decrypt(&self, payload: &[u8]) -> Option<Vec<u8>> {
+        let (iv, rest) = payload.split_first_chunk::<AES_BLOCK_BYTES>()?;
         let mut message = rest.to_vec();
-        let (blocks, left) = aes::Block::slice_as_chunks_mut(&mut message);
-        if !left.is_empty() {
+        let (blocks, remainder) = aes::Block::slice_as_chunks_mut(&mut message);
+        if !remainder.is_empty() {
             return None;
         }
-        cbc::Decryptor::<Aes128>::new(&self.sealing.into(), &(*start).into()).decrypt_blocks(blocks);
-        let fill = usize::from(*message.last()?);
-        message.truncate(message.len().checked_sub(fill + 1)?);
+        cbc::Decryptor::<Aes128>::new(&self.encryption_key.into(), &(*iv).into()).decrypt_blocks(blocks);
+        let pad_length = usize::from(*message.last()?);
+        message.truncate(message.len().checked_sub(pad_length + 1)?);
         Some(message)
     }
 }
@@ -113,21 +114,21 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn keys() -> Keys {
-        Keys::new(Cipher::Seventeen, &Cipher::Seventeen.key(b"a session"))
+    fn keys() -> SessionKeys {
+        SessionKeys::new(Cipher::Suite17, &Cipher::Suite17.hmac_key(b"a session"))
     }
 
     proptest! {
         #[test]
-        fn what_is_sealed_is_unsealed(message in prop::collection::vec(any::<u8>(), 0..70)) {
-            let sealed = keys().seal(&message);
-            prop_assert_eq!(sealed.len() % BLOCK, 0);
-            prop_assert_eq!(keys().unseal(&sealed), Some(message));
+        fn encryption_round_trips(message in prop::collection::vec(any::<u8>(), 0..70)) {
+            let payload = keys().encrypt(&message);
+            prop_assert_eq!(payload.len() % AES_BLOCK_BYTES, 0);
+            prop_assert_eq!(keys().decrypt(&payload), Some(message));
         }
 
         #[test]
-        fn any_bytes_are_sealed_or_not(bytes in prop::collection::vec(any::<u8>(), 0..70)) {
-            let _ = keys().unseal(&bytes);
+        fn decrypting_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..70)) {
+            let _ = keys().decrypt(&bytes);
         }
     }
 }

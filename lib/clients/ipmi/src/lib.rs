@@ -1,34 +1,34 @@
-//! What a management controller (BMC) tells over IPMI 2.0, whoever made it.
+//! Reads hardware metrics and events from a baseboard management controller (BMC) of any vendor over IPMI
+//! 2.0.
 //!
-//! [`Bmc`] is one that we are logged in to, over RMCP+ with a cipher suite that encrypts. [`read`]
-//! asks it for what its sensors measure, how its parts are, what the machine takes, and what is new
-//! in its event log.
+//! [`Bmc`] is an authenticated RMCP+ session with an encrypting cipher suite. [`read`] uses it to fill a
+//! [`Report`] with sensor readings, component health, power consumption and new event log entries.
 //!
-//! The list of sensors changes only with the machine, and takes longer to read than all else:
-//! [`Known`] keeps it for the next time. One sensor that fails costs its own value and no others.
+//! The sensor data records (SDR) change only with the hardware and take longer to read than everything else,
+//! so [`SdrCache`] keeps them for the next run. A failing sensor does not affect the readings of the others.
 
 mod bmc;
 mod chassis;
 mod cipher;
+mod conversion;
 mod error;
-mod factor;
-mod link;
-mod log;
 mod login;
 mod read;
 mod sdr;
+mod sel;
 mod sensor;
+mod transport;
 mod unit;
 mod wire;
 
-pub use bmc::{Access, Bmc, Privilege};
+pub use bmc::{Bmc, Privilege, SessionOptions};
 pub use cipher::Cipher;
 pub use error::{Error, Result};
-pub use log::Place;
-pub use read::{Group, Told, Wanted, read};
-pub use sdr::Known;
+pub use read::{Group, ReadOptions, Report, read};
+pub use sdr::SdrCache;
+pub use sel::SelCursor;
 
-/// What a fuzzer feeds: bytes that came as a datagram, and as a record of the list of sensors.
+/// The fuzzing entry point: parses `bytes` both as a packet and as a sensor data record.
 #[doc(hidden)]
 pub fn parse(bytes: &[u8]) {
     let _ = wire::Packet::parse(bytes, 16);

@@ -1,4 +1,4 @@
-//! Everything that is wanted of one controller.
+//! Reads the requested groups of metrics and events from one BMC.
 
 use std::collections::BTreeSet;
 
@@ -7,116 +7,120 @@ use monitoring_records::{HardwareEvent, Metric, MissedItem};
 
 use crate::cipher::Cipher;
 use crate::sdr::Sensor;
-use crate::{Bmc, Error, Known, Place, Result, chassis, log, sdr, sensor};
+use crate::{Bmc, Error, Result, SdrCache, SelCursor, chassis, sdr, sel, sensor};
 
-/// What can be asked for.
+/// A group of metrics or events that can be requested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// What sensors measure, and the states they are in.
+    /// Sensor readings and states.
     Sensors,
-    /// The power the whole machine takes.
+    /// The system's power consumption.
     Power,
-    /// Whether the machine is on, what it knows to be broken, and how full its log is.
+    /// The power state, chassis faults and event log usage.
     System,
     /// Entries of the event log.
     Logs,
 }
 
 impl Group {
-    /// All there are, by name.
+    /// All groups with their names.
     pub const ALL: [(&str, Self); 4] =
         [("sensors", Self::Sensors), ("power", Self::Power), ("system", Self::System), ("logs", Self::Logs)];
 }
 
-/// What is wanted, and what is known already.
+/// The groups to read, and the state from the previous run.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
-    /// What is asked for.
+pub struct ReadOptions {
+    /// The groups to read.
     pub groups: BTreeSet<Group>,
-    /// The list of sensors, as the last run left it.
-    pub known: Known,
-    /// How far the log was told.
-    pub place: Place,
+    /// The sensor data records from the previous run.
+    pub sdr_cache: SdrCache,
+    /// The last event log entry that was already reported.
+    pub sel_cursor: SelCursor,
 }
 
-/// What a controller told.
+/// The data read from one BMC, and the state for the next run.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
-    /// Its numbers, their target and time not filled in; each has a label `id` of its own.
+pub struct Report {
+    /// The metrics, without target and time. Each has its own `id` label.
     pub metrics: Vec<Metric>,
-    /// New entries of its log.
+    /// The new event log entries.
     pub events: Vec<HardwareEvent>,
-    /// What it has, but did not tell.
+    /// The sensors and groups that exist but could not be read.
     pub missed: Vec<MissedItem>,
-    /// Why it told no more; `None` if it told all.
-    pub end: Option<Error>,
-    /// The list of sensors, for the next time.
-    pub known: Known,
-    /// How far the log is told now.
-    pub place: Place,
+    /// The error that ended the read early, if any.
+    pub fatal_error: Option<Error>,
+    /// The sensor data records, for the next run.
+    pub sdr_cache: SdrCache,
+    /// The last event log entry in this or an earlier report.
+    pub sel_cursor: SelCursor,
 }
 
-impl Told {
-    pub(crate) fn miss(&mut self, id: &str, error: &Error) {
+impl Report {
+    pub(crate) fn record_missed(&mut self, id: &str, error: &Error) {
         let FailureReason { code, message, .. } = &error.reason;
         self.missed.push(MissedItem { id: id.to_owned(), error: (*code).to_owned(), why: message.clone() });
     }
 
-    /// Notes why a part is missing, unless nothing else would be answered either.
-    fn pass(&mut self, id: &str, result: Result<()>) -> Result<()> {
+    /// Records a non-fatal error as a missed item, and returns a fatal one.
+    fn tolerate(&mut self, id: &str, result: Result<()>) -> Result<()> {
         match result {
-            Err(error) if !error.is_the_end => self.miss(id, &error),
+            Err(error) if !error.is_fatal => self.record_missed(id, &error),
             other => return other,
         }
         Ok(())
     }
 }
 
-/// Asks for everything that is wanted.
-pub fn read(bmc: &mut Bmc, wanted: &Wanted) -> Told {
-    let mut told = Told { known: wanted.known.clone(), place: wanted.place.clone(), ..Told::default() };
-    told.known.cipher = bmc.cipher().map_or(0, Cipher::number);
-    told.end = all(bmc, wanted, &mut told).err();
-    told
+/// Reads all requested groups. Errors are recorded in the report.
+pub fn read(bmc: &mut Bmc, options: &ReadOptions) -> Report {
+    let mut report = Report {
+        sdr_cache: options.sdr_cache.clone(),
+        sel_cursor: options.sel_cursor.clone(),
+        ..Report::default()
+    };
+    report.sdr_cache.cipher = bmc.cipher().map_or(0, Cipher::id);
+    report.fatal_error = read_groups(bmc, options, &mut report).err();
+    report
 }
 
-fn all(bmc: &mut Bmc, wanted: &Wanted, told: &mut Told) -> Result<()> {
-    let wants = |group| wanted.groups.contains(&group);
-    let mut several = |told: &mut Told, id, ask: fn(&mut Bmc) -> Result<Vec<Metric>>| {
-        let found = ask(bmc).map(|metrics| told.metrics.extend(metrics));
-        told.pass(id, found)
+fn read_groups(bmc: &mut Bmc, options: &ReadOptions, report: &mut Report) -> Result<()> {
+    let is_requested = |group| options.groups.contains(&group);
+    let mut collect = |report: &mut Report, id, read_metrics: fn(&mut Bmc) -> Result<Vec<Metric>>| {
+        let result = read_metrics(bmc).map(|metrics| report.metrics.extend(metrics));
+        report.tolerate(id, result)
     };
-    if wants(Group::System) {
-        several(told, "chassis", chassis::status)?;
-        several(told, "event_log", log::fill)?;
+    if is_requested(Group::System) {
+        collect(report, "chassis", chassis::read_status)?;
+        collect(report, "event_log", sel::read_usage)?;
     }
-    if wants(Group::Power) {
-        several(told, "dcmi", chassis::power)?;
+    if is_requested(Group::Power) {
+        collect(report, "dcmi", chassis::read_power)?;
     }
     let mut sensors = Vec::new();
-    if wants(Group::Sensors) {
-        sensors = listed(bmc, told)?;
-        sensor::read(bmc, &sensors, told)?;
+    if is_requested(Group::Sensors) {
+        sensors = list_sensors(bmc, report)?;
+        sensor::read_all(bmc, &sensors, report)?;
     }
-    if wants(Group::Logs) {
+    if is_requested(Group::Logs) {
         let mut entries = Vec::new();
-        let mut end = log::read(bmc, &mut told.place, &mut entries);
-        if sensors.is_empty() && !entries.is_empty() && end.is_ok() {
-            // Nobody waits for the names of sensors of which the log has nothing new.
-            end = listed(bmc, told).map(|found| sensors = found);
+        let mut result = sel::read_entries(bmc, &mut report.sel_cursor, &mut entries);
+        if sensors.is_empty() && !entries.is_empty() && result.is_ok() {
+            // The sensor names are needed only for new entries, so the slow SDR read is otherwise skipped.
+            result = list_sensors(bmc, report).map(|loaded| sensors = loaded);
         }
-        told.events = entries.iter().map(|entry| log::event(entry, &sensors)).collect();
-        told.pass("event_log", end)?;
+        report.events = entries.iter().map(|entry| sel::to_hardware_event(entry, &sensors)).collect();
+        report.tolerate("event_log", result)?;
     }
     Ok(())
 }
 
-/// The sensors there are; what keeps us from some is noted.
-fn listed(bmc: &mut Bmc, told: &mut Told) -> Result<Vec<Sensor>> {
-    let (sensors, end) = match sdr::sensors(bmc, &mut told.known) {
-        Ok((sensors, end)) => (sensors, end.map_or(Ok(()), Err)),
+/// Lists the sensors, recording a non-fatal error that makes the list incomplete.
+fn list_sensors(bmc: &mut Bmc, report: &mut Report) -> Result<Vec<Sensor>> {
+    let (sensors, result) = match sdr::load_sensors(bmc, &mut report.sdr_cache) {
+        Ok((sensors, error)) => (sensors, error.map_or(Ok(()), Err)),
         Err(error) => (Vec::new(), Err(error)),
     };
-    told.pass("sensors", end)?;
+    report.tolerate("sensors", result)?;
     Ok(sensors)
 }

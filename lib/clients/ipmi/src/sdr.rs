@@ -1,8 +1,8 @@
-//! The controller's list of its sensors (SDR).
+//! Reads and parses the sensor data records (SDR).
 //!
-//! Chapters 33, 35 and 43 of the IPMI specification 2.0. Some controllers cannot tell a record at
-//! once, and all forget where somebody reads once another one begins to: so records are read in
-//! pieces where they have to be, and again where they must.
+//! See chapters 33, 35 and 43 of the IPMI 2.0 specification. Some BMCs cannot return a record in one
+//! response, and all cancel a reader's reservation when another client reserves. Records are therefore read
+//! in chunks if necessary, and read again after a lost reservation.
 
 use std::collections::BTreeSet;
 
@@ -10,102 +10,108 @@ use data_encoding::HEXLOWER;
 use fault::FaultKind;
 use serde::{Deserialize, Serialize};
 
-use crate::bmc::{APPLICATION, Bmc, SENSOR, STORAGE, To};
+use crate::bmc::{Bmc, Destination, NETFN_APP, NETFN_SENSOR, NETFN_STORAGE};
 use crate::cipher::Cipher;
+use crate::conversion::Conversion;
 use crate::error::code;
-use crate::factor::Factor;
-use crate::wire::CONTROLLER;
+use crate::wire::BMC_ADDRESS;
 use crate::{Error, Result};
 
-/// What was known after the last run, so that the list need not be read again.
+/// The sensor data records and cipher suite of a BMC, cached between runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
-    /// What the controller says of itself and of its list; both change with it.
+pub struct SdrCache {
+    /// The responses to Get Device ID and to the SDR info command, in hex. A change invalidates the cache.
     key: String,
-    /// The records of sensors, as they were told.
+    /// The raw sensor records, in hex.
     records: Vec<String>,
-    /// The number of the cipher suite that it took.
+    /// The ID of the cipher suite that the BMC accepted.
     pub(crate) cipher: u8,
 }
 
-impl Known {
-    /// The cipher suite that it took.
+impl SdrCache {
+    /// Returns the cipher suite that the BMC accepted.
     pub fn cipher(&self) -> Option<Cipher> {
-        Cipher::of_number(self.cipher)
+        Cipher::from_id(self.cipher)
     }
 }
 
-/// A sensor, by its record.
+/// A sensor, as its record describes it.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(clippy::struct_field_names, reason = "the IPMI specification names the field sensor type")]
 pub(crate) struct Sensor {
-    pub(crate) at: To,
+    pub(crate) owner: Destination,
     pub(crate) number: u8,
     pub(crate) name: String,
-    /// What it watches.
-    pub(crate) kind: u8,
-    /// What kind of states it has; 1 if it compares with limits.
+    /// The sensor type code, such as temperature or fan.
+    pub(crate) sensor_type: u8,
+    /// The event/reading type code; 1 for a threshold sensor.
     pub(crate) event_type: u8,
-    /// The states it can be in.
-    pub(crate) states: u16,
-    /// How its bytes become values; `None` if it measures nothing.
-    pub(crate) factor: Option<Factor>,
-    /// The three bytes that say what it counts.
+    /// The mask of the states that the sensor can report.
+    pub(crate) state_mask: u16,
+    /// The conversion for raw readings; `None` if the sensor has no analog reading.
+    pub(crate) conversion: Option<Conversion>,
+    /// The three sensor unit bytes of the record.
     pub(crate) unit: [u8; 3],
-    /// Whether it tells its limits.
-    pub(crate) has_limits: bool,
-    /// Whether it can be read, and not only reports events.
+    /// Whether the thresholds are readable.
+    pub(crate) has_thresholds: bool,
+    /// Whether the sensor can be read, as opposed to only generating events.
     pub(crate) is_readable: bool,
 }
 
-/// Where a list is: most have a repository, some only what the controller itself measures.
-struct List {
-    group: u8,
-    about: u8,
+/// The commands for one source of records. Most BMCs have an SDR repository; some have only device SDRs for
+/// their own sensors.
+struct SdrCommands {
+    netfn: u8,
+    info: u8,
     reserve: u8,
     get: u8,
 }
 
-const REPOSITORY: List = List { group: STORAGE, about: 0x20, reserve: 0x22, get: 0x23 };
-const OWN: List = List { group: SENSOR, about: 0x20, reserve: 0x22, get: 0x21 };
+const REPOSITORY: SdrCommands = SdrCommands { netfn: NETFN_STORAGE, info: 0x20, reserve: 0x22, get: 0x23 };
+const DEVICE_SDRS: SdrCommands = SdrCommands { netfn: NETFN_SENSOR, info: 0x20, reserve: 0x22, get: 0x21 };
 
-/// All of a record; then as much as fits into any answer, then less.
-const PIECES: [u8; 4] = [0xff, 32, 16, 8];
-/// How often a list is begun anew because somebody else reads it.
-const RESERVATIONS: u32 = 20;
-const HEADER: usize = 5;
+/// The read sizes to try in order: the whole record, a size that fits any response, then smaller ones.
+const CHUNK_SIZES: [u8; 4] = [0xff, 32, 16, 8];
+/// The limit on reservations per read, since other clients can cancel them repeatedly.
+const MAX_RESERVATIONS: u32 = 20;
+const HEADER_BYTES: usize = 5;
 
-/// All sensors, from what is known where that still holds; and why they are not all, if so.
-pub(crate) fn sensors(bmc: &mut Bmc, known: &mut Known) -> Result<(Vec<Sensor>, Option<Error>)> {
-    let device = bmc.ask(APPLICATION, 0x01, &[])?;
-    let (list, about) = match bmc.ask(REPOSITORY.group, REPOSITORY.about, &[]) {
-        Err(error) if error.code == Some(code::UNKNOWN_COMMAND) => (OWN, bmc.ask(OWN.group, OWN.about, &[])?),
-        about => (REPOSITORY, about?),
+/// Returns all sensors, from the cache if it is still valid, and the error that made the list incomplete, if
+/// any.
+pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<Sensor>, Option<Error>)> {
+    let device = bmc.request(NETFN_APP, 0x01, &[])?;
+    let (commands, info) = match bmc.request(REPOSITORY.netfn, REPOSITORY.info, &[]) {
+        Err(error) if error.completion_code == Some(code::INVALID_COMMAND) => {
+            (DEVICE_SDRS, bmc.request(DEVICE_SDRS.netfn, DEVICE_SDRS.info, &[])?)
+        }
+        info => (REPOSITORY, info?),
     };
-    let key = HEXLOWER.encode(&[device, about].concat());
-    let mut end = None;
-    if known.key != key {
+    let key = HEXLOWER.encode(&[device, info].concat());
+    let mut read_error = None;
+    if cache.key != key {
         let mut records = Vec::new();
-        end = read(bmc, &list, &mut records).err();
-        known.records = records.iter().map(|record| HEXLOWER.encode(record)).collect();
-        // What is not whole is not taken for it the next time.
-        known.key = if end.is_none() { key } else { String::new() };
+        read_error = read_records(bmc, &commands, &mut records).err();
+        cache.records = records.iter().map(|record| HEXLOWER.encode(record)).collect();
+        // An incomplete list must not be reused by the next run.
+        cache.key = if read_error.is_none() { key } else { String::new() };
     }
     let mut seen = BTreeSet::new();
-    let records = known.records.iter().filter_map(|record| HEXLOWER.decode(record.as_bytes()).ok());
-    // One number is one sensor, however often it is listed.
+    let records = cache.records.iter().filter_map(|record| HEXLOWER.decode(record.as_bytes()).ok());
+    // A sensor that is listed more than once is reported once.
     let sensors = records.flat_map(|record| Sensor::parse(&record));
-    Ok((sensors.filter(|sensor| seen.insert((sensor.at, sensor.number))).collect(), end))
+    Ok((sensors.filter(|sensor| seen.insert((sensor.owner, sensor.number))).collect(), read_error))
 }
 
-/// The records of sensors.
-fn read(bmc: &mut Bmc, list: &List, records: &mut Vec<Vec<u8>>) -> Result<()> {
-    let mut reader = Reader { list, reservation: [0; 2], reserved: 0, piece: 0 };
-    let (mut seen, mut id) = (BTreeSet::new(), [0, 0]);
+/// Appends all sensor records to `records`.
+fn read_records(bmc: &mut Bmc, commands: &SdrCommands, records: &mut Vec<Vec<u8>>) -> Result<()> {
+    let mut reader =
+        RecordReader { commands, reservation: [0; 2], reservation_count: 0, chunk_size_index: 0 };
+    let (mut visited, mut id) = (BTreeSet::new(), [0, 0]);
     while id != [0xff; 2] {
-        if !seen.insert(id) {
+        if !visited.insert(id) {
             return Err(Error::protocol("its list of sensors repeats itself"));
         }
-        let (next, record) = reader.record(bmc, id)?;
+        let (next, record) = reader.read_record(bmc, id)?;
         if is_sensor(&record) {
             records.push(record);
         }
@@ -114,162 +120,176 @@ fn read(bmc: &mut Bmc, list: &List, records: &mut Vec<Vec<u8>>) -> Result<()> {
     Ok(())
 }
 
-/// Other records say where parts are, or what only the maker knows.
+/// Returns whether a record describes a sensor. Other types are device locators or OEM data.
 fn is_sensor(record: &[u8]) -> bool {
     matches!(record.get(3), Some(1..=3))
 }
 
-struct Reader<'a> {
-    list: &'a List,
+struct RecordReader<'a> {
+    commands: &'a SdrCommands,
     reservation: [u8; 2],
-    reserved: u32,
-    /// Which of [`PIECES`] it takes.
-    piece: usize,
+    reservation_count: u32,
+    /// The index of the current read size in [`CHUNK_SIZES`].
+    chunk_size_index: usize,
 }
 
-impl Reader<'_> {
-    /// A record, and the id of the next; of those that are no sensors the header does.
-    fn record(&mut self, bmc: &mut Bmc, id: [u8; 2]) -> Result<([u8; 2], Vec<u8>)> {
+impl RecordReader<'_> {
+    /// Returns the next record ID and the record. Reading stops after the header if the record is not a
+    /// sensor.
+    fn read_record(&mut self, bmc: &mut Bmc, id: [u8; 2]) -> Result<([u8; 2], Vec<u8>)> {
         let (mut record, mut next) = (Vec::new(), [0xff; 2]);
         loop {
-            // The header says how long the record is.
-            let length = record.get(4).map_or(HEADER, |&length| HEADER + usize::from(length));
-            if record.len() >= HEADER && (record.len() >= length || !is_sensor(&record)) {
+            // The fifth header byte is the length of the record body.
+            let length = record.get(4).map_or(HEADER_BYTES, |&length| HEADER_BYTES + usize::from(length));
+            if record.len() >= HEADER_BYTES && (record.len() >= length || !is_sensor(&record)) {
                 record.truncate(length);
                 return Ok((next, record));
             }
-            let left = u8::try_from(length - record.len()).unwrap_or(u8::MAX);
-            let wanted = if self.piece == 0 { PIECES[0] } else { PIECES[self.piece].min(left) };
-            let at =
+            let remaining = u8::try_from(length - record.len()).unwrap_or(u8::MAX);
+            let count = if self.chunk_size_index == 0 {
+                CHUNK_SIZES[0]
+            } else {
+                CHUNK_SIZES[self.chunk_size_index].min(remaining)
+            };
+            let offset =
                 u8::try_from(record.len()).map_err(|_| Error::protocol("a record of its list has no end"))?;
             let [r0, r1] = self.reservation;
-            match bmc.ask(self.list.group, self.list.get, &[r0, r1, id[0], id[1], at, wanted]) {
-                Ok(answer) => {
-                    let Some((&follows, part @ [_, ..])) = answer.split_first_chunk() else {
+            match bmc.request(self.commands.netfn, self.commands.get, &[r0, r1, id[0], id[1], offset, count])
+            {
+                Ok(response) => {
+                    let Some((&next_id, chunk @ [_, ..])) = response.split_first_chunk() else {
                         return Err(Error::protocol("its list of sensors has an empty record"));
                     };
-                    next = follows;
-                    record.extend(part);
-                    // Some cut what does not fit, and say nothing of it.
-                    let whole = record.get(4).map_or(HEADER, |&length| HEADER + usize::from(length));
-                    if self.piece == 0 && record.len() < whole {
-                        self.in_pieces(bmc)?;
+                    next = next_id;
+                    record.extend(chunk);
+                    // Some BMCs silently truncate a record that does not fit the response.
+                    let full_length =
+                        record.get(4).map_or(HEADER_BYTES, |&length| HEADER_BYTES + usize::from(length));
+                    if self.chunk_size_index == 0 && record.len() < full_length {
+                        self.reduce_chunk_size(bmc)?;
                     }
                 }
-                Err(error) if error.code == Some(code::RESERVATION_LOST) => {
+                Err(error) if error.completion_code == Some(code::RESERVATION_LOST) => {
                     self.reserve(bmc)?;
                     record.clear();
                 }
-                // Too much at once: each maker has a code of its own for it.
-                Err(Error { code: Some(0xc4..=0xca | 0xcc | 0xff), .. }) if self.piece + 1 < PIECES.len() => {
-                    self.in_pieces(bmc)?;
+                // The read size is too large. Vendors use different completion codes for this.
+                Err(Error { completion_code: Some(0xc4..=0xca | 0xcc | 0xff), .. })
+                    if self.chunk_size_index + 1 < CHUNK_SIZES.len() =>
+                {
+                    self.reduce_chunk_size(bmc)?;
                 }
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// From now on asks for less at once; what comes in pieces has to be reserved.
-    fn in_pieces(&mut self, bmc: &mut Bmc) -> Result<()> {
-        self.piece += 1;
-        if self.reserved == 0 { self.reserve(bmc) } else { Ok(()) }
+    /// Switches to the next smaller read size. Partial reads need a reservation.
+    fn reduce_chunk_size(&mut self, bmc: &mut Bmc) -> Result<()> {
+        self.chunk_size_index += 1;
+        if self.reservation_count == 0 { self.reserve(bmc) } else { Ok(()) }
     }
 
     fn reserve(&mut self, bmc: &mut Bmc) -> Result<()> {
-        self.reserved += 1;
-        if self.reserved > RESERVATIONS {
-            let why = "other clients keep interrupting its list of sensors";
-            return Err(Error::new("busy", FaultKind::Unavailable, why));
+        self.reservation_count += 1;
+        if self.reservation_count > MAX_RESERVATIONS {
+            let message = "other clients keep interrupting its list of sensors";
+            return Err(Error::new("busy", FaultKind::Unavailable, message));
         }
-        let answer = bmc.ask(self.list.group, self.list.reserve, &[])?;
-        let reservation = answer.first_chunk().ok_or_else(|| Error::protocol("it gave no reservation"))?;
+        let response = bmc.request(self.commands.netfn, self.commands.reserve, &[])?;
+        let reservation = response.first_chunk().ok_or_else(|| Error::protocol("it gave no reservation"))?;
         self.reservation = *reservation;
         Ok(())
     }
 }
 
 impl Sensor {
-    /// The sensors of a record: some stand for several alike.
+    /// Parses a record into its sensors. A shared record describes several similar ones.
     pub(crate) fn parse(record: &[u8]) -> Vec<Self> {
-        Self::of(record).unwrap_or_default()
+        Self::try_parse(record).unwrap_or_default()
     }
 
-    fn of(record: &[u8]) -> Option<Vec<Self>> {
-        let byte = |at: usize| record.get(at).copied();
-        let word = |at: usize| Some(u16::from_le_bytes([byte(at)?, byte(at + 1)?]));
-        let form = byte(3)?;
-        let (owner, place, number) = (byte(5)?, byte(6)?, byte(7)?);
-        let only_events = form == 3;
-        let (kind, event_type) = if only_events { (byte(10)?, byte(11)?) } else { (byte(12)?, byte(13)?) };
-        let (sharing, name) = match form {
+    fn try_parse(record: &[u8]) -> Option<Vec<Self>> {
+        let byte = |offset: usize| record.get(offset).copied();
+        let read_u16 = |offset: usize| Some(u16::from_le_bytes([byte(offset)?, byte(offset + 1)?]));
+        let record_type = byte(3)?;
+        let (owner, channel_and_lun, number) = (byte(5)?, byte(6)?, byte(7)?);
+        let is_event_only = record_type == 3;
+        let (sensor_type, event_type) =
+            if is_event_only { (byte(10)?, byte(11)?) } else { (byte(12)?, byte(13)?) };
+        let (sharing_offset, name_offset) = match record_type {
             1 => (None, 47),
             2 => (Some(23), 31),
             3 => (Some(12), 16),
             _ => return None,
         };
-        let unit = if only_events { [0xc0, 0, 0] } else { [byte(20)?, byte(21)?, byte(22)?] };
-        let factor = (form == 1 && unit[0] >> 6 != 3).then(|| {
+        let unit = if is_event_only { [0xc0, 0, 0] } else { [byte(20)?, byte(21)?, byte(22)?] };
+        let conversion = (record_type == 1 && unit[0] >> 6 != 3).then(|| {
             let factors = record.get(24..)?.first_chunk()?;
-            Some(Factor::new(unit[0] >> 6, byte(23)?, *factors))
+            Some(Conversion::new(unit[0] >> 6, byte(23)?, *factors))
         });
         let sensor = Self {
-            at: To { owner, unit: place & 0x03, channel: place >> 4 },
+            owner: Destination { address: owner, lun: channel_and_lun & 0x03, channel: channel_and_lun >> 4 },
             number,
-            name: text(byte(name)?, record.get(name + 1..)?),
-            kind,
+            name: decode_id_string(byte(name_offset)?, record.get(name_offset + 1..)?),
+            sensor_type,
             event_type,
-            states: if only_events { 0 } else { word(18)? },
-            factor: factor.flatten(),
+            state_mask: if is_event_only { 0 } else { read_u16(18)? },
+            conversion: conversion.flatten(),
             unit,
-            has_limits: !only_events && event_type == 1 && matches!(byte(11)? >> 2 & 3, 1 | 2),
-            // An odd owner is software, which nobody can ask.
-            is_readable: !only_events && owner & 1 == 0,
+            has_thresholds: !is_event_only && event_type == 1 && matches!(byte(11)? >> 2 & 3, 1 | 2),
+            // An odd owner ID is system software, which cannot be queried.
+            is_readable: !is_event_only && owner & 1 == 0,
         };
-        let Some(sharing) = sharing else { return Some(vec![sensor]) };
-        let (shared, from) = (byte(sharing)?, byte(sharing + 1)? & 0x7f);
-        let count = (shared & 0x0f).max(1);
-        let each = (0..count).map(|at| {
-            let mut one = sensor.clone();
-            one.number = number.wrapping_add(at);
+        let Some(sharing_offset) = sharing_offset else { return Some(vec![sensor]) };
+        let (sharing, first_suffix) = (byte(sharing_offset)?, byte(sharing_offset + 1)? & 0x7f);
+        let count = (sharing & 0x0f).max(1);
+        let sensors = (0..count).map(|index| {
+            let mut instance = sensor.clone();
+            instance.number = number.wrapping_add(index);
             if count > 1 {
-                one.name += &numbered(shared >> 4 & 3, from.wrapping_add(at));
+                instance.name += &instance_suffix(sharing >> 4 & 3, first_suffix.wrapping_add(index));
             }
-            one
+            instance
         });
-        Some(each.collect())
+        Some(sensors.collect())
     }
 
-    /// What tells it from the others of its machine.
+    /// Returns an ID that is unique among the sensors of a BMC.
     pub(crate) fn id(&self) -> String {
-        match (self.at.owner, self.at.unit) {
-            (CONTROLLER, 0) => format!("{:#04x}", self.number),
-            (owner, unit) => format!("{owner:#04x}.{unit}/{:#04x}", self.number),
+        match (self.owner.address, self.owner.lun) {
+            (BMC_ADDRESS, 0) => format!("{:#04x}", self.number),
+            (owner, lun) => format!("{owner:#04x}.{lun}/{:#04x}", self.number),
         }
     }
 }
 
-/// What tells names apart that one record gives to several: a number, or letters.
-fn numbered(form: u8, at: u8) -> String {
-    if form == 0 {
-        return at.to_string();
+/// Returns the name suffix of a sensor in a shared record: a number, or letters.
+fn instance_suffix(modifier_type: u8, index: u8) -> String {
+    if modifier_type == 0 {
+        return index.to_string();
     }
-    let letter = char::from(b'A' + at % 26);
-    if at < 26 { letter.to_string() } else { format!("{}{letter}", char::from(b'A' + (at / 26 - 1) % 26)) }
+    let letter = char::from(b'A' + index % 26);
+    if index < 26 {
+        letter.to_string()
+    } else {
+        format!("{}{letter}", char::from(b'A' + (index / 26 - 1) % 26))
+    }
 }
 
-/// A text of one of the four kinds; the first byte has kind and length.
-fn text(form: u8, bytes: &[u8]) -> String {
-    let bytes = &bytes[..bytes.len().min(usize::from(form & 0x1f))];
-    let letters: Vec<char> = match form >> 6 {
+/// Decodes an ID string in one of the four encodings. `type_length` holds the encoding and the length.
+fn decode_id_string(type_length: u8, bytes: &[u8]) -> String {
+    let bytes = &bytes[..bytes.len().min(usize::from(type_length & 0x1f))];
+    let letters: Vec<char> = match type_length >> 6 {
         1 => {
             let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0x0f]);
             digits.map(|digit| char::from(b"0123456789 -.:,_"[usize::from(digit)])).collect()
         }
         2 => {
-            // Four letters of six bits in three bytes, the lowest bits first.
-            let bits = bytes.chunks(3).flat_map(|part| {
-                let all = part.iter().rev().fold(0_u32, |all, byte| all << 8 | u32::from(*byte));
-                (0..part.len() * 8 / 6).map(move |at| all >> (6 * at) & 0x3f)
+            // Packed 6-bit ASCII: four characters in three bytes, least significant bits first.
+            let bits = bytes.chunks(3).flat_map(|group| {
+                let packed = group.iter().rev().fold(0_u32, |packed, byte| packed << 8 | u32::from(*byte));
+                (0..group.len() * 8 / 6).map(move |index| packed >> (6 * index) & 0x3f)
             });
             bits.filter_map(|bits| char::from_u32(0x20 + bits)).collect()
         }
@@ -285,16 +305,16 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn names_come_in_four_kinds() {
-        assert_eq!(text(0xc5, b"Inlet"), "Inlet");
-        assert_eq!(text(0xc8, b"Fan 1\0\0\0"), "Fan 1");
-        assert_eq!(text(0x42, &[0x12, 0xb3]), "12-3");
+    fn decodes_id_strings() {
+        assert_eq!(decode_id_string(0xc5, b"Inlet"), "Inlet");
+        assert_eq!(decode_id_string(0xc8, b"Fan 1\0\0\0"), "Fan 1");
+        assert_eq!(decode_id_string(0x42, &[0x12, 0xb3]), "12-3");
         // "IPMI" is the specification's own example.
-        assert_eq!(text(0x83, &[0x29, 0xdc, 0xa6]), "IPMI");
+        assert_eq!(decode_id_string(0x83, &[0x29, 0xdc, 0xa6]), "IPMI");
     }
 
     #[test]
-    fn one_record_may_stand_for_several_sensors() {
+    fn shared_record_gives_several_sensors() {
         let mut record = vec![
             1, 0, 0x51, 2, 32, 0x20, 0, 0x40, 10, 1, 0x67, 0x40, 8, 0x6f, 0, 0, 0, 0, 0x0f, 0, 0xc0, 0, 0,
         ];
@@ -303,14 +323,14 @@ mod tests {
         let sensors = Sensor::parse(&record);
         let named: Vec<_> = sensors.iter().map(|sensor| (sensor.id(), sensor.name.as_str())).collect();
         assert_eq!(named, [("0x40".into(), "PSU1"), ("0x41".into(), "PSU2")]);
-        assert!(sensors[0].is_readable && sensors[0].factor.is_none() && sensors[0].states == 0x0f);
+        assert!(sensors[0].is_readable && sensors[0].conversion.is_none() && sensors[0].state_mask == 0x0f);
     }
 
     proptest! {
         #[test]
-        fn any_bytes_are_sensors_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..80), form in 0..4_u8) {
-            if let Some(kind) = bytes.get_mut(3) {
-                *kind = form;
+        fn arbitrary_bytes_do_not_panic(mut bytes in prop::collection::vec(any::<u8>(), 0..80), record_type in 0..4_u8) {
+            if let Some(type_byte) = bytes.get_mut(3) {
+                *type_byte = record_type;
             }
             let sensors = Sensor::parse(&bytes);
             prop_assert!(sensors.len() <= 15);

@@ -1,4 +1,4 @@
-//! What a sensor reads, as a metric.
+//! Reads sensors and converts their readings to metrics.
 
 use std::collections::BTreeSet;
 
@@ -6,172 +6,182 @@ use fault::FaultKind;
 use ipmi_event::{lookup_state, sensor_type_name};
 use monitoring_records::{Health, Metric, Thresholds};
 
-use crate::bmc::{Bmc, SENSOR};
+use crate::bmc::{Bmc, NETFN_SENSOR};
 use crate::error::code;
 use crate::sdr::Sensor;
-use crate::unit::{Measure, measure};
-use crate::{Error, Result, Told};
+use crate::unit::{MetricUnit, metric_unit};
+use crate::{Error, Report, Result};
 
-/// The bits of a reading that say what it is worth.
-const SCANS: u8 = 0x40;
-const UNAVAILABLE: u8 = 0x20;
-/// The event type of sensors that compare with limits.
+/// The validity flags of a Get Sensor Reading response.
+const SCANNING_ENABLED: u8 = 0x40;
+const READING_UNAVAILABLE: u8 = 0x20;
+/// The event/reading type of threshold sensors.
 const THRESHOLD: u8 = 1;
 
-/// Reads all sensors, and then their limits: should the time end, the values are there.
-pub(crate) fn read(bmc: &mut Bmc, sensors: &[Sensor], told: &mut Told) -> Result<()> {
-    let mut silent = BTreeSet::new();
-    let mut limited = Vec::new();
+/// Reads all sensors, and only then their thresholds, so that the readings are complete if time runs out.
+pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -> Result<()> {
+    let mut unresponsive_owners = BTreeSet::new();
+    let mut with_thresholds = Vec::new();
     for sensor in sensors.iter().filter(|sensor| sensor.is_readable) {
-        let reading = if silent.contains(&sensor.at.owner) {
+        let reading = if unresponsive_owners.contains(&sensor.owner.address) {
             Err(Error::new("timeout", FaultKind::Unavailable, "its controller does not answer"))
         } else {
-            reading(bmc, sensor)
+            read_sensor(bmc, sensor)
         };
         match reading {
             Ok(metrics) => {
-                if sensor.has_limits && metrics[0].value.is_some() {
-                    limited.push((sensor, told.metrics.len()));
+                if sensor.has_thresholds && metrics[0].value.is_some() {
+                    with_thresholds.push((sensor, report.metrics.len()));
                 }
-                told.metrics.extend(metrics);
+                report.metrics.extend(metrics);
             }
-            Err(error) if error.is_the_end => return Err(error),
+            Err(error) if error.is_fatal => return Err(error),
             Err(error) => {
-                if matches!(error.reason.code, "timeout" | "unreachable") && sensor.at.is_behind() {
-                    silent.insert(sensor.at.owner);
+                if matches!(error.reason.code, "timeout" | "unreachable") && sensor.owner.is_bridged() {
+                    unresponsive_owners.insert(sensor.owner.address);
                 }
-                told.miss(&sensor.id(), &error);
+                report.record_missed(&sensor.id(), &error);
             }
         }
     }
-    for (sensor, at) in limited {
-        match bmc.ask_at(sensor.at, SENSOR, 0x27, &[sensor.number]) {
-            Ok(answer) => told.metrics[at].limits = limits(sensor, &answer),
-            Err(error) if error.is_the_end => return Err(error),
+    for (sensor, index) in with_thresholds {
+        match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x27, &[sensor.number]) {
+            Ok(response) => report.metrics[index].limits = parse_thresholds(sensor, &response),
+            Err(error) if error.is_fatal => return Err(error),
             Err(error) if error.reason.code == "unsupported" => {}
-            Err(error) => told.miss(&format!("{} limits", sensor.id()), &error),
+            Err(error) => report.record_missed(&format!("{} limits", sensor.id()), &error),
         }
     }
     Ok(())
 }
 
-/// A number, how the part is, or both.
-fn reading(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
-    let answer = match bmc.ask_at(sensor.at, SENSOR, 0x2d, &[sensor.number]) {
-        Ok(answer) => answer,
-        Err(error) if error.code == Some(code::NOT_PRESENT) => return Ok(vec![silent(sensor, "absent")]),
-        // Some only report events; many cannot be read while the machine is off.
-        Err(Error { code: Some(code::NOT_NOW | code::NOT_OF_THIS_SENSOR), .. }) => {
-            return Ok(vec![silent(sensor, "unavailable")]);
+/// Reads one sensor and returns its value, its component health, or both.
+fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
+    let response = match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x2d, &[sensor.number]) {
+        Ok(response) => response,
+        Err(error) if error.completion_code == Some(code::NOT_PRESENT) => {
+            return Ok(vec![empty_metric(sensor, "absent")]);
+        }
+        // Some sensors only generate events, and many cannot be read while the host is powered off.
+        Err(Error {
+            completion_code: Some(code::UNSUPPORTED_IN_STATE | code::ILLEGAL_FOR_SENSOR), ..
+        }) => {
+            return Ok(vec![empty_metric(sensor, "unavailable")]);
         }
         Err(error) => return Err(error),
     };
-    let [byte, about, states @ ..] = &answer[..] else {
+    let [raw, flags, states @ ..] = &response[..] else {
         return Err(Error::protocol("no reading in its answer"));
     };
-    if about & UNAVAILABLE != 0 {
-        return Ok(vec![silent(sensor, "unavailable")]);
+    if flags & READING_UNAVAILABLE != 0 {
+        return Ok(vec![empty_metric(sensor, "unavailable")]);
     }
-    if about & SCANS == 0 {
-        return Ok(vec![silent(sensor, "disabled")]);
+    if flags & SCANNING_ENABLED == 0 {
+        return Ok(vec![empty_metric(sensor, "disabled")]);
     }
-    let states = states.iter().take(2).rev().fold(0, |all, &byte| all << 8 | u16::from(byte)) & 0x7fff;
-    let Some(mut factor) = sensor.factor else { return Ok(vec![part(sensor, states)]) };
-    if factor.varies() {
-        let answer = bmc.ask_at(sensor.at, SENSOR, 0x23, &[sensor.number, *byte])?;
-        let bytes = answer.get(1..).and_then(<[u8]>::first_chunk);
-        factor = factor.at(*bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?);
+    let states = states.iter().take(2).rev().fold(0, |mask, &raw| mask << 8 | u16::from(raw)) & 0x7fff;
+    let Some(mut conversion) = sensor.conversion else { return Ok(vec![health_metric(sensor, states)]) };
+    if conversion.is_non_linear() {
+        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, 0x23, &[sensor.number, *raw])?;
+        let bytes = response.get(1..).and_then(<[u8]>::first_chunk);
+        conversion = conversion
+            .with_factors(*bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?);
     }
-    let measure = measure(sensor);
-    let mut number = numbered(sensor, measure, factor.value(*byte).map(|value| measure.value(value)));
-    number.state = Some("enabled".to_owned());
+    let unit = metric_unit(sensor);
+    let mut metric = value_metric(sensor, unit, conversion.convert(*raw).map(|value| unit.convert(value)));
+    metric.state = Some("enabled".to_owned());
     if sensor.event_type == THRESHOLD {
-        number.health = Some(compared(states));
-        return Ok(vec![number]);
+        metric.health = Some(threshold_health(states));
+        return Ok(vec![metric]);
     }
-    // A supply may tell its watts, and in the same breath that it lost its input.
-    Ok(vec![number, part(sensor, states)])
+    // A power supply may report both its wattage and a state such as lost input.
+    Ok(vec![metric, health_metric(sensor, states)])
 }
 
-/// One that has nothing to tell, and why.
-fn silent(sensor: &Sensor, state: &str) -> Metric {
-    let metric = match sensor.factor {
-        Some(_) => numbered(sensor, measure(sensor), None),
-        None => labelled(sensor, Metric::new("part_health", None, "", [])),
+/// Returns a metric without a value, whose `state` gives the reason.
+fn empty_metric(sensor: &Sensor, state: &str) -> Metric {
+    let metric = match sensor.conversion {
+        Some(_) => value_metric(sensor, metric_unit(sensor), None),
+        None => with_labels(sensor, Metric::new("part_health", None, "", [])),
     };
     Metric { state: Some(state.to_owned()), ..metric }
 }
 
-fn numbered(sensor: &Sensor, measure: Measure, value: Option<f64>) -> Metric {
-    labelled(sensor, Metric::new(measure.name, value, measure.unit, []))
+fn value_metric(sensor: &Sensor, unit: MetricUnit, value: Option<f64>) -> Metric {
+    with_labels(sensor, Metric::new(unit.name, value, unit.unit, []))
 }
 
-fn labelled(sensor: &Sensor, mut metric: Metric) -> Metric {
+fn with_labels(sensor: &Sensor, mut metric: Metric) -> Metric {
     metric.labels.insert("id".into(), sensor.id());
     metric.labels.insert("name".into(), sensor.name.clone());
     if metric.name == "part_health" {
-        metric.labels.insert("part".into(), sensor_type_name(sensor.kind).unwrap_or("unknown").to_owned());
+        metric
+            .labels
+            .insert("part".into(), sensor_type_name(sensor.sensor_type).unwrap_or("unknown").to_owned());
     }
     metric
 }
 
-/// How bad it is that a value is beyond these limits: two bits are only a warning.
-fn compared(beyond: u16) -> Health {
-    const CAUTION: u16 = 0b00_1001;
-    match beyond & 0x3f {
+/// Maps threshold status bits to a health. The two non-critical thresholds give only a warning.
+fn threshold_health(status_bits: u16) -> Health {
+    const NON_CRITICAL: u16 = 0b00_1001;
+    match status_bits & 0x3f {
         0 => Health::Ok,
-        limits if limits & !CAUTION == 0 => Health::Warning,
+        crossed if crossed & !NON_CRITICAL == 0 => Health::Warning,
         _ => Health::Critical,
     }
 }
 
-/// How a part is, by the states it is in.
-fn part(sensor: &Sensor, asserted: u16) -> Metric {
+/// Returns the `part_health` metric for a sensor's asserted states.
+fn health_metric(sensor: &Sensor, asserted: u16) -> Metric {
     let (health, state) = if sensor.event_type == THRESHOLD {
-        (Some(compared(asserted)), "enabled".to_owned())
+        (Some(threshold_health(asserted)), "enabled".to_owned())
     } else {
-        judged(sensor, asserted)
+        discrete_health(sensor, asserted)
     };
     let metric = Metric::new("part_health", health.map(Health::value), "", []);
-    labelled(sensor, Metric { health, state: Some(state), ..metric })
+    with_labels(sensor, Metric { health, state: Some(state), ..metric })
 }
 
-/// The words of all states, and the worst of them.
-fn judged(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
-    let known = |number: &u8| lookup_state(sensor.kind, sensor.event_type, *number);
-    let set = |bits: u16| (0..15_u8).filter(move |number| bits >> number & 1 != 0);
-    let words: Vec<_> = set(asserted)
-        .map(|number| known(&number).map_or_else(|| format!("state_{number}"), |state| state.name.to_owned()))
+/// Returns the worst health of the asserted states of a discrete sensor, and their comma-separated names.
+fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
+    let lookup = |number: &u8| lookup_state(sensor.sensor_type, sensor.event_type, *number);
+    let set_bits = |bits: u16| (0..15_u8).filter(move |number| bits >> number & 1 != 0);
+    let names: Vec<_> = set_bits(asserted)
+        .map(|number| {
+            lookup(&number).map_or_else(|| format!("state_{number}"), |state| state.name.to_owned())
+        })
         .collect();
-    let could_be_there =
-        set(sensor.states).filter_map(|number| known(&number)).any(|state| state.name == "present");
-    match &words[..] {
-        // It could say that the part is there, and does not.
-        [] if could_be_there => return (None, "absent".to_owned()),
-        [word] if word == "absent" => return (None, "absent".to_owned()),
-        [] if (0..15).any(|number| known(&number).is_some()) => {
+    let reports_presence =
+        set_bits(sensor.state_mask).filter_map(|number| lookup(&number)).any(|state| state.name == "present");
+    match &names[..] {
+        // The sensor can report "present" and does not.
+        [] if reports_presence => return (None, "absent".to_owned()),
+        [name] if name == "absent" => return (None, "absent".to_owned()),
+        [] if (0..15).any(|number| lookup(&number).is_some()) => {
             return (Some(Health::Ok), "enabled".to_owned());
         }
-        // Whoever reads "enabled" expects a value with it.
+        // "enabled" would suggest that the metric has a value.
         [] => return (None, "no_state".to_owned()),
         _ => {}
     }
-    let all: Vec<_> = set(asserted).map(|number| known(&number)?.health).collect();
-    let worst = all.iter().copied().flatten().max().unwrap_or(Health::Ok);
-    // What nobody can judge is not fine; what is bad beside it is bad.
-    ((worst > Health::Ok || !all.contains(&None)).then_some(worst), words.join(","))
+    let healths: Vec<_> = set_bits(asserted).map(|number| lookup(&number)?.health).collect();
+    let worst = healths.iter().copied().flatten().max().unwrap_or(Health::Ok);
+    // An unknown state makes the health unknown, unless another state is already bad.
+    ((worst > Health::Ok || !healths.contains(&None)).then_some(worst), names.join(","))
 }
 
-/// The limits that a sensor has, by the mask before them.
-fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Thresholds> {
-    let (&mask, bytes) = answer.split_first()?;
-    let (factor, measure) = (sensor.factor.filter(|factor| !factor.varies())?, measure(sensor));
-    let limit = |at: usize| {
-        let byte = bytes.get(at).filter(|_| mask >> at & 1 != 0)?;
-        factor.value(*byte).map(|value| measure.value(value))
+/// Parses a Get Sensor Thresholds response, whose first byte is the mask of readable thresholds.
+fn parse_thresholds(sensor: &Sensor, response: &[u8]) -> Option<Thresholds> {
+    let (&mask, bytes) = response.split_first()?;
+    let (conversion, unit) =
+        (sensor.conversion.filter(|conversion| !conversion.is_non_linear())?, metric_unit(sensor));
+    let limit = |index: usize| {
+        let byte = bytes.get(index).filter(|_| mask >> index & 1 != 0)?;
+        conversion.convert(*byte).map(|value| unit.convert(value))
     };
-    // Some write 0 where they have no upper limit.
-    let upper = |at| limit(at).filter(|&limit| limit != 0.0);
+    // Some BMCs report 0 for a missing upper threshold.
+    let upper = |index| limit(index).filter(|&limit| limit != 0.0);
     let limits = Thresholds {
         lower_caution: limit(0),
         lower_critical: limit(1),
@@ -186,50 +196,54 @@ fn limits(sensor: &Sensor, answer: &[u8]) -> Option<Thresholds> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bmc::To;
-    use crate::factor::Factor;
+    use crate::bmc::Destination;
+    use crate::conversion::Conversion;
 
-    fn sensor(kind: u8, event_type: u8, states: u16) -> Sensor {
+    fn sensor(sensor_type: u8, event_type: u8, state_mask: u16) -> Sensor {
         Sensor {
-            at: To::ITSELF,
+            owner: Destination::BMC,
             number: 1,
             name: "S".into(),
-            kind,
+            sensor_type,
             event_type,
-            states,
-            factor: None,
+            state_mask,
+            conversion: None,
             unit: [0xc0, 0, 0],
-            has_limits: false,
+            has_thresholds: false,
             is_readable: true,
         }
     }
 
     #[test]
-    fn the_worst_of_all_states_counts() {
+    fn worst_state_determines_health() {
         let supply = sensor(0x08, 0x6f, 0x0f);
-        assert_eq!(judged(&supply, 0b1001), (Some(Health::Critical), "present,input_lost".into()));
-        assert_eq!(judged(&supply, 0b0001), (Some(Health::Ok), "present".into()));
+        assert_eq!(discrete_health(&supply, 0b1001), (Some(Health::Critical), "present,input_lost".into()));
+        assert_eq!(discrete_health(&supply, 0b0001), (Some(Health::Ok), "present".into()));
     }
 
     #[test]
-    fn a_part_that_is_not_there_is_neither_well_nor_ill() {
-        assert_eq!(judged(&sensor(0x08, 0x6f, 0x0f), 0), (None, "absent".into()));
-        assert_eq!(judged(&sensor(0x25, 0x6f, 3), 0b10), (None, "absent".into()));
-        assert_eq!(judged(&sensor(0x05, 0x6f, 1), 0), (Some(Health::Ok), "enabled".into()), "no intrusion");
+    fn absent_component_has_no_health() {
+        assert_eq!(discrete_health(&sensor(0x08, 0x6f, 0x0f), 0), (None, "absent".into()));
+        assert_eq!(discrete_health(&sensor(0x25, 0x6f, 3), 0b10), (None, "absent".into()));
+        assert_eq!(
+            discrete_health(&sensor(0x05, 0x6f, 1), 0),
+            (Some(Health::Ok), "enabled".into()),
+            "no intrusion"
+        );
     }
 
     #[test]
-    fn states_that_only_the_maker_knows_are_not_fine() {
-        assert_eq!(judged(&sensor(0xc0, 0x70, 3), 0b10), (None, "state_1".into()));
-        assert_eq!(judged(&sensor(0xc0, 0x70, 3), 0), (None, "no_state".into()));
-        assert_eq!(judged(&sensor(0x0d, 0x6f, 0x7fff), 0x4001).0, None, "a drive in a state of its maker's");
+    fn oem_states_have_unknown_health() {
+        assert_eq!(discrete_health(&sensor(0xc0, 0x70, 3), 0b10), (None, "state_1".into()));
+        assert_eq!(discrete_health(&sensor(0xc0, 0x70, 3), 0), (None, "no_state".into()));
+        assert_eq!(discrete_health(&sensor(0x0d, 0x6f, 0x7fff), 0x4001).0, None, "a drive in an OEM state");
     }
 
     #[test]
-    fn a_limit_that_is_not_there_is_none() {
+    fn omits_unreadable_and_zero_upper_thresholds() {
         let mut sensor = sensor(0x04, THRESHOLD, 0);
-        (sensor.factor, sensor.unit) = (Some(Factor::new(0, 0, [120, 0, 0, 0, 0, 0])), [0, 18, 0]);
-        let limits = limits(&sensor, &[0b01_0010, 9, 3, 9, 9, 0, 9]).unwrap();
+        (sensor.conversion, sensor.unit) = (Some(Conversion::new(0, 0, [120, 0, 0, 0, 0, 0])), [0, 18, 0]);
+        let limits = parse_thresholds(&sensor, &[0b01_0010, 9, 3, 9, 9, 0, 9]).unwrap();
         assert_eq!(limits, Thresholds { lower_critical: Some(360.0), ..Thresholds::default() });
     }
 }

@@ -1,62 +1,64 @@
-//! What sensors count, in the names and units all our metrics have.
+//! Maps sensor units to the metric names and units that all Bareplane tools use.
 
 use crate::sdr::Sensor;
 
-/// A name, a unit, and what turns the sensor's own unit into it.
+/// A metric name and unit, with the linear conversion from the sensor's own unit.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Measure {
+pub(crate) struct MetricUnit {
     pub(crate) name: &'static str,
     pub(crate) unit: &'static str,
-    times: f64,
-    plus: f64,
+    scale: f64,
+    offset: f64,
 }
 
-/// The fan of table 42-3.
+/// The sensor type of fans (table 42-3).
 const FAN: u8 = 0x04;
 
-/// What a sensor measures.
-pub(crate) fn measure(sensor: &Sensor) -> Measure {
-    let [first, base, more] = sensor.unit;
-    let of = |name, unit| Measure { name, unit, times: 1.0, plus: 0.0 };
-    if first & 1 != 0 {
-        return if sensor.kind == FAN {
-            of("fan_speed_percent", "percent")
+/// Returns the metric name and unit for a sensor.
+pub(crate) fn metric_unit(sensor: &Sensor) -> MetricUnit {
+    let [flags, base, modifier] = sensor.unit;
+    let metric = |name, unit| MetricUnit { name, unit, scale: 1.0, offset: 0.0 };
+    if flags & 1 != 0 {
+        return if sensor.sensor_type == FAN {
+            metric("fan_speed_percent", "percent")
         } else {
-            of("level_percent", "percent")
+            metric("level_percent", "percent")
         };
     }
-    // A unit by time, or of two, is none that a name stands for.
-    if first & 0x3e != 0 || more != 0 && first & 0x06 != 0 {
-        return of("reading", "compound");
+    // Rates and compound units have no metric name of their own.
+    if flags & 0x3e != 0 || modifier != 0 && flags & 0x06 != 0 {
+        return metric("reading", "compound");
     }
     match base {
-        1 => of("temperature_celsius", "celsius"),
-        2 => Measure { times: 5.0 / 9.0, plus: -160.0 / 9.0, ..of("temperature_celsius", "celsius") },
-        3 => Measure { plus: -273.15, ..of("temperature_celsius", "celsius") },
-        4 => of("voltage_volts", "volts"),
-        5 => of("current_amperes", "amperes"),
-        6 => of("power_watts", "watts"),
-        7 => of("energy_joules", "joules"),
-        14 => of("pressure_kilopascals", "kilopascals"),
-        17 => Measure {
-            times: 0.028_316_846_592,
-            ..of("flow_cubic_metres_per_minute", "cubic_metres_per_minute")
+        1 => metric("temperature_celsius", "celsius"),
+        2 => {
+            MetricUnit { scale: 5.0 / 9.0, offset: -160.0 / 9.0, ..metric("temperature_celsius", "celsius") }
+        }
+        3 => MetricUnit { offset: -273.15, ..metric("temperature_celsius", "celsius") },
+        4 => metric("voltage_volts", "volts"),
+        5 => metric("current_amperes", "amperes"),
+        6 => metric("power_watts", "watts"),
+        7 => metric("energy_joules", "joules"),
+        14 => metric("pressure_kilopascals", "kilopascals"),
+        17 => MetricUnit {
+            scale: 0.028_316_846_592,
+            ..metric("flow_cubic_metres_per_minute", "cubic_metres_per_minute")
         },
-        18 => of("fan_speed_rpm", "rpm"),
-        19 => of("frequency_hertz", "hertz"),
-        _ => of("reading", other(base)),
+        18 => metric("fan_speed_rpm", "rpm"),
+        19 => metric("frequency_hertz", "hertz"),
+        _ => metric("reading", unit_name(base)),
     }
 }
 
-impl Measure {
-    /// The sensor's number in this unit.
-    pub(crate) fn value(self, own: f64) -> f64 {
-        own * self.times + self.plus
+impl MetricUnit {
+    /// Converts a value from the sensor's own unit to this one.
+    pub(crate) fn convert(self, value: f64) -> f64 {
+        value * self.scale + self.offset
     }
 }
 
-/// Units that no name of ours stands for (table 43-15).
-fn other(base: u8) -> &'static str {
+/// Names the units that have no dedicated metric (table 43-15).
+fn unit_name(base: u8) -> &'static str {
     match base {
         8 => "coulombs",
         9 => "volt_amperes",

@@ -1,108 +1,112 @@
-//! Messages as they travel: the layers around a command, put on and taken off.
+//! Encodes and decodes IPMI packets.
 //!
-//! Chapter 13 of the IPMI specification 2.0: RMCP, then a session, then the message itself.
+//! See chapter 13 of the IPMI 2.0 specification: an RMCP header, a session header, then the IPMI message.
 
-/// RMCP version 1.0, no acknowledgement, for IPMI.
-const RMCP: [u8; 4] = [0x06, 0x00, 0xff, 0x07];
-/// What marks sessions of version 2.0, and what ends their packets.
+/// The RMCP header: version 1.0, no acknowledgement, class IPMI.
+const RMCP_HEADER: [u8; 4] = [0x06, 0x00, 0xff, 0x07];
+/// The authentication type that marks an IPMI 2.0 (RMCP+) packet.
 const RMCP_PLUS: u8 = 0x06;
+/// The last byte of the session trailer before the authentication code.
 const NEXT_HEADER: u8 = 0x07;
-/// The bits of a payload's type.
-const SEALED: u8 = 0x80;
-const SIGNED: u8 = 0x40;
+/// The flags of the payload type byte.
+const PAYLOAD_ENCRYPTED: u8 = 0x80;
+const PAYLOAD_AUTHENTICATED: u8 = 0x40;
 
-/// The controller itself, on its own bus.
-pub(crate) const CONTROLLER: u8 = 0x20;
-/// Who we are there: software at a distance.
-const CONSOLE: u8 = 0x81;
+/// The BMC's address on its own bus (IPMB).
+pub(crate) const BMC_ADDRESS: u8 = 0x20;
+/// The software ID of a remote console, which this client uses as its address.
+const CONSOLE_ADDRESS: u8 = 0x81;
 
-/// What a message is about, and the number that tells its answer from others.
+/// The header of an IPMI request, which also identifies the matching response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Head {
-    /// Who is asked.
-    pub(crate) to: u8,
-    /// Which unit there.
-    pub(crate) unit: u8,
-    /// Which group of commands.
-    pub(crate) group: u8,
+pub(crate) struct MessageHeader {
+    /// The responder's address.
+    pub(crate) responder: u8,
+    /// The responder's logical unit number.
+    pub(crate) lun: u8,
+    /// The network function, which selects a group of commands.
+    pub(crate) netfn: u8,
     pub(crate) command: u8,
-    /// Six bits.
-    pub(crate) number: u8,
+    /// The 6-bit request sequence number.
+    pub(crate) sequence: u8,
 }
 
-impl Head {
-    /// The message, from us.
-    pub(crate) fn message(self, data: &[u8]) -> Vec<u8> {
-        self.message_from(CONSOLE, data)
+impl MessageHeader {
+    /// Encodes a request from the remote console.
+    pub(crate) fn encode(self, data: &[u8]) -> Vec<u8> {
+        self.encode_from(CONSOLE_ADDRESS, data)
     }
 
-    pub(crate) fn message_from(self, from: u8, data: &[u8]) -> Vec<u8> {
-        let mut message = vec![self.to, self.group << 2 | self.unit];
+    pub(crate) fn encode_from(self, requester: u8, data: &[u8]) -> Vec<u8> {
+        let mut message = vec![self.responder, self.netfn << 2 | self.lun];
         message.push(checksum(&message));
-        message.extend([from, self.number << 2, self.command]);
+        message.extend([requester, self.sequence << 2, self.command]);
         message.extend(data);
         message.push(checksum(&message[3..]));
         message
     }
 
-    /// What a message answers to this one: a code, and data. `None` if it answers another.
-    pub(crate) fn answer(self, message: &[u8]) -> Option<(u8, &[u8])> {
-        let [_, group, _, from, number, command, code, data @ .., _] = message else { return None };
-        let is_sound = checksum(&message[..3]) == 0 && checksum(&message[3..]) == 0;
-        let is_ours = group >> 2 == self.group | 1
-            && *from == self.to
-            && number >> 2 == self.number
+    /// Returns the completion code and data of `message`, or `None` if it is corrupt or responds to another
+    /// request.
+    pub(crate) fn parse_response(self, message: &[u8]) -> Option<(u8, &[u8])> {
+        let [_, netfn, _, responder, sequence, command, code, data @ .., _] = message else { return None };
+        let has_valid_checksums = checksum(&message[..3]) == 0 && checksum(&message[3..]) == 0;
+        let is_match = netfn >> 2 == self.netfn | 1
+            && *responder == self.responder
+            && sequence >> 2 == self.sequence
             && *command == self.command;
-        (is_sound && is_ours).then_some((*code, data))
+        (has_valid_checksums && is_match).then_some((*code, data))
     }
 }
 
-/// What brings a sum to 0; 0 for bytes that hold theirs.
+/// Computes the two's complement checksum. The result is 0 for bytes that include a correct checksum.
 fn checksum(bytes: &[u8]) -> u8 {
     bytes.iter().fold(0_u8, |sum, byte| sum.wrapping_add(*byte)).wrapping_neg()
 }
 
-/// A message outside of any session, as IPMI 1.5 has it: how one asks what a controller can.
-pub(crate) fn first(message: &[u8]) -> Vec<u8> {
-    let length = u8::try_from(message.len()).expect("questions are short");
-    [&RMCP[..], &[0; 9], &[length], message].concat()
+/// Wraps a message in a sessionless IPMI 1.5 packet, as used to query a BMC's capabilities.
+pub(crate) fn sessionless_packet(message: &[u8]) -> Vec<u8> {
+    let length = u8::try_from(message.len()).expect("requests are short");
+    [&RMCP_HEADER[..], &[0; 9], &[length], message].concat()
 }
 
-/// A packet, taken apart.
+/// A parsed RMCP packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet<'a> {
-    /// The type of what it carries.
-    pub(crate) kind: u8,
-    pub(crate) is_sealed: bool,
-    pub(crate) session: u32,
+    /// The payload type, without its flags.
+    pub(crate) payload_type: u8,
+    pub(crate) is_encrypted: bool,
+    pub(crate) session_id: u32,
     pub(crate) payload: &'a [u8],
-    /// What is signed, and the signature; none if it has none.
+    /// The signed bytes and the authentication code; `None` for an unauthenticated packet.
     pub(crate) signed: Option<(&'a [u8], &'a [u8])>,
 }
 
 impl<'a> Packet<'a> {
-    /// Takes a packet apart; `None` if it is none. A signature has so many bytes.
-    pub(crate) fn parse(bytes: &'a [u8], signature: usize) -> Option<Self> {
-        let whole = bytes.strip_prefix(&RMCP)?;
-        match *whole {
-            // Of IPMI 1.5, and outside of any session.
+    /// Parses a packet whose authentication code has `auth_code_bytes` bytes. Returns `None` if it is
+    /// malformed.
+    pub(crate) fn parse(bytes: &'a [u8], auth_code_bytes: usize) -> Option<Self> {
+        let body = bytes.strip_prefix(&RMCP_HEADER)?;
+        match *body {
+            // A sessionless IPMI 1.5 packet.
             [0, _, _, _, _, 0, 0, 0, 0, length, ref rest @ ..] => {
                 let payload = rest.get(..length.into())?;
-                Some(Self { kind: 0, is_sealed: false, session: 0, payload, signed: None })
+                Some(Self { payload_type: 0, is_encrypted: false, session_id: 0, payload, signed: None })
             }
-            [RMCP_PLUS, kind, s0, s1, s2, s3, _, _, _, _, l0, l1, ref rest @ ..] => {
+            [RMCP_PLUS, payload_type, s0, s1, s2, s3, _, _, _, _, l0, l1, ref rest @ ..] => {
                 let payload = rest.get(..u16::from_le_bytes([l0, l1]).into())?;
-                let signed = if kind & SIGNED == 0 {
+                let signed = if payload_type & PAYLOAD_AUTHENTICATED == 0 {
                     None
                 } else {
-                    let end = whole.len().checked_sub(signature)?;
-                    // The payload, how much it was filled up, and what comes next are signed.
-                    (end >= 12 + payload.len() + 2).then(|| whole.split_at(end))
+                    let end = body.len().checked_sub(auth_code_bytes)?;
+                    // The signed part must include the header, the payload, the pad length and the
+                    // next-header byte.
+                    (end >= 12 + payload.len() + 2).then(|| body.split_at(end))
                 };
-                (kind & SIGNED == 0 || signed.is_some()).then_some(Self {
-                    kind: kind & 0x3f,
-                    is_sealed: kind & SEALED != 0,
-                    session: u32::from_le_bytes([s0, s1, s2, s3]),
+                (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed.is_some()).then_some(Self {
+                    payload_type: payload_type & 0x3f,
+                    is_encrypted: payload_type & PAYLOAD_ENCRYPTED != 0,
+                    session_id: u32::from_le_bytes([s0, s1, s2, s3]),
                     payload,
                     signed,
                 })
@@ -112,31 +116,32 @@ impl<'a> Packet<'a> {
     }
 }
 
-/// A step of the login, which no session protects.
-pub(crate) fn open(kind: u8, payload: &[u8]) -> Vec<u8> {
-    [&RMCP[..], &head(kind, 0, 0, payload)].concat()
+/// Builds an unauthenticated RMCP+ packet for a login message.
+pub(crate) fn login_packet(payload_type: u8, payload: &[u8]) -> Vec<u8> {
+    [&RMCP_HEADER[..], &with_session_header(payload_type, 0, 0, payload)].concat()
 }
 
-/// A message of a session, already sealed; `sign` makes the signature.
-pub(crate) fn secure(
-    session: u32,
+/// Builds an authenticated session packet from an encrypted payload. `sign` computes the authentication code.
+pub(crate) fn session_packet(
+    session_id: u32,
     sequence: u32,
     payload: &[u8],
     sign: impl Fn(&[u8]) -> Vec<u8>,
 ) -> Vec<u8> {
-    let mut packet = head(SEALED | SIGNED, session, sequence, payload);
-    // With the two bytes that follow, a multiple of four.
-    let fill = (4 - (packet.len() + 2) % 4) % 4;
-    packet.extend(std::iter::repeat_n(0xff, fill));
-    packet.extend([u8::try_from(fill).expect("at most 3"), NEXT_HEADER]);
+    let mut packet =
+        with_session_header(PAYLOAD_ENCRYPTED | PAYLOAD_AUTHENTICATED, session_id, sequence, payload);
+    // Pad so that the length, with the two bytes that follow, is a multiple of four.
+    let pad_length = (4 - (packet.len() + 2) % 4) % 4;
+    packet.extend(std::iter::repeat_n(0xff, pad_length));
+    packet.extend([u8::try_from(pad_length).expect("at most 3"), NEXT_HEADER]);
     let signature = sign(&packet);
-    [&RMCP[..], &packet, &signature].concat()
+    [&RMCP_HEADER[..], &packet, &signature].concat()
 }
 
-fn head(kind: u8, session: u32, sequence: u32, payload: &[u8]) -> Vec<u8> {
-    let length = u16::try_from(payload.len()).expect("questions are short");
-    let mut packet = vec![RMCP_PLUS, kind];
-    packet.extend(session.to_le_bytes());
+fn with_session_header(payload_type: u8, session_id: u32, sequence: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u16::try_from(payload.len()).expect("requests are short");
+    let mut packet = vec![RMCP_PLUS, payload_type];
+    packet.extend(session_id.to_le_bytes());
     packet.extend(sequence.to_le_bytes());
     packet.extend(length.to_le_bytes());
     packet.extend(payload);
@@ -148,42 +153,43 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    const HEAD: Head = Head { to: CONTROLLER, unit: 0, group: 0x06, command: 0x01, number: 7 };
+    const HEADER: MessageHeader =
+        MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: 0x06, command: 0x01, sequence: 7 };
 
     #[test]
-    fn a_question_is_what_the_specification_draws() {
-        assert_eq!(HEAD.message(&[]), [0x20, 0x18, 0xc8, 0x81, 0x1c, 0x01, 0x62]);
+    fn encodes_a_request_as_specified() {
+        assert_eq!(HEADER.encode(&[]), [0x20, 0x18, 0xc8, 0x81, 0x1c, 0x01, 0x62]);
     }
 
     #[test]
-    fn an_answer_to_another_question_is_none() {
-        // The controller answers to the console: same layout, the other way round.
-        let answer = |number| {
-            let back = Head { to: CONSOLE, group: 0x07, number, ..HEAD };
-            back.message_from(CONTROLLER, &[0x00, 0x42])
+    fn ignores_mismatched_and_corrupt_responses() {
+        // A response has the layout of a request, with the addresses swapped.
+        let response = |sequence| {
+            let header = MessageHeader { responder: CONSOLE_ADDRESS, netfn: 0x07, sequence, ..HEADER };
+            header.encode_from(BMC_ADDRESS, &[0x00, 0x42])
         };
-        assert_eq!(HEAD.answer(&answer(7)), Some((0, &[0x42][..])));
-        assert_eq!(HEAD.answer(&answer(6)), None);
-        let mut broken = answer(7);
-        broken[7] ^= 1;
-        assert_eq!(HEAD.answer(&broken), None);
+        assert_eq!(HEADER.parse_response(&response(7)), Some((0, &[0x42][..])));
+        assert_eq!(HEADER.parse_response(&response(6)), None);
+        let mut corrupt = response(7);
+        corrupt[7] ^= 1;
+        assert_eq!(HEADER.parse_response(&corrupt), None);
     }
 
     proptest! {
         #[test]
-        fn what_is_packed_is_unpacked(payload in prop::collection::vec(any::<u8>(), 0..300), session: u32) {
-            let packet = secure(session, 1, &payload, |_| vec![9; 12]);
+        fn session_packet_round_trips(payload in prop::collection::vec(any::<u8>(), 0..300), session: u32) {
+            let packet = session_packet(session, 1, &payload, |_| vec![9; 12]);
             let parsed = Packet::parse(&packet, 12).unwrap();
-            prop_assert_eq!((parsed.session, parsed.payload, parsed.is_sealed), (session, &payload[..], true));
+            prop_assert_eq!((parsed.session_id, parsed.payload, parsed.is_encrypted), (session, &payload[..], true));
             let (signed, signature) = parsed.signed.unwrap();
             prop_assert!(signed.len() % 4 == 0 && signature == [9; 12]);
         }
 
         #[test]
-        fn any_bytes_are_a_packet_or_none(bytes in prop::collection::vec(any::<u8>(), 0..80), plus: bool) {
-            let bytes = [&RMCP[..], if plus { &[RMCP_PLUS] } else { &[] }, &bytes].concat();
+        fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..80), is_rmcp_plus: bool) {
+            let bytes = [&RMCP_HEADER[..], if is_rmcp_plus { &[RMCP_PLUS] } else { &[] }, &bytes].concat();
             if let Some(packet) = Packet::parse(&bytes, 16) {
-                let _ = HEAD.answer(packet.payload);
+                let _ = HEADER.parse_response(packet.payload);
             }
         }
     }

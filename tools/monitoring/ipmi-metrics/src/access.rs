@@ -5,7 +5,7 @@ use std::sync::Arc;
 use clap::ValueEnum;
 use cli::{Duration, Look, Result, secret};
 use fault::SecretRef;
-use ipmi::{Access, Cipher, Privilege};
+use ipmi::{Cipher, Privilege, SessionOptions};
 
 /// The options that say how. Only places of secrets stand here, never one itself.
 #[derive(Clone, Debug, clap::Args)]
@@ -56,23 +56,23 @@ enum Suite {
 
 impl Options {
     /// What a look needs to know.
-    pub(crate) fn of(&self, look: &Look) -> Result<Access> {
-        Ok(Access {
+    pub(crate) fn of(&self, look: &Look) -> Result<SessionOptions> {
+        Ok(SessionOptions {
             user: self.user.clone(),
             password: secret(&self.password)?,
             kg: self.kg.as_ref().map(secret).transpose()?,
             cipher: match self.cipher {
                 Suite::Auto => None,
-                Suite::Seventeen => Some(Cipher::Seventeen),
-                Suite::Three => Some(Cipher::Three),
+                Suite::Seventeen => Some(Cipher::Suite17),
+                Suite::Three => Some(Cipher::Suite3),
             },
             privilege: match self.privilege {
                 Level::User => Privilege::User,
                 Level::Operator => Privilege::Operator,
                 Level::Admin => Privilege::Admin,
             },
-            attempt: self.request_timeout.into(),
-            tries: self.tries,
+            response_timeout: self.request_timeout.into(),
+            max_tries: self.tries,
             deadline: look.deadline,
             stop: Arc::clone(&look.stop),
         })

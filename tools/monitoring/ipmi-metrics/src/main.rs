@@ -56,7 +56,7 @@ use std::sync::{Mutex, PoisonError};
 
 use clap::Parser;
 use cli::{Out, State, Watch};
-use ipmi::{Access, Bmc, Group, Known, Place, Wanted};
+use ipmi::{Bmc, Group, ReadOptions, SdrCache, SelCursor, SessionOptions};
 use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
 use serde::{Deserialize, Serialize};
 
@@ -85,8 +85,8 @@ struct Learnt {
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Machine {
-    sensors: Known,
-    log: Place,
+    sensors: SdrCache,
+    log: SelCursor,
 }
 
 /// The newest form of [`Learnt`].
@@ -127,23 +127,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// What one machine tells; what it taught us is kept in `machine`.
-fn one(groups: &BTreeSet<Group>, target: &Target, access: &Access, machine: &mut Machine) -> Reading {
+fn one(groups: &BTreeSet<Group>, target: &Target, access: &SessionOptions, machine: &mut Machine) -> Reading {
     let mut bmc = match Bmc::open(&target.address, access, machine.sensors.cipher()) {
         Ok(bmc) => bmc,
         Err(error) => {
             return Reading { failure: Some(error.reason), ..Reading::default() };
         }
     };
-    let wanted =
-        Wanted { groups: groups.clone(), known: machine.sensors.clone(), place: machine.log.clone() };
+    let wanted = ReadOptions {
+        groups: groups.clone(),
+        sdr_cache: machine.sensors.clone(),
+        sel_cursor: machine.log.clone(),
+    };
     let told = ipmi::read(&mut bmc, &wanted);
-    (machine.sensors, machine.log) = (told.known, told.place);
+    (machine.sensors, machine.log) = (told.sdr_cache, told.sel_cursor);
     Reading {
         metrics: told.metrics,
         events: told.events,
         missed: told.missed,
         requests: bmc.requests(),
-        failure: told.end.map(|error| error.reason),
+        failure: told.fatal_error.map(|error| error.reason),
     }
 }
 
