@@ -1,12 +1,12 @@
-//! Asking a keepalived for its data.
+//! Requests and reads keepalived's data dump.
 //!
-//! On a signal it writes a file of a fixed name into its temporary directory
-//! and says nothing when it is done, so:
-//! - the file is looked for as the daemon sees it, below `/proc/PID/root`
-//!   (systemd's `PrivateTmp` gives it a /tmp of its own), in its own `$TMPDIR`;
-//! - only a file written after the signal, by the daemon's own user, counts;
-//! - whoever asks through this crate holds a lock on the directory meanwhile:
-//!   two daemons that share one would overwrite each other's answer.
+//! On a signal, keepalived writes a file with a fixed name into its temporary directory, and does not report
+//! when it has finished. Therefore:
+//! - The file is looked up as the daemon sees it: in its own `$TMPDIR`, below `/proc/PID/root` (systemd's
+//!   `PrivateTmp` gives it a separate /tmp).
+//! - Only a file that the daemon's user wrote after the signal is accepted.
+//! - The directory is locked during the request, because two daemons that share it would overwrite each
+//!   other's dump.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
@@ -20,110 +20,118 @@ use nix::fcntl::{Flock, FlockArg};
 
 use crate::{Daemon, Error, Instance, Result, instance};
 
-/// A dump of a large configuration is far smaller: 16 MiB.
-const LIMIT_BYTES: u64 = 16 << 20;
+/// The size limit of a dump, 16 MiB. Even a large configuration produces far less.
+const MAX_DUMP_BYTES: u64 = 16 << 20;
 
-/// The coarsest clock a file time comes from ticks a hundred times a second.
-const TICK: Duration = Duration::from_millis(12);
+/// Slightly more than one tick of the coarsest clock that file times come from (100 Hz).
+const MTIME_TICK: Duration = Duration::from_millis(12);
 
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(crate) fn instances(daemon: &Daemon, timeout: Duration) -> Result<Vec<Instance>> {
-    let until = Instant::now() + timeout;
-    let directory = directory(daemon);
-    if let Some(signal) = signal(daemon, "JSON", until)? {
-        return ask(daemon, signal, &directory.join("keepalived.json"), (timeout, until), |dump, _| {
-            instance::from_json(dump)
-        });
+    let deadline = Instant::now() + timeout;
+    let directory = temp_directory(daemon);
+    if let Some(signal) = signal_number(daemon, "JSON", deadline)? {
+        return request_dump(
+            daemon,
+            signal,
+            &directory.join("keepalived.json"),
+            (timeout, deadline),
+            |dump, _| instance::from_json(dump),
+        );
     }
-    let signal = signal(daemon, "DATA", until)?.ok_or(Error::NoSignal)?;
-    ask(daemon, signal, &directory.join("keepalived.data"), (timeout, until), |dump, settled| {
-        settled.then(|| instance::from_text(&String::from_utf8_lossy(dump)))
-    })
+    let signal = signal_number(daemon, "DATA", deadline)?.ok_or(Error::NoSignal)?;
+    request_dump(
+        daemon,
+        signal,
+        &directory.join("keepalived.data"),
+        (timeout, deadline),
+        |dump, is_stable| is_stable.then(|| instance::from_text(&String::from_utf8_lossy(dump))),
+    )
 }
 
-/// Its temporary directory, as seen from here.
-fn directory(daemon: &Daemon) -> PathBuf {
-    let environment = fs::read(daemon.proc("environ")).unwrap_or_default();
-    let own = environment.split(|byte| *byte == 0).find_map(|entry| entry.strip_prefix(b"TMPDIR="));
-    let own = own.map(String::from_utf8_lossy).filter(|own| own.starts_with('/'));
-    let inside = own.as_deref().unwrap_or("/tmp").trim_start_matches('/').to_owned();
-    daemon.proc("root").join(inside)
+/// Returns the daemon's temporary directory, as a path that this process can open.
+fn temp_directory(daemon: &Daemon) -> PathBuf {
+    let environment = fs::read(daemon.proc_path("environ")).unwrap_or_default();
+    let tmpdir = environment.split(|byte| *byte == 0).find_map(|entry| entry.strip_prefix(b"TMPDIR="));
+    let tmpdir = tmpdir.map(String::from_utf8_lossy).filter(|tmpdir| tmpdir.starts_with('/'));
+    let relative = tmpdir.as_deref().unwrap_or("/tmp").trim_start_matches('/').to_owned();
+    daemon.proc_path("root").join(relative)
 }
 
-/// The number of a signal by its name, from the very program that runs;
-/// `None` if it knows none of that name. A wrong number would end it.
-fn signal(daemon: &Daemon, name: &str, until: Instant) -> Result<Option<i32>> {
-    let left = until.saturating_duration_since(Instant::now());
-    let mut command = Command::new(daemon.proc("exe"));
-    let done =
-        process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(left))?;
-    let number = String::from_utf8_lossy(&done.stdout).trim().parse().ok();
-    Ok(number.filter(|_| done.exit.success()))
+/// Looks up a signal number by name with the daemon's own executable, because a wrong number would terminate
+/// the daemon. Returns `None` if it has no such signal.
+fn signal_number(daemon: &Daemon, name: &str, deadline: Instant) -> Result<Option<i32>> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    let mut command = Command::new(daemon.proc_path("exe"));
+    let output =
+        process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(remaining))?;
+    let number = String::from_utf8_lossy(&output.stdout).trim().parse().ok();
+    Ok(number.filter(|_| output.exit.success()))
 }
 
-/// Its signals are real-time ones, which safe Rust has no name for: kill(1) sends them.
-fn send(daemon: &Daemon, signal: i32, until: Instant) -> Result<()> {
-    let left = until.saturating_duration_since(Instant::now());
+/// Sends the signal with kill(1), because keepalived uses real-time signals, which safe Rust cannot name.
+fn send_signal(daemon: &Daemon, signal: i32, deadline: Instant) -> Result<()> {
+    let remaining = deadline.saturating_duration_since(Instant::now());
     let mut command = Command::new("kill");
     command.args([format!("-{signal}"), daemon.pid().to_string()]);
-    let done = process::run(&mut command, &process::RunOptions::with_timeout(left))?;
-    if done.exit.success() {
+    let output = process::run(&mut command, &process::RunOptions::with_timeout(remaining))?;
+    if output.exit.success() {
         return Ok(());
     }
-    Err(std::io::Error::other(String::from_utf8_lossy(&done.stderr).trim().to_owned()).into())
+    Err(std::io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()).into())
 }
 
-/// Sends the signal and reads what comes of it. `read` gets what is in the
-/// file, and whether it stayed the same between two looks.
-fn ask<T>(
+/// Sends the signal and polls the dump until `parse` accepts it. `parse` gets the file's content and whether
+/// it was unchanged between two polls.
+fn request_dump<T>(
     daemon: &Daemon,
     signal: i32,
     path: &Path,
-    (timeout, until): (Duration, Instant),
-    read: impl Fn(&[u8], bool) -> Option<T>,
+    (timeout, deadline): (Duration, Instant),
+    parse: impl Fn(&[u8], bool) -> Option<T>,
 ) -> Result<T> {
-    let late = || Error::NoDump { path: path.to_owned(), timeout_ms: timeout.as_millis() };
-    let _lock = lock(path.parent().unwrap_or(path), until)?.ok_or_else(late)?;
-    let before = written(path);
-    // Whatever is written from here on has a later time than the old file.
-    sleep(TICK);
-    send(daemon, signal, until)?;
-    let owner = fs::metadata(daemon.proc("")).map(|found| found.uid())?;
-    let mut last = Vec::new();
-    while Instant::now() < until {
-        sleep(LOOK);
-        let fresh = |(uid, time)| uid == owner && before.is_none_or(|(_, old)| time > old);
-        if !written(path).is_some_and(fresh) {
+    let timed_out = || Error::NoDump { path: path.to_owned(), timeout_ms: timeout.as_millis() };
+    let _lock = lock(path.parent().unwrap_or(path), deadline)?.ok_or_else(timed_out)?;
+    let before = owner_and_mtime(path);
+    // After one tick, any new write has a later modification time than the old file.
+    sleep(MTIME_TICK);
+    send_signal(daemon, signal, deadline)?;
+    let owner = fs::metadata(daemon.proc_path("")).map(|metadata| metadata.uid())?;
+    let mut previous = Vec::new();
+    while Instant::now() < deadline {
+        sleep(POLL_INTERVAL);
+        let is_fresh = |(uid, time)| uid == owner && before.is_none_or(|(_, old)| time > old);
+        if !owner_and_mtime(path).is_some_and(is_fresh) {
             continue;
         }
-        let dump = files::read(path, LIMIT_BYTES)?;
-        let settled = !dump.is_empty() && dump == last;
-        if let Some(answer) = read(&dump, settled) {
-            return Ok(answer);
+        let dump = files::read(path, MAX_DUMP_BYTES)?;
+        let is_stable = !dump.is_empty() && dump == previous;
+        if let Some(parsed) = parse(&dump, is_stable) {
+            return Ok(parsed);
         }
-        last = dump;
-        sleep(TICK);
+        previous = dump;
+        sleep(MTIME_TICK);
     }
-    Err(late())
+    Err(timed_out())
 }
 
-/// Who wrote a file, and when (seconds and nanoseconds); `None` if it is not there.
-fn written(path: &Path) -> Option<(u32, (i64, i64))> {
-    let found = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
-    Some((found.uid(), (found.mtime(), found.mtime_nsec())))
+/// Returns a file's owner and modification time (seconds and nanoseconds); `None` if it does not exist.
+fn owner_and_mtime(path: &Path) -> Option<(u32, (i64, i64))> {
+    let metadata = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_file)?;
+    Some((metadata.uid(), (metadata.mtime(), metadata.mtime_nsec())))
 }
 
-/// Holds the directory against others who ask; `None` if they do not finish in time.
-fn lock(directory: &Path, until: Instant) -> Result<Option<Flock<File>>> {
-    let mut open = File::open(directory)?;
+/// Locks the directory against concurrent dump requests; `None` if the deadline passes first.
+fn lock(directory: &Path, deadline: Instant) -> Result<Option<Flock<File>>> {
+    let mut file = File::open(directory)?;
     loop {
-        open = match Flock::lock(open, FlockArg::LockExclusiveNonblock) {
+        file = match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
             Ok(lock) => return Ok(Some(lock)),
-            Err((_, Errno::EWOULDBLOCK)) if Instant::now() >= until => return Ok(None),
-            Err((open, Errno::EWOULDBLOCK | Errno::EINTR)) => open,
+            Err((_, Errno::EWOULDBLOCK)) if Instant::now() >= deadline => return Ok(None),
+            Err((file, Errno::EWOULDBLOCK | Errno::EINTR)) => file,
             Err((_, errno)) => return Err(std::io::Error::from(errno).into()),
         };
-        sleep(LOOK);
+        sleep(POLL_INTERVAL);
     }
 }

@@ -1,4 +1,4 @@
-//! What keepalived reports: lines of its notify FIFO, arguments of a notify script.
+//! Parses keepalived's notify events: FIFO lines and notify script arguments.
 //!
 //! ```text
 //! INSTANCE "VI_1" MASTER 101          the FIFO quotes names, a script gets them bare
@@ -11,86 +11,86 @@ use std::str::FromStr;
 
 use load_balancing_records::{VrrpScope, VrrpState};
 
-/// Something keepalived reported.
+/// A notify event from keepalived.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// What it is about.
+    /// The kind of object that the event concerns.
     pub scope: VrrpScope,
-    /// Its name, without quotes.
+    /// The object's name, without quotes.
     pub name: String,
-    /// What was reported.
+    /// The reported state.
     pub state: VrrpState,
     /// The priority of an instance; groups and servers have none.
     pub priority: Option<u8>,
 }
 
-/// Why a line is no event.
+/// The reason why a notify event could not be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
-    /// It starts with none of the four words.
+pub enum ParseEventError {
+    /// The event does not start with `INSTANCE`, `GROUP`, `VS` or `RS`.
     #[error("does not start with INSTANCE, GROUP, VS or RS")]
     Scope,
-    /// It names nobody.
+    /// The name is missing or empty.
     #[error("no name")]
     Name,
-    /// It has no known state in its place.
+    /// The state is unknown or not valid for the scope.
     #[error("`{0}` is not a state")]
     State(String),
-    /// It has no priority from 0 to 255 in its place.
+    /// The priority is not a number from 0 to 255.
     #[error("`{0}` is not a priority")]
     Priority(String),
 }
 
 impl Event {
-    /// The event of a notify script's four arguments.
+    /// Parses the four arguments of a notify script.
     ///
     /// # Errors
-    /// Says which argument is wrong.
-    pub fn from_arguments([kind, name, state, priority]: [&str; 4]) -> Result<Self, Unreadable> {
+    /// Fails if an argument is invalid; the error identifies it.
+    pub fn from_arguments([kind, name, state, priority]: [&str; 4]) -> Result<Self, ParseEventError> {
         let scope = match kind {
             "INSTANCE" => VrrpScope::Instance,
             "GROUP" => VrrpScope::Group,
-            _ => return Err(Unreadable::Scope),
+            _ => return Err(ParseEventError::Scope),
         };
-        let bare = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).unwrap_or(name);
-        if bare.is_empty() {
-            return Err(Unreadable::Name);
+        let unquoted = name.strip_prefix('"').and_then(|name| name.strip_suffix('"')).unwrap_or(name);
+        if unquoted.is_empty() {
+            return Err(ParseEventError::Name);
         }
-        let state = placed(state, false)?;
-        let priority = priority.parse().map_err(|_| Unreadable::Priority(priority.to_owned()))?;
-        // keepalived writes 0 for groups, whose instances may each have another.
+        let state = parse_scoped_state(state, false)?;
+        let priority = priority.parse().map_err(|_| ParseEventError::Priority(priority.to_owned()))?;
+        // keepalived writes 0 for a group, whose instances may have different priorities.
         let priority = (scope == VrrpScope::Instance).then_some(priority);
-        Ok(Self { scope, name: bare.to_owned(), state, priority })
+        Ok(Self { scope, name: unquoted.to_owned(), state, priority })
     }
 }
 
 impl FromStr for Event {
-    type Err = Unreadable;
+    type Err = ParseEventError;
 
-    fn from_str(line: &str) -> Result<Self, Unreadable> {
-        let (kind, rest) = line.trim_end().split_once(' ').ok_or(Unreadable::Scope)?;
+    fn from_str(line: &str) -> Result<Self, ParseEventError> {
+        let (kind, rest) = line.trim_end().split_once(' ').ok_or(ParseEventError::Scope)?;
         let scope = match kind {
             "VS" => VrrpScope::VirtualServer,
             "RS" => VrrpScope::RealServer,
             _ => {
-                // From the right: a name may hold blanks, a state and a priority do not.
-                let mut words = rest.rsplitn(3, ' ');
-                let mut word = || words.next().unwrap_or_default();
-                let (priority, state, name) = (word(), word(), word());
+                // Split from the right: a name may contain spaces, but a state and a priority cannot.
+                let mut fields = rest.rsplitn(3, ' ');
+                let mut next_field = || fields.next().unwrap_or_default();
+                let (priority, state, name) = (next_field(), next_field(), next_field());
                 return Self::from_arguments([kind, name, state, priority]);
             }
         };
-        let (name, state) = rest.rsplit_once(' ').ok_or(Unreadable::Name)?;
-        let state = placed(state, true)?;
+        let (name, state) = rest.rsplit_once(' ').ok_or(ParseEventError::Name)?;
+        let state = parse_scoped_state(state, true)?;
         if name.trim().is_empty() {
-            return Err(Unreadable::Name);
+            return Err(ParseEventError::Name);
         }
         Ok(Self { scope, name: name.to_owned(), state, priority: None })
     }
 }
 
-/// Every state with keepalived's word for it.
-const WORDS: [(&str, VrrpState); 11] = [
+/// keepalived's name for each state.
+const STATE_NAMES: [(&str, VrrpState); 11] = [
     ("INIT", VrrpState::Init),
     ("BACKUP", VrrpState::Backup),
     ("MASTER", VrrpState::Master),
@@ -104,20 +104,20 @@ const WORDS: [(&str, VrrpState); 11] = [
     ("DOWN", VrrpState::Down),
 ];
 
-/// The state keepalived has this word for; `None` if it is no state's.
-pub fn state(word: &str) -> Option<VrrpState> {
-    WORDS.iter().find(|(known, _)| *known == word).map(|(_, state)| *state)
+/// Parses keepalived's name for a state; `None` if it is unknown.
+pub fn parse_state(name: &str) -> Option<VrrpState> {
+    STATE_NAMES.iter().find(|(candidate, _)| *candidate == name).map(|(_, state)| *state)
 }
 
-/// keepalived's word for a state.
-pub fn word(state: VrrpState) -> &'static str {
-    WORDS.iter().find(|(_, known)| *known == state).map_or("", |(word, _)| word)
+/// Returns keepalived's name for a state.
+pub fn state_name(state: VrrpState) -> &'static str {
+    STATE_NAMES.iter().find(|(_, candidate)| *candidate == state).map_or("", |(name, _)| name)
 }
 
-/// A state in its place: servers of LVS are up or down, all else is neither.
-fn placed(text: &str, of_server: bool) -> Result<VrrpState, Unreadable> {
-    let fits = |found: &VrrpState| matches!(found, VrrpState::Up | VrrpState::Down) == of_server;
-    state(text).filter(fits).ok_or_else(|| Unreadable::State(text.to_owned()))
+/// Parses a state and checks it against the scope: LVS servers, and only they, are `UP` or `DOWN`.
+fn parse_scoped_state(text: &str, is_server: bool) -> Result<VrrpState, ParseEventError> {
+    let matches_scope = |state: &VrrpState| matches!(state, VrrpState::Up | VrrpState::Down) == is_server;
+    parse_state(text).filter(matches_scope).ok_or_else(|| ParseEventError::State(text.to_owned()))
 }
 
 #[cfg(test)]
@@ -126,20 +126,20 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn lines_of_the_fifo_and_arguments_of_a_script_say_the_same() {
+    fn fifo_lines_and_script_arguments_give_the_same_event() {
         let line: Event = "INSTANCE \"VI_1\" MASTER 101\n".parse().unwrap();
         assert_eq!(line, Event::from_arguments(["INSTANCE", "VI_1", "MASTER", "101"]).unwrap());
         assert_eq!(line.priority, Some(101));
     }
 
     #[test]
-    fn a_name_may_hold_blanks_and_quotes() {
+    fn a_name_may_contain_spaces_and_quotes() {
         let event: Event = r#"GROUP "a "b" c" MASTER_RX_LOWER_PRI 0"#.parse().unwrap();
         assert_eq!((event.name.as_str(), event.state), (r#"a "b" c"#, VrrpState::MasterRxLowerPri));
     }
 
     #[test]
-    fn servers_of_lvs_have_no_priority() {
+    fn lvs_servers_have_no_priority() {
         let event: Event = "RS [10.0.0.11]:tcp:80 [10.0.0.100]:tcp:80 DOWN".parse().unwrap();
         assert_eq!(event.name, "[10.0.0.11]:tcp:80 [10.0.0.100]:tcp:80");
         assert_eq!(
@@ -149,36 +149,36 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
-        let why = |line: &str| line.parse::<Event>().unwrap_err();
-        assert_eq!(why(""), Unreadable::Scope);
-        assert_eq!(why("INSTANCE"), Unreadable::Scope);
-        assert_eq!(why("NODE \"x\" MASTER 1"), Unreadable::Scope);
-        assert_eq!(why("INSTANCE \"\" MASTER 1"), Unreadable::Name);
-        assert_eq!(why("INSTANCE MASTER 1"), Unreadable::Name);
-        assert_eq!(why("INSTANCE \"x\" MASTERY 1"), Unreadable::State("MASTERY".into()));
-        assert_eq!(why("INSTANCE \"x\" MASTER 256"), Unreadable::Priority("256".into()));
-        assert_eq!(why("VS UP"), Unreadable::Name);
-        assert_eq!(why("VS [10.0.0.100]:tcp:80 MASTER"), Unreadable::State("MASTER".into()));
-        // Two readers of one FIFO share out the bytes of a line.
-        assert_eq!(why("NSTANCE \"VI_1\" MASTER 101"), Unreadable::Scope);
+    fn errors_identify_the_invalid_field() {
+        let error_for = |line: &str| line.parse::<Event>().unwrap_err();
+        assert_eq!(error_for(""), ParseEventError::Scope);
+        assert_eq!(error_for("INSTANCE"), ParseEventError::Scope);
+        assert_eq!(error_for("NODE \"x\" MASTER 1"), ParseEventError::Scope);
+        assert_eq!(error_for("INSTANCE \"\" MASTER 1"), ParseEventError::Name);
+        assert_eq!(error_for("INSTANCE MASTER 1"), ParseEventError::Name);
+        assert_eq!(error_for("INSTANCE \"x\" MASTERY 1"), ParseEventError::State("MASTERY".into()));
+        assert_eq!(error_for("INSTANCE \"x\" MASTER 256"), ParseEventError::Priority("256".into()));
+        assert_eq!(error_for("VS UP"), ParseEventError::Name);
+        assert_eq!(error_for("VS [10.0.0.100]:tcp:80 MASTER"), ParseEventError::State("MASTER".into()));
+        // Two readers of one FIFO can each get part of a line.
+        assert_eq!(error_for("NSTANCE \"VI_1\" MASTER 101"), ParseEventError::Scope);
     }
 
     #[test]
-    fn every_word_comes_back() {
-        for (text, _) in WORDS {
-            assert_eq!(state(text).map(word), Some(text));
+    fn state_names_round_trip() {
+        for (text, _) in STATE_NAMES {
+            assert_eq!(parse_state(text).map(state_name), Some(text));
         }
     }
 
     proptest! {
         #[test]
-        fn any_line_is_survived(line in ".{0,80}") {
+        fn never_panics_on_arbitrary_lines(line in ".{0,80}") {
             let _ = line.parse::<Event>();
         }
 
         #[test]
-        fn every_name_comes_back(name in "[A-Za-z0-9_ .-]{1,30}", priority: u8) {
+        fn instance_names_round_trip(name in "[A-Za-z0-9_ .-]{1,30}", priority: u8) {
             let event: Event = format!("INSTANCE \"{name}\" BACKUP {priority}\n").parse().unwrap();
             prop_assert_eq!((event.name, event.priority), (name, Some(priority)));
         }

@@ -1,4 +1,4 @@
-//! A VRRP instance, as keepalived's data dumps tell it.
+//! Parses VRRP instances from keepalived's JSON and text dumps.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
@@ -9,27 +9,27 @@ use serde::Deserialize;
 /// One VRRP instance of a running keepalived.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Instance {
-    /// Its name.
+    /// The instance name.
     pub name: String,
-    /// The interface it speaks on; `None` if the dump does not say.
+    /// The network interface; `None` if the dump does not name one.
     pub interface: Option<String>,
-    /// Its state; `None` if it is one this crate does not know.
+    /// The VRRP state; `None` if this crate does not know the reported one.
     pub state: Option<VrrpState>,
-    /// The priority it has now, weights included.
+    /// The current priority, including tracking weights.
     pub effective_priority: Option<u8>,
-    /// The addresses it has to hold as master.
+    /// The virtual IP addresses that the instance must hold as master.
     pub vips: Vec<IpAddr>,
-    /// When it came into its state; `None` if it never changed.
+    /// The time of the last state transition; `None` if there was none.
     pub last_transition: Option<SystemTime>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
-    data: Data,
+struct JsonEntry {
+    data: JsonInstance,
 }
 
 #[derive(Deserialize)]
-struct Data {
+struct JsonInstance {
     iname: String,
     ifp_ifname: Option<String>,
     state: Option<i64>,
@@ -41,13 +41,13 @@ struct Data {
     evips: Vec<String>,
 }
 
-/// The instances of a whole JSON dump; `None` if it is not (yet) one.
+/// Parses a JSON dump; `None` if it is invalid or still incomplete.
 pub(crate) fn from_json(dump: &[u8]) -> Option<Vec<Instance>> {
-    let entries: Vec<Entry> = serde_json::from_slice(dump).ok()?;
-    Some(entries.into_iter().map(|entry| instance(entry.data)).collect())
+    let entries: Vec<JsonEntry> = serde_json::from_slice(dump).ok()?;
+    Some(entries.into_iter().map(|entry| convert_instance(entry.data)).collect())
 }
 
-fn instance(data: Data) -> Instance {
+fn convert_instance(data: JsonInstance) -> Instance {
     Instance {
         name: data.iname,
         interface: data.ifp_ifname.filter(|name| !name.is_empty()),
@@ -60,12 +60,12 @@ fn instance(data: Data) -> Instance {
             _ => None,
         },
         effective_priority: data.effective_priority,
-        vips: data.vips.iter().chain(&data.evips).filter_map(|vip| address(vip)).collect(),
-        last_transition: data.last_transition.and_then(moment),
+        vips: data.vips.iter().chain(&data.evips).filter_map(|vip| parse_address(vip)).collect(),
+        last_transition: data.last_transition.and_then(parse_timestamp),
     }
 }
 
-/// The instances of a text dump (`keepalived.data`):
+/// Parses the instances of a text dump (`keepalived.data`):
 ///
 /// ```text
 ///  VRRP Instance = VI_1
@@ -90,19 +90,19 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
             });
         }
         let Some(current) = instances.last_mut() else { continue };
-        // Another section of the dump says nothing about the last instance.
+        // The next section of the dump starts here; its keys do not belong to the last instance.
         if depth < 3 && key != "VRRP Instance" {
             break;
         }
         match key {
-            "State" => current.state = crate::state(value),
+            "State" => current.state = crate::parse_state(value),
             "Interface" => current.interface = Some(value.to_owned()),
             "Effective priority" => current.effective_priority = value.parse().ok(),
             "Last transition" => {
                 let seconds = value.split(' ').next().and_then(|seconds| seconds.parse().ok());
-                current.last_transition = seconds.and_then(moment);
+                current.last_transition = seconds.and_then(parse_timestamp);
             }
-            _ if in_addresses && depth >= 5 => current.vips.extend(address(key)),
+            _ if in_addresses && depth >= 5 => current.vips.extend(parse_address(key)),
             _ => {}
         }
         in_addresses = key.starts_with("Virtual IP ") || (in_addresses && depth >= 5);
@@ -110,15 +110,16 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
     instances
 }
 
-/// `10.77.0.100/24 dev eth0 scope global set`: the address alone.
-fn address(words: &str) -> Option<IpAddr> {
-    words.split([' ', '/']).next()?.parse().ok()
+/// Extracts the address from a line such as `10.77.0.100/24 dev eth0 scope global set`.
+fn parse_address(line: &str) -> Option<IpAddr> {
+    line.split([' ', '/']).next()?.parse().ok()
 }
 
-/// Seconds since 1970; 0 is never.
-fn moment(seconds: f64) -> Option<SystemTime> {
-    let since = Duration::try_from_secs_f64(seconds).ok().filter(|since| !since.is_zero())?;
-    SystemTime::UNIX_EPOCH.checked_add(since)
+/// Converts seconds since the Unix epoch; 0 means never.
+fn parse_timestamp(seconds: f64) -> Option<SystemTime> {
+    let since_epoch =
+        Duration::try_from_secs_f64(seconds).ok().filter(|since_epoch| !since_epoch.is_zero())?;
+    SystemTime::UNIX_EPOCH.checked_add(since_epoch)
 }
 
 #[cfg(test)]
@@ -159,7 +160,7 @@ mod tests {
 ";
 
     #[test]
-    fn both_dumps_tell_the_same() {
+    fn json_and_text_dumps_agree() {
         let json = from_json(JSON.as_bytes()).unwrap().remove(0);
         let text = from_text(TEXT);
         assert_eq!(text[0], json);
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_dump_is_none_yet() {
+    fn rejects_a_truncated_json_dump() {
         for end in 0..JSON.len() {
             assert_eq!(from_json(&JSON.as_bytes()[..end]), None);
         }
@@ -177,14 +178,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_survived(text in "(.|\n){0,300}") {
+        fn never_panics_on_arbitrary_text(text in "(.|\n){0,300}") {
             let _ = from_text(&text);
             let _ = from_json(text.as_bytes());
         }
 
         #[test]
-        fn any_moment_is_survived(seconds: f64) {
-            let _ = moment(seconds);
+        fn never_panics_on_arbitrary_timestamps(seconds: f64) {
+            let _ = parse_timestamp(seconds);
         }
     }
 }

@@ -1,9 +1,8 @@
-//! keepalived in its own words.
+//! Finds running keepalived daemons and reads their VRRP state and notify events.
 //!
-//! [`Daemon`] is a keepalived that lives: its pid file is believed only if
-//! the process is there and is a keepalived. [`Daemon::instances`] asks it
-//! for its VRRP instances through the data dump it writes on a signal.
-//! [`Event`] reads what it reports to a notify FIFO or a notify script:
+//! [`Daemon`] is a running keepalived. A pid file is trusted only if its process exists and is a keepalived.
+//! [`Daemon::instances`] reads each VRRP [`Instance`] from the data dump that the daemon writes on a signal.
+//! [`Event`] parses what keepalived passes to a notify FIFO or a notify script:
 //!
 //! ```
 //! let event: keepalived::Event = r#"INSTANCE "VI_1" MASTER 101"#.parse().unwrap();
@@ -16,7 +15,7 @@ mod event;
 mod instance;
 
 pub use daemon::Daemon;
-pub use event::{Event, Unreadable, state, word};
+pub use event::{Event, ParseEventError, parse_state, state_name};
 pub use instance::Instance;
 
 use std::io;
@@ -24,30 +23,30 @@ use std::path::PathBuf;
 
 use fault::{Fault, FaultKind};
 
-/// Why keepalived could not be asked.
+/// A failure to query keepalived.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read.
     #[error(transparent)]
     Files(#[from] files::Error),
-    /// Its pid file holds no number.
+    /// The pid file does not contain a number.
     #[error("{}: no process id in it", .0.display())]
     NoPid(PathBuf),
     /// `keepalived --signum` could not be run.
     #[error(transparent)]
     Process(#[from] process::Error),
-    /// It knows neither the JSON nor the DATA signal.
+    /// The daemon supports neither the JSON nor the DATA signal.
     #[error("it has no signal to dump its data")]
     NoSignal,
-    /// It did not write its data in time.
+    /// The daemon did not write its dump in time.
     #[error("no fresh {} within {timeout_ms} ms", path.display())]
     NoDump {
-        /// Where the dump was expected.
+        /// The expected path of the dump.
         path: PathBuf,
-        /// How long it was waited for.
+        /// The timeout that expired, in milliseconds.
         timeout_ms: u128,
     },
-    /// The system refused.
+    /// Another I/O operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -57,11 +56,11 @@ impl Fault for Error {
         match self {
             Self::Files(error) => error.kind(),
             Self::NoPid(_) | Self::NoSignal => FaultKind::Invalid,
-            // A daemon may end while it is looked at: its /proc entries are gone then.
+            // A daemon may exit while it is being queried, which removes its /proc entries.
             Self::Process(_) | Self::NoDump { .. } | Self::Io(_) => FaultKind::Unavailable,
         }
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;

@@ -23,9 +23,10 @@ impl FromStr for Hook {
         let (state, command) = text.split_once('=').ok_or_else(wrong)?;
         let on = match state {
             "ANY" => None,
-            state => {
-                Some(keepalived::state(state).ok_or_else(|| format!("`{state}` is not a keepalived state"))?)
-            }
+            state => Some(
+                keepalived::parse_state(state)
+                    .ok_or_else(|| format!("`{state}` is not a keepalived state"))?,
+            ),
         };
         let words: Vec<String> = command.split_whitespace().map(str::to_owned).collect();
         if words.is_empty() { Err(wrong()) } else { Ok(Self { on, words }) }
@@ -64,8 +65,8 @@ fn environment(event: &VrrpEvent) -> [(&'static str, String); 7] {
     [
         ("VRRP_SCOPE", scope.and_then(|scope| scope.as_str().map(str::to_owned)).unwrap_or_default()),
         ("VRRP_NAME", event.name.clone()),
-        ("VRRP_STATE", keepalived::word(event.to).to_owned()),
-        ("VRRP_FROM", event.from.map(keepalived::word).unwrap_or_default().to_owned()),
+        ("VRRP_STATE", keepalived::state_name(event.to).to_owned()),
+        ("VRRP_FROM", event.from.map(keepalived::state_name).unwrap_or_default().to_owned()),
         ("VRRP_PRIORITY", event.priority.map(|priority| priority.to_string()).unwrap_or_default()),
         ("VRRP_FLAP", u8::from(event.flap).to_string()),
         ("VRRP_TIME", event.time.clone()),

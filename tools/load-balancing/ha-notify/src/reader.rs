@@ -200,7 +200,7 @@ impl Reader {
             self.run_hooks += 1;
             if let Err(why) = ran {
                 self.failed_hooks += 1;
-                let state = keepalived::word(event.to);
+                let state = keepalived::state_name(event.to);
                 cli::warn(format!("running the hook of {} {state}: {why}", event.name));
             }
         }

@@ -122,7 +122,7 @@ impl Service {
         }
         if let Some((pid_file, _)) = self.keepalived_for(paths) {
             let doing = format!("looking for the keepalived of {}", pid_file.display());
-            let daemon = keepalived::Daemon::of_pid_file(pid_file).doing(&doing)?;
+            let daemon = keepalived::Daemon::from_pid_file(pid_file).doing(&doing)?;
             daemon.ok_or_else(|| Error::unavailable(doing, "it is not running"))?;
         }
         Ok(())
@@ -190,7 +190,7 @@ impl Service {
             }
         }
         if let Some(pid_file) = &self.keepalived_pid
-            && !keepalived::Daemon::of_pid_file(pid_file).is_ok_and(|daemon| daemon.is_some())
+            && !keepalived::Daemon::from_pid_file(pid_file).is_ok_and(|daemon| daemon.is_some())
         {
             wrong.push("keepalived is not running".to_owned());
         }
@@ -246,7 +246,7 @@ fn reload_keepalived(tree: &Tree, pid_file: &Path, config: &Path) -> Result<(), 
         Refusal::Says(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
         Refusal::Mute(error) => error.to_string(),
     })?;
-    let found = keepalived::Daemon::of_pid_file(pid_file).map_err(|error| error.to_string())?;
+    let found = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
     let daemon = found.ok_or("it is not running")?;
     kill(Pid::from_raw(daemon.pid()), Signal::SIGHUP).map_err(|error| error.to_string())?;
     thread::sleep(SETTLE);
