@@ -2,10 +2,10 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    let _ = mongo::read(bytes);
-    if let Ok(document) = mongo::Document::of_json(bytes) {
+    let _ = mongo::decode(bytes);
+    if let Ok(document) = mongo::Document::from_json(bytes) {
         let row: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(bytes).unwrap();
-        let back = mongo::read(&document.bytes()).unwrap();
+        let back = mongo::decode(&document.to_bytes()).unwrap();
         assert!(row.keys().eq(back.as_object().unwrap().keys()));
     }
 });

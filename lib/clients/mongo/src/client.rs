@@ -1,4 +1,4 @@
-//! Whoever takes writes, among several hosts.
+//! Finds the primary among several hosts, and reconnects after failures.
 
 use std::sync::Arc;
 
@@ -6,93 +6,94 @@ use process::StopSignal;
 use serde_json::Value;
 
 use crate::connection::Connection;
-use crate::place::host;
-use crate::{Document, Error, Place, Result};
+use crate::connection_string::parse_host;
+use crate::{ConnectionString, Document, Error, Result};
 
-/// A conversation with the primary of a database, begun again when it breaks.
+/// A client for the primary of a database. It reconnects after a broken connection.
 pub struct Client {
-    place: Place,
+    target: ConnectionString,
     password: Option<String>,
     stop: Arc<StopSignal>,
     connection: Option<Connection>,
 }
 
-/// Its name or address, and its port.
+/// A host name or address, and a port.
 type Host = (String, u16);
 
-/// What a host is.
-enum Greeted {
-    /// It takes writes.
+/// The outcome of a `hello` command.
+enum HelloOutcome {
+    /// The host is the primary. Holds the connection, authenticated if a user is set.
     Primary(Connection),
-    /// It knows who else may; the primary first.
-    Others(Vec<Host>),
+    /// The host is not the primary. Holds the members that it lists, with the primary first.
+    Members(Vec<Host>),
 }
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client").field("place", &self.place).finish_non_exhaustive()
+        f.debug_struct("Client").field("place", &self.target).finish_non_exhaustive()
     }
 }
 
 impl Client {
-    /// One that has not said anything yet. An answer is waited for until [`StopSignal`] is requested, or
-    /// for 30 seconds.
-    pub fn new(place: Place, password: Option<String>, stop: &Arc<StopSignal>) -> Self {
-        Self { place, password, stop: Arc::clone(stop), connection: None }
+    /// Creates a client without connecting. It waits for each response for 30 seconds, or until a [`Stop`] is
+    /// requested.
+    pub fn new(target: ConnectionString, password: Option<String>, stop: &Arc<StopSignal>) -> Self {
+        Self { target, password, stop: Arc::clone(stop), connection: None }
     }
 
-    /// Runs a command; a list it is about goes beside it, so that it may be longer than a document.
+    /// Runs a command. `sequence` is sent as an `OP_MSG` document sequence, so it may exceed the size limit
+    /// of a single document.
     ///
     /// # Errors
-    /// Fails if nobody takes writes or lets us in, or if the answer is not `ok`. Where the
-    /// conversation is over by that, the next command begins a new one.
-    pub fn run(&mut self, command: &Document, list: Option<(&str, &[Document])>) -> Result<Value> {
+    /// Fails if there is no primary, authentication fails, or the response is not `ok`. If the error makes
+    /// the connection unusable, the next command reconnects.
+    pub fn run(&mut self, command: &Document, sequence: Option<(&str, &[Document])>) -> Result<Value> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => self.open()?,
+            None => self.connect_to_primary()?,
         };
-        let answer = connection.run(&self.place.database, command, list);
-        if !answer.as_ref().is_err_and(Error::ends_it) {
+        let response = connection.run(&self.target.database, command, sequence);
+        if !response.as_ref().is_err_and(Error::requires_reconnect) {
             self.connection = Some(connection);
         }
-        answer
+        response
     }
 
-    /// Asks the hosts who takes writes, and goes there.
-    fn open(&mut self) -> Result<Connection> {
-        let mut left = self.place.hosts.clone();
-        let (mut asked, mut last) = (Vec::new(), Error::NoPrimary);
-        while let Some(next) = (!left.is_empty()).then(|| left.remove(0)) {
-            if asked.contains(&next) || asked.len() > 64 {
+    /// Sends `hello` to one host after another until it has a connection to the primary.
+    fn connect_to_primary(&mut self) -> Result<Connection> {
+        let mut candidates = self.target.hosts.clone();
+        let (mut tried, mut last_error) = (Vec::new(), Error::NoPrimary);
+        while let Some(host) = (!candidates.is_empty()).then(|| candidates.remove(0)) {
+            if tried.contains(&host) || tried.len() > 64 {
                 continue;
             }
-            match self.greet(&next) {
-                Ok(Greeted::Primary(connection)) => return Ok(connection),
-                // It knows better.
-                Ok(Greeted::Others(others)) => left.splice(0..0, others).for_each(drop),
+            match self.probe(&host) {
+                Ok(HelloOutcome::Primary(connection)) => return Ok(connection),
+                // Try the members that this host lists before the remaining seed hosts.
+                Ok(HelloOutcome::Members(members)) => candidates.splice(0..0, members).for_each(drop),
                 Err(error @ (Error::Auth(_) | Error::Tls(_))) => return Err(error),
                 Err(error) if self.stop.is_requested() => return Err(error),
-                Err(error) => last = error,
+                Err(error) => last_error = error,
             }
-            asked.push(next);
+            tried.push(host);
         }
-        Err(last)
+        Err(last_error)
     }
 
-    /// Greets a host.
-    fn greet(&self, at: &Host) -> Result<Greeted> {
-        let mut connection = Connection::open(&self.place, at, &self.stop)?;
-        let hello = connection.run("admin", &Document::new().int("hello", 1), None)?;
+    /// Connects to a host and sends `hello`. Authenticates if the host is the primary.
+    fn probe(&self, host: &Host) -> Result<HelloOutcome> {
+        let mut connection = Connection::open(&self.target, host, &self.stop)?;
+        let hello = connection.run("admin", &Document::new().int64("hello", 1), None)?;
         if hello["isWritablePrimary"] != true && hello["ismaster"] != true {
             let primary = hello["primary"].as_str().into_iter();
-            let others = hello["hosts"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            return Ok(Greeted::Others(primary.chain(others).filter_map(host).collect()));
+            let members = hello["hosts"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            return Ok(HelloOutcome::Members(primary.chain(members).filter_map(parse_host).collect()));
         }
-        if let Some(user) = &self.place.user {
+        if let Some(user) = &self.target.user {
             let password = self.password.as_deref().unwrap_or_default();
-            connection.authenticate(&self.place.auth_source, user, password)?;
+            connection.authenticate(&self.target.auth_source, user, password)?;
         }
-        Ok(Greeted::Primary(connection))
+        Ok(HelloOutcome::Primary(connection))
     }
 }
 
@@ -105,14 +106,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn once_no_answer_is_wanted_no_other_host_is_asked() {
-        let hosts = [0, 0].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
-        let places = hosts.each_ref().map(|host| host.local_addr().unwrap().to_string());
-        let place = format!("mongodb://{}/shop", places.join(",")).parse().unwrap();
+    fn tries_no_further_host_after_a_stop() {
+        let listeners = [0, 0].map(|port| TcpListener::bind(("127.0.0.1", port)).unwrap());
+        let addresses = listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
+        let target = format!("mongodb://{}/shop", addresses.join(",")).parse().unwrap();
         let stop = StopSignal::on_signals().unwrap().with_deadline(Some(Instant::now())).unwrap();
-        let mut client = Client::new(place, None, &Arc::new(stop));
-        assert_eq!(client.run(&Document::new().int("ping", 1), None).unwrap_err().word(), "stalled");
-        hosts[1].set_nonblocking(true).unwrap();
-        assert_eq!(hosts[1].accept().unwrap_err().kind(), ErrorKind::WouldBlock);
+        let mut client = Client::new(target, None, &Arc::new(stop));
+        assert_eq!(client.run(&Document::new().int64("ping", 1), None).unwrap_err().code(), "stalled");
+        listeners[1].set_nonblocking(true).unwrap();
+        assert_eq!(listeners[1].accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     }
 }

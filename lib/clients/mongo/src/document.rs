@@ -1,4 +1,4 @@
-//! Documents in BSON (bsonspec.org), written from JSON.
+//! Builds BSON documents (bsonspec.org), field by field or from JSON.
 
 use std::fmt;
 
@@ -7,25 +7,25 @@ use serde_json::value::RawValue;
 
 use crate::Number;
 
-/// The server takes no deeper ones.
-const DEPTH: usize = 100;
+/// The server's limit on nesting.
+const MAX_DEPTH: usize = 100;
 
-/// A document.
+/// A BSON document, built by appending fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Document {
-    /// With room for the length in front, and without the zero at the end.
+    /// The encoded fields, after four bytes reserved for the length, without the terminating zero.
     bytes: Vec<u8>,
 }
 
-/// Why a text is no document.
+/// The reason why JSON text cannot be encoded as a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrong {
-    /// The field at the top that is wrong; none if it is the whole.
+pub struct EncodeError {
+    /// The offending top-level field; `None` if the text as a whole is invalid.
     pub field: Option<String>,
-    /// The rule it breaks, in one word; none if it is no object at all.
+    /// The violated rule: `name`, `size` or `number`. `None` if the text as a whole is invalid.
     pub rule: Option<&'static str>,
-    /// What is wrong.
-    pub why: String,
+    /// A description of the problem.
+    pub message: String,
 }
 
 impl Default for Document {
@@ -35,242 +35,248 @@ impl Default for Document {
 }
 
 impl Document {
-    /// One with nothing in it.
+    /// Creates an empty document.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The fields of a JSON object, in their order, each number with all its digits.
+    /// Encodes a JSON object, preserving the order of its fields and every digit of its numbers.
     ///
     /// # Errors
-    /// Tells which field `MongoDB` could not hold.
-    pub fn of_json(text: &[u8]) -> Result<Self, Wrong> {
-        Self::of_json_without(text, &[])
+    /// Names the field that MongoDB could not store.
+    pub fn from_json(text: &[u8]) -> Result<Self, EncodeError> {
+        Self::from_json_with_reserved(text, &[])
     }
 
-    /// The same for an object that must not have some fields: their names are somebody else's.
+    /// Encodes a JSON object that must not have any of the `reserved` top-level fields.
     ///
     /// # Errors
-    /// As [`Document::of_json`].
-    pub fn of_json_without(text: &[u8], taken: &[&str]) -> Result<Self, Wrong> {
-        let whole = |why: String| Wrong { field: None, rule: None, why };
+    /// As [`Document::from_json`].
+    pub fn from_json_with_reserved(text: &[u8], reserved: &[&str]) -> Result<Self, EncodeError> {
+        let document_error = |message: String| EncodeError { field: None, rule: None, message };
         let mut document = Self::new();
-        for (name, value) in fields(text).map_err(|error| whole(error.to_string()))? {
-            let wrong =
-                |rule, why: &str| Wrong { field: Some(name.clone()), rule: Some(rule), why: why.to_owned() };
+        for (name, value) in parse_fields(text).map_err(|error| document_error(error.to_string()))? {
+            let field_error = |rule, message: &str| EncodeError {
+                field: Some(name.clone()),
+                rule: Some(rule),
+                message: message.to_owned(),
+            };
             if name.starts_with('$') {
-                return Err(wrong("name", "a name that begins with $ is a command"));
+                return Err(field_error("name", "a name that begins with $ is a command"));
             }
-            if taken.contains(&&*name) {
-                return Err(wrong("name", "this field name is reserved"));
+            if reserved.contains(&&*name) {
+                return Err(field_error("name", "this field name is reserved"));
             }
-            document.json(&name, value, 1).map_err(|(rule, why)| wrong(rule, why))?;
+            document.write_json(&name, value, 1).map_err(|(rule, message)| field_error(rule, message))?;
         }
         Ok(document)
     }
 
-    /// The document as it is sent.
-    pub fn bytes(&self) -> Vec<u8> {
+    /// Returns the encoded document.
+    pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = self.bytes.clone();
-        end(&mut bytes, 0);
+        end_document(&mut bytes, 0);
         bytes
     }
 
-    /// Adds a document's bytes to others.
-    pub(crate) fn write(&self, to: &mut Vec<u8>) {
-        let start = to.len();
-        to.extend_from_slice(&self.bytes);
-        end(to, start);
+    /// Appends the encoded document to `out`.
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        let start = out.len();
+        out.extend_from_slice(&self.bytes);
+        end_document(out, start);
     }
 
-    /// How long it is, bytes.
-    pub fn length(&self) -> usize {
+    /// Returns the encoded size in bytes.
+    pub fn encoded_len(&self) -> usize {
         self.bytes.len() + 1
     }
 
-    /// Adds text.
+    /// Appends a string field.
     #[must_use]
-    pub fn text(mut self, name: &str, value: &str) -> Self {
-        self.name(0x02, name);
-        self.string(value);
+    pub fn string(mut self, name: &str, value: &str) -> Self {
+        self.write_element_header(0x02, name);
+        self.write_string(value);
         self
     }
 
-    /// Adds a whole number.
+    /// Appends a 64-bit integer field.
     #[must_use]
-    pub fn int(self, name: &str, value: i64) -> Self {
+    pub fn int64(self, name: &str, value: i64) -> Self {
         self.number(name, Number::Int(value))
     }
 
-    /// Adds a whole number of 32 bits, where the server takes no other.
+    /// Appends a 32-bit integer field, for options where the server accepts no other type.
     #[must_use]
-    pub fn short(mut self, name: &str, value: i32) -> Self {
-        self.name(0x10, name);
+    pub fn int32(mut self, name: &str, value: i32) -> Self {
+        self.write_element_header(0x10, name);
         self.bytes.extend_from_slice(&value.to_le_bytes());
         self
     }
 
-    /// Adds a number.
+    /// Appends a numeric field of the given BSON type.
     #[must_use]
     pub fn number(mut self, name: &str, value: Number) -> Self {
-        self.numeric(name, value);
+        self.write_number(name, value);
         self
     }
 
-    /// Adds a truth.
+    /// Appends a boolean field.
     #[must_use]
     pub fn bool(mut self, name: &str, value: bool) -> Self {
-        self.name(0x08, name);
+        self.write_element_header(0x08, name);
         self.bytes.push(value.into());
         self
     }
 
-    /// Adds bytes.
+    /// Appends a binary field.
     #[must_use]
     pub fn binary(mut self, name: &str, value: &[u8]) -> Self {
-        self.name(0x05, name);
-        self.bytes.extend_from_slice(&length(value.len()));
+        self.write_element_header(0x05, name);
+        self.bytes.extend_from_slice(&encode_length(value.len()));
         self.bytes.push(0);
         self.bytes.extend_from_slice(value);
         self
     }
 
-    /// Adds a document.
+    /// Appends an embedded document.
     #[must_use]
     pub fn document(mut self, name: &str, value: &Self) -> Self {
-        self.name(0x03, name);
+        self.write_element_header(0x03, name);
         value.write(&mut self.bytes);
         self
     }
 
-    /// Adds the fields of another.
+    /// Appends all fields of another document.
     #[must_use]
-    pub fn fields(mut self, of: &Self) -> Self {
-        self.bytes.extend_from_slice(&of.bytes[4..]);
+    pub fn with_fields(mut self, other: &Self) -> Self {
+        self.bytes.extend_from_slice(&other.bytes[4..]);
         self
     }
 
-    /// Adds a list of what stands in the fields of another, whose names are `0`, `1`, ….
+    /// Appends an array. Its items are the fields of `values`, which must be named `0`, `1` and so on.
     #[must_use]
-    pub fn list(mut self, name: &str, values: &Self) -> Self {
-        self.name(0x04, name);
+    pub fn array(mut self, name: &str, values: &Self) -> Self {
+        self.write_element_header(0x04, name);
         values.write(&mut self.bytes);
         self
     }
 
-    fn name(&mut self, kind: u8, name: &str) {
-        self.bytes.push(kind);
+    /// Writes the type byte and the name that begin an element.
+    fn write_element_header(&mut self, element_type: u8, name: &str) {
+        self.bytes.push(element_type);
         self.bytes.extend_from_slice(name.as_bytes());
         self.bytes.push(0);
     }
 
-    fn string(&mut self, value: &str) {
-        self.bytes.extend_from_slice(&length(value.len() + 1));
+    fn write_string(&mut self, value: &str) {
+        self.bytes.extend_from_slice(&encode_length(value.len() + 1));
         self.bytes.extend_from_slice(value.as_bytes());
         self.bytes.push(0);
     }
 
-    fn numeric(&mut self, name: &str, value: Number) {
+    fn write_number(&mut self, name: &str, value: Number) {
         match value {
             Number::Int(value) => {
-                self.name(0x12, name);
+                self.write_element_header(0x12, name);
                 self.bytes.extend_from_slice(&value.to_le_bytes());
             }
             Number::Double(value) => {
-                self.name(0x01, name);
+                self.write_element_header(0x01, name);
                 self.bytes.extend_from_slice(&value.to_le_bytes());
             }
             Number::Decimal(bits) => {
-                self.name(0x13, name);
+                self.write_element_header(0x13, name);
                 self.bytes.extend_from_slice(&bits.to_le_bytes());
             }
         }
     }
 
-    /// Adds a value of JSON.
-    fn json(
+    /// Appends a JSON value. An error holds the violated rule and a message.
+    fn write_json(
         &mut self,
         name: &str,
         value: &RawValue,
         depth: usize,
     ) -> Result<(), (&'static str, &'static str)> {
-        let broken = |_| ("name", "it cannot be read");
+        let unreadable = |_| ("name", "it cannot be read");
         let text = value.get();
         if name.contains('\0') {
             return Err(("name", "a name has a zero byte"));
         }
-        if depth >= DEPTH {
+        if depth >= MAX_DEPTH {
             return Err(("size", "nested deeper than 100 levels"));
         }
         match text.as_bytes().first() {
             Some(b'"') => {
                 let text: std::borrow::Cow<str> = if text.contains('\\') {
-                    serde_json::from_str::<String>(text).map_err(broken)?.into()
+                    serde_json::from_str::<String>(text).map_err(unreadable)?.into()
                 } else {
                     text[1..text.len() - 1].into()
                 };
-                self.name(0x02, name);
-                self.string(&text);
+                self.write_element_header(0x02, name);
+                self.write_string(&text);
             }
             Some(b'{') => {
-                self.name(0x03, name);
-                let start = begin(&mut self.bytes);
-                for (name, value) in fields(text.as_bytes()).map_err(|_| ("name", "a name occurs twice"))? {
-                    self.json(&name, value, depth + 1)?;
+                self.write_element_header(0x03, name);
+                let start = begin_document(&mut self.bytes);
+                for (name, value) in
+                    parse_fields(text.as_bytes()).map_err(|_| ("name", "a name occurs twice"))?
+                {
+                    self.write_json(&name, value, depth + 1)?;
                 }
-                end(&mut self.bytes, start);
+                end_document(&mut self.bytes, start);
             }
             Some(b'[') => {
-                self.name(0x04, name);
-                let start = begin(&mut self.bytes);
-                let values: Vec<&RawValue> = serde_json::from_str(text).map_err(broken)?;
-                for (at, value) in values.into_iter().enumerate() {
-                    self.json(&at.to_string(), value, depth + 1)?;
+                self.write_element_header(0x04, name);
+                let start = begin_document(&mut self.bytes);
+                let values: Vec<&RawValue> = serde_json::from_str(text).map_err(unreadable)?;
+                for (index, value) in values.into_iter().enumerate() {
+                    self.write_json(&index.to_string(), value, depth + 1)?;
                 }
-                end(&mut self.bytes, start);
+                end_document(&mut self.bytes, start);
             }
-            Some(b'n') => self.name(0x0a, name),
+            Some(b'n') => self.write_element_header(0x0a, name),
             Some(first @ (b't' | b'f')) => {
-                self.name(0x08, name);
+                self.write_element_header(0x08, name);
                 self.bytes.push((*first == b't').into());
             }
             _ => {
-                let number = Number::of(text).ok_or(("number", "more than 34 digits, or out of range"))?;
-                self.numeric(name, number);
+                let number = Number::parse(text).ok_or(("number", "more than 34 digits, or out of range"))?;
+                self.write_number(name, number);
             }
         }
         Ok(())
     }
 }
 
-fn length(bytes: usize) -> [u8; 4] {
-    // No message is as long.
+fn encode_length(bytes: usize) -> [u8; 4] {
+    // Saturating is harmless: a message of that size is rejected before it is sent.
     i32::try_from(bytes).unwrap_or(i32::MAX).to_le_bytes()
 }
 
-fn begin(bytes: &mut Vec<u8>) -> usize {
+fn begin_document(bytes: &mut Vec<u8>) -> usize {
     bytes.extend_from_slice(&[0; 4]);
     bytes.len() - 4
 }
 
-fn end(bytes: &mut Vec<u8>, start: usize) {
+fn end_document(bytes: &mut Vec<u8>, start: usize) {
     bytes.push(0);
-    let whole = length(bytes.len() - start);
-    bytes[start..start + 4].copy_from_slice(&whole);
+    let length = encode_length(bytes.len() - start);
+    bytes[start..start + 4].copy_from_slice(&length);
 }
 
-/// A name that two fields have. They are sorted for it: there may be a million.
-fn twice(fields: &[(String, &RawValue)]) -> Option<String> {
+/// Returns a field name that occurs twice. Sorts the names, because there may be a million.
+fn find_duplicate_name(fields: &[(String, &RawValue)]) -> Option<String> {
     let mut names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).collect();
     names.sort_unstable();
-    let two = names.windows(2).find(|two| two[0] == two[1])?;
-    Some(two[0].to_owned())
+    let pair = names.windows(2).find(|pair| pair[0] == pair[1])?;
+    Some(pair[0].to_owned())
 }
 
-/// The fields of an object in their order, none twice.
-fn fields(text: &[u8]) -> serde_json::Result<Vec<(String, &RawValue)>> {
-    struct Fields;
-    impl<'de> Visitor<'de> for Fields {
+/// Parses the fields of a JSON object in order, and rejects duplicate names.
+fn parse_fields(text: &[u8]) -> serde_json::Result<Vec<(String, &RawValue)>> {
+    struct FieldsVisitor;
+    impl<'de> Visitor<'de> for FieldsVisitor {
         type Value = Vec<(String, &'de RawValue)>;
 
         fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
@@ -282,14 +288,14 @@ fn fields(text: &[u8]) -> serde_json::Result<Vec<(String, &RawValue)>> {
             while let Some(field) = map.next_entry()? {
                 fields.push(field);
             }
-            match twice(&fields) {
+            match find_duplicate_name(&fields) {
                 Some(name) => Err(serde::de::Error::custom(format!("`{name}` occurs twice"))),
                 None => Ok(fields),
             }
         }
     }
     let mut reader = serde_json::Deserializer::from_slice(text);
-    let fields = reader.deserialize_map(Fields)?;
+    let fields = reader.deserialize_map(FieldsVisitor)?;
     reader.end()?;
     Ok(fields)
 }
@@ -297,20 +303,20 @@ fn fields(text: &[u8]) -> serde_json::Result<Vec<(String, &RawValue)>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::read;
+    use crate::decode;
 
     #[test]
-    fn a_row_comes_back_as_it_was() {
+    fn a_row_round_trips() {
         let row = r#"{"z":1,"a":"é\n\u0000","n":12.5,"big":12345678901234567890,"l":[1,"",[]],"m":{"a":null,"b":true}}"#;
-        let document = Document::of_json(row.as_bytes()).unwrap();
-        assert_eq!(document.bytes().len(), document.length());
-        let back = read(&document.bytes()).unwrap().to_string();
+        let document = Document::from_json(row.as_bytes()).unwrap();
+        assert_eq!(document.to_bytes().len(), document.encoded_len());
+        let decoded = decode(&document.to_bytes()).unwrap().to_string();
         let decimal = r#"{"$numberDecimal":"12345678901234567890"}"#;
-        assert_eq!(back, row.replace("12345678901234567890", decimal));
+        assert_eq!(decoded, row.replace("12345678901234567890", decimal));
     }
 
     #[test]
-    fn what_mongodb_cannot_hold_is_told_by_field() {
+    fn names_the_field_that_cannot_be_encoded() {
         let deep = format!("{{\"d\":{}1{}}}", "[".repeat(100), "]".repeat(100));
         for (row, field, rule) in [
             (r#"{"$set":{"a":1}}"#, Some("$set"), Some("name")),
@@ -321,24 +327,24 @@ mod tests {
             ("[1]", None, None),
             ("{} {}", None, None),
         ] {
-            let told = Document::of_json(row.as_bytes()).unwrap_err();
-            assert_eq!((told.field.as_deref(), told.rule), (field, rule), "{row}: {}", told.why);
+            let error = Document::from_json(row.as_bytes()).unwrap_err();
+            assert_eq!((error.field.as_deref(), error.rule), (field, rule), "{row}: {}", error.message);
         }
     }
 
     #[test]
-    fn a_row_of_very_many_fields_takes_no_longer_than_as_many_rows() {
+    fn encodes_many_fields_without_quadratic_time() {
         let fields: Vec<_> = (0..200_000).map(|field| format!("\"a field called {field}\":1")).collect();
-        let since = std::time::Instant::now();
-        assert!(Document::of_json(format!("{{{}}}", fields.join(",")).as_bytes()).is_ok());
-        assert!(since.elapsed() < std::time::Duration::from_secs(10));
+        let started_at = std::time::Instant::now();
+        assert!(Document::from_json(format!("{{{}}}", fields.join(",")).as_bytes()).is_ok());
+        assert!(started_at.elapsed() < std::time::Duration::from_secs(10));
     }
 
     // The example of bsonspec.org.
     #[test]
-    fn the_bytes_are_those_of_the_specification() {
+    fn encoding_matches_the_specification_example() {
         assert_eq!(
-            Document::new().text("hello", "world").bytes(),
+            Document::new().string("hello", "world").to_bytes(),
             b"\x16\0\0\0\x02hello\0\x06\0\0\0world\0\0"
         );
     }

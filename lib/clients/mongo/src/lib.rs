@@ -1,33 +1,31 @@
-//! `MongoDB`'s protocol: one conversation with whoever takes writes.
+//! A minimal blocking MongoDB client that runs commands on the primary.
 //!
-//! A [`Client`] knows the hosts of a [`Place`], asks them who the primary is,
-//! shakes hands with it (TLS, SCRAM-SHA-256) and runs one command after the
-//! other. When the conversation breaks, or the primary is another now, the next
-//! command begins a new one: commands that may be repeated need no more.
+//! A [`Client`] discovers the primary among the hosts of a [`ConnectionString`], connects to it (TLS,
+//! SCRAM-SHA-256) and runs one command at a time. After a broken connection or a failover, the next command
+//! reconnects, so a caller only has to repeat an idempotent command.
 //!
-//! [`Document`]s are written from JSON with all their digits ([`Document::of_json`]);
-//! answers are read as JSON.
+//! [`Document::from_json`] encodes JSON as BSON without losing digits. Responses are decoded to JSON.
 //!
-//! It is a header of 16 bytes, twenty kinds of value and a handshake: `MongoDB`'s own
-//! driver brings an executor and some thirty crates for what is sent here.
+//! The official driver is not used: it needs an async runtime and some thirty crates, while the protocol used
+//! here is a 16-byte header, twenty value types and a handshake.
 //!
 //! ```
-//! let row = mongo::Document::of_json(br#"{"id":"a","n":12.5}"#).unwrap();
-//! assert_eq!(mongo::read(&row.bytes()).unwrap().to_string(), r#"{"id":"a","n":12.5}"#);
+//! let row = mongo::Document::from_json(br#"{"id":"a","n":12.5}"#).unwrap();
+//! assert_eq!(mongo::decode(&row.to_bytes()).unwrap().to_string(), r#"{"id":"a","n":12.5}"#);
 //! ```
 
 mod client;
 mod connection;
+mod connection_string;
+mod decode;
 mod document;
 mod error;
 mod number;
-mod place;
-mod read;
 mod scram;
 
 pub use client::Client;
-pub use document::{Document, Wrong};
-pub use error::{Error, Result, passes};
+pub use connection_string::ConnectionString;
+pub use decode::decode;
+pub use document::{Document, EncodeError};
+pub use error::{Error, Result, is_retryable_code};
 pub use number::Number;
-pub use place::Place;
-pub use read::read;

@@ -1,89 +1,92 @@
-//! Numbers of JSON as `MongoDB` holds them: none loses a digit.
+//! Converts JSON numbers to BSON numeric types without losing digits.
 
-/// A number.
+/// A number in one of BSON's numeric types.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
-    /// A whole number of 64 bits.
+    /// A 64-bit integer.
     Int(i64),
-    /// A double whose shortest form has the same digits.
+    /// A double whose shortest representation has the digits of the original text.
     Double(f64),
-    /// A decimal of up to 34 digits, as its 128 bits.
+    /// The bits of a decimal128, which holds up to 34 digits.
     Decimal(u128),
 }
 
-/// The digits of a number, without zeros at either end, and the power of ten of its last digit.
+/// A normalized decimal: its digits without leading or trailing zeros, and the power of ten of the last
+/// digit.
 #[derive(Debug, PartialEq, Eq)]
 struct Digits {
-    negative: bool,
+    is_negative: bool,
     significant: String,
     exponent: i64,
 }
 
 impl Digits {
-    fn of(text: &str) -> Option<Self> {
-        let (negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
+    fn parse(text: &str) -> Option<Self> {
+        let (is_negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
         let (text, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-        let all = [whole, part].concat();
-        if all.is_empty() || !all.bytes().all(|byte| byte.is_ascii_digit()) {
+        let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
+        let digits = [integer, fraction].concat();
+        if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
             return None;
         }
-        let significant = all.trim_end_matches('0');
-        let zeros = i64::try_from(all.len() - significant.len()).ok()?;
-        let exponent = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(part.len()).ok()?)?;
+        let significant = digits.trim_end_matches('0');
+        let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
+        let exponent = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
         let significant = significant.trim_start_matches('0').to_owned();
         let exponent = if significant.is_empty() { 0 } else { exponent.checked_add(zeros)? };
-        Some(Self { negative: negative && !significant.is_empty(), significant, exponent })
+        Some(Self { is_negative: is_negative && !significant.is_empty(), significant, exponent })
     }
 
-    /// IEEE 754-2008, decimal128 with a binary coefficient: below 2^113 it stands after the exponent.
-    fn decimal(&self) -> Option<u128> {
+    /// Encodes the number as an IEEE 754-2008 decimal128 with a binary coefficient, which fills the 113 bits
+    /// below the exponent.
+    fn to_decimal128(&self) -> Option<u128> {
         if self.significant.len() > 34 {
             return None;
         }
         let mut coefficient: u128 =
             if self.significant.is_empty() { 0 } else { self.significant.parse().ok()? };
         let mut exponent = self.exponent;
-        // A whole number is written out, as far as there is room.
+        // Move a positive exponent into the coefficient, as far as 34 digits allow.
         while exponent > 0 && coefficient < 10_u128.pow(33) && coefficient > 0 {
             (coefficient, exponent) = (coefficient * 10, exponent - 1);
         }
         let biased = u128::try_from(exponent.checked_add(6176)?).ok().filter(|biased| *biased <= 12_287)?;
-        Some(u128::from(self.negative) << 127 | biased << 113 | coefficient)
+        Some(u128::from(self.is_negative) << 127 | biased << 113 | coefficient)
     }
 }
 
 impl Number {
-    /// The number a text of JSON is; none if it has more than 34 digits, or is out of every range.
-    pub fn of(text: &str) -> Option<Self> {
-        if let Ok(whole) = text.parse() {
-            return Some(Self::Int(whole));
+    /// Parses a JSON number into the simplest type that keeps its digits. Returns `None` if it has more than
+    /// 34 digits or is out of range.
+    pub fn parse(text: &str) -> Option<Self> {
+        if let Ok(integer) = text.parse() {
+            return Some(Self::Int(integer));
         }
-        let digits = Digits::of(text)?;
-        if let Some(whole) = digits.whole() {
-            return Some(Self::Int(whole));
+        let digits = Digits::parse(text)?;
+        if let Some(integer) = digits.to_integer() {
+            return Some(Self::Int(integer));
         }
         let double: f64 = text.parse().ok()?;
-        if double.is_finite() && Digits::of(&format!("{double:e}"))? == digits {
+        if double.is_finite() && Digits::parse(&format!("{double:e}"))? == digits {
             return Some(Self::Double(double));
         }
-        digits.decimal().map(Self::Decimal)
+        digits.to_decimal128().map(Self::Decimal)
     }
 }
 
 impl Digits {
-    /// `1.0` and `1e3` are whole numbers: as keys they are the same as `1` and `1000`.
-    fn whole(&self) -> Option<i64> {
+    /// Returns the number as an integer if it is one. As keys, `1.0` and `1e3` must equal `1` and `1000`.
+    fn to_integer(&self) -> Option<i64> {
         let exponent = u32::try_from(self.exponent).ok()?;
         let digits: i64 = if self.significant.is_empty() { 0 } else { self.significant.parse().ok()? };
         let value = digits.checked_mul(10_i64.checked_pow(exponent)?)?;
-        Some(if self.negative { -value } else { value })
+        Some(if self.is_negative { -value } else { value })
     }
 }
 
-/// The number 128 bits are, as JSON writes it; none if it is none.
-pub(crate) fn written(bits: u128) -> Option<String> {
-    // 11 begins another form, which ours never have, infinities, and what is no number.
+/// Formats a decimal128 as a JSON number. Returns `None` for infinities, NaN and the alternative encoding.
+pub(crate) fn format_decimal128(bits: u128) -> Option<String> {
+    // The bits `11` after the sign mark infinities, NaN, and an encoding that this crate never writes.
     if bits >> 125 & 3 == 3 {
         return None;
     }
@@ -103,8 +106,8 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_number_is_the_simplest_kind_that_keeps_its_digits() {
-        for (text, want) in [
+    fn parses_into_the_simplest_type_that_keeps_the_digits() {
+        for (text, expected) in [
             ("7", Number::Int(7)),
             ("-9223372036854775808", Number::Int(i64::MIN)),
             ("1.0", Number::Int(1)),
@@ -114,20 +117,20 @@ mod tests {
             ("0.30000000000000004", Number::Double(0.1 + 0.2)),
             ("1e-7", Number::Double(1e-7)),
         ] {
-            assert_eq!(Number::of(text), Some(want), "{text}");
+            assert_eq!(Number::parse(text), Some(expected), "{text}");
         }
         for text in ["0.12345678901234567890", "9223372036854775808", "1e400", "123456789012345678.25"] {
-            assert!(matches!(Number::of(text), Some(Number::Decimal(_))), "{text}");
+            assert!(matches!(Number::parse(text), Some(Number::Decimal(_))), "{text}");
         }
         for text in ["0.12345678901234567890123456789012345", "1e7000", "1e99999999999999999999", "x", ""] {
-            assert_eq!(Number::of(text), None, "{text}");
+            assert_eq!(Number::parse(text), None, "{text}");
         }
     }
 
     // The vectors of the BSON specification, decimal128-1.json: "Regular - 0.001234" and others.
     #[test]
-    fn decimals_are_those_of_the_specification() {
-        let bits = |text: &str| Digits::of(text).unwrap().decimal().unwrap();
+    fn decimals_match_the_specification_vectors() {
+        let bits = |text: &str| Digits::parse(text).unwrap().to_decimal128().unwrap();
         assert_eq!(bits("0.001234"), 0x3034_0000_0000_0000_0000_0000_0000_04d2);
         assert_eq!(bits("-1"), 0xb040_0000_0000_0000_0000_0000_0000_0001);
         assert_eq!(bits("0.1234567890123456789012345678901234"), 0x2ffc_3cde_6fff_9732_de82_5cd0_7e96_aff2);
@@ -136,15 +139,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_written_has_the_same_digits(whole in any::<i64>(), exponent in -40_i64..40) {
-            let text = format!("{whole}e{exponent}");
-            let bits = Digits::of(&text).unwrap().decimal().unwrap();
-            prop_assert_eq!(Digits::of(&written(bits).unwrap()), Digits::of(&text));
+        fn decimals_round_trip(coefficient in any::<i64>(), exponent in -40_i64..40) {
+            let text = format!("{coefficient}e{exponent}");
+            let bits = Digits::parse(&text).unwrap().to_decimal128().unwrap();
+            prop_assert_eq!(Digits::parse(&format_decimal128(bits).unwrap()), Digits::parse(&text));
         }
 
         #[test]
-        fn no_text_breaks_it(text: String) {
-            Number::of(&text);
+        fn parsing_never_panics(text: String) {
+            Number::parse(&text);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! SCRAM-SHA-256 (RFC 7677): who we are is proved, and so is that the server knows us.
+//! SCRAM-SHA-256 (RFC 7677): mutual authentication of client and server by password.
 
 use std::num::NonZeroU32;
 
@@ -6,68 +6,76 @@ use data_encoding::BASE64;
 use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, hmac, pbkdf2};
 
-/// More rounds than this a server asks for only to keep us busy.
-const ROUNDS: u32 = 1_000_000;
+/// Limits the PBKDF2 iterations, so that a hostile server cannot tie up the CPU.
+const MAX_ITERATIONS: u32 = 1_000_000;
 
-/// A handshake.
+/// The client's state in one SCRAM exchange.
 #[derive(Debug)]
 pub(crate) struct Scram {
-    /// `n=USER,r=NONCE`.
-    first: String,
+    /// The client-first message without its GS2 header: `n=USER,r=NONCE`.
+    client_first_bare: String,
     nonce: String,
 }
 
-/// What is said last, and what the server has to say to it.
+/// The client-final message, and the server-final message that is expected in return.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Proof {
-    pub(crate) message: String,
-    pub(crate) signature: String,
+    pub(crate) client_final: String,
+    pub(crate) expected_server_final: String,
 }
 
 impl Scram {
     pub(crate) fn new(user: &str) -> Option<Self> {
         let mut random = [0; 24];
         SystemRandom::new().fill(&mut random).ok()?;
-        Some(Self::with(user, BASE64.encode(&random)))
+        Some(Self::with_nonce(user, BASE64.encode(&random)))
     }
 
-    fn with(user: &str, nonce: String) -> Self {
+    fn with_nonce(user: &str, nonce: String) -> Self {
         let user = user.replace('=', "=3D").replace(',', "=2C");
-        Self { first: format!("n={user},r={nonce}"), nonce }
+        Self { client_first_bare: format!("n={user},r={nonce}"), nonce }
     }
 
-    /// What is said first; no channel is bound.
-    pub(crate) fn message(&self) -> String {
-        format!("n,,{}", self.first)
+    /// Returns the client-first message, without channel binding.
+    pub(crate) fn client_first(&self) -> String {
+        format!("n,,{}", self.client_first_bare)
     }
 
-    /// The answer to the server's first message; none if that makes no sense.
-    pub(crate) fn prove(&self, password: &str, server: &str) -> Option<Proof> {
-        let part = |name: &str| server.split(',').find_map(|part| part.strip_prefix(name));
-        let nonce =
-            part("r=").filter(|nonce| nonce.len() > self.nonce.len() && nonce.starts_with(&self.nonce))?;
-        let salt = BASE64.decode(part("s=")?.as_bytes()).ok()?;
-        let rounds: NonZeroU32 =
-            part("i=")?.parse().ok().filter(|rounds: &NonZeroU32| rounds.get() <= ROUNDS)?;
+    /// Computes the reply to the server-first message. Returns `None` if that message is invalid.
+    pub(crate) fn prove(&self, password: &str, server_first: &str) -> Option<Proof> {
+        let attribute =
+            |name: &str| server_first.split(',').find_map(|attribute| attribute.strip_prefix(name));
+        let nonce = attribute("r=")
+            .filter(|nonce| nonce.len() > self.nonce.len() && nonce.starts_with(&self.nonce))?;
+        let salt = BASE64.decode(attribute("s=")?.as_bytes()).ok()?;
+        let iterations: NonZeroU32 =
+            attribute("i=")?.parse().ok().filter(|count: &NonZeroU32| count.get() <= MAX_ITERATIONS)?;
         let password = stringprep::saslprep(password).ok()?;
-        let mut salted = [0; digest::SHA256_OUTPUT_LEN];
-        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &mut salted);
-        let client = mac(&salted, b"Client Key");
-        let stored = digest::digest(&digest::SHA256, &client);
-        let last = format!("c=biws,r={nonce}");
-        let all = format!("{},{server},{last}", self.first);
-        let signature = mac(stored.as_ref(), all.as_bytes());
-        let proof: Vec<_> = client.iter().zip(&signature).map(|(key, sign)| key ^ sign).collect();
-        let theirs = mac(&mac(&salted, b"Server Key"), all.as_bytes());
+        let mut salted_password = [0; digest::SHA256_OUTPUT_LEN];
+        pbkdf2::derive(
+            pbkdf2::PBKDF2_HMAC_SHA256,
+            iterations,
+            &salt,
+            password.as_bytes(),
+            &mut salted_password,
+        );
+        let client_key = hmac_sha256(&salted_password, b"Client Key");
+        let stored_key = digest::digest(&digest::SHA256, &client_key);
+        let final_without_proof = format!("c=biws,r={nonce}");
+        let auth_message = format!("{},{server_first},{final_without_proof}", self.client_first_bare);
+        let client_signature = hmac_sha256(stored_key.as_ref(), auth_message.as_bytes());
+        let proof: Vec<_> = client_key.iter().zip(&client_signature).map(|(key, sign)| key ^ sign).collect();
+        let server_signature =
+            hmac_sha256(&hmac_sha256(&salted_password, b"Server Key"), auth_message.as_bytes());
         Some(Proof {
-            message: format!("{last},p={}", BASE64.encode(&proof)),
-            signature: format!("v={}", BASE64.encode(&theirs)),
+            client_final: format!("{final_without_proof},p={}", BASE64.encode(&proof)),
+            expected_server_final: format!("v={}", BASE64.encode(&server_signature)),
         })
     }
 }
 
-fn mac(key: &[u8], text: &[u8]) -> Vec<u8> {
-    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text).as_ref().to_vec()
+fn hmac_sha256(key: &[u8], message: &[u8]) -> Vec<u8> {
+    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message).as_ref().to_vec()
 }
 
 #[cfg(test)]
@@ -76,22 +84,23 @@ mod tests {
 
     // The exchange of RFC 7677, section 3.
     #[test]
-    fn the_exchange_is_that_of_the_rfc() {
-        let scram = Scram::with("user", "rOprNGfwEbeRWgbNEkqO".into());
-        assert_eq!(scram.message(), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
-        let server = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let proof = scram.prove("pencil", server).unwrap();
+    fn exchange_matches_the_rfc_example() {
+        let scram = Scram::with_nonce("user", "rOprNGfwEbeRWgbNEkqO".into());
+        assert_eq!(scram.client_first(), "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
+        let server_first =
+            "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+        let proof = scram.prove("pencil", server_first).unwrap();
         assert_eq!(
-            proof.message,
+            proof.client_final,
             "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="
         );
-        assert_eq!(proof.signature, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
+        assert_eq!(proof.expected_server_final, "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
     }
 
     #[test]
-    fn a_server_that_did_not_hear_us_or_wants_too_much_is_not_answered() {
-        let scram = Scram::with("a,b=", "abc".into());
-        assert_eq!(scram.first, "n=a=2Cb=3D,r=abc");
+    fn rejects_a_wrong_nonce_or_iteration_count() {
+        let scram = Scram::with_nonce("a,b=", "abc".into());
+        assert_eq!(scram.client_first_bare, "n=a=2Cb=3D,r=abc");
         for bad in [
             "r=abc,s=AA==,i=4096",
             "r=xbcd,s=AA==,i=4096",

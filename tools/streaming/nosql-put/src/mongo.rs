@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use ::mongo::{Client, Document, Number, Place, read};
+use ::mongo::{Client, ConnectionString, Document, Number, decode};
 use cli::{Backoff, Error};
 use fault::{Fault, FaultKind};
 use process::StopSignal;
@@ -63,7 +63,7 @@ struct Answered {
 }
 
 impl Mongo {
-    pub(crate) fn open(job: &Job, place: Place, stop: &Arc<StopSignal>) -> cli::Result<Self> {
+    pub(crate) fn open(job: &Job, place: ConnectionString, stop: &Arc<StopSignal>) -> cli::Result<Self> {
         let doing = format!("writing to MongoDB at {place}");
         let client = Client::new(place, job.password.clone(), stop);
         let has_id = job.pk == "_id" && job.sk.is_none();
@@ -71,9 +71,9 @@ impl Mongo {
         let mut mongo =
             Self { doing, client, collection, has_id, mostly_there: false, batches: 0, backoff, away };
         // Who is not there at the beginning is not waited for.
-        let ping = Document::new().int("ping", 1);
+        let ping = Document::new().int64("ping", 1);
         if let Err(error @ ::mongo::Error::Network(_)) = mongo.client.run(&ping, None) {
-            return Err(Error::unavailable(&mongo.doing, format!("{}: {error}", error.word())));
+            return Err(Error::unavailable(&mongo.doing, format!("{}: {error}", error.code())));
         }
         mongo.call(&ping, None)?;
         Ok(mongo)
@@ -83,7 +83,7 @@ impl Mongo {
     fn ready(&self, item: Item, tally: &mut Tally) -> Option<Ready> {
         match self.documents(&item) {
             Ok((id, document)) => {
-                let key = read(&id.bytes()).map(|id| same(&id["_id"])).unwrap_or_default();
+                let key = decode(&id.to_bytes()).map(|id| same(&id["_id"])).unwrap_or_default();
                 Some(Ready { item, id, key, document })
             }
             Err(bad) => {
@@ -106,15 +106,15 @@ impl Mongo {
             .map_err(|_| RowError { rule: Some("version"), ..RowError::whole_row("a version above 2^63") })?;
         let taken = if self.has_id { &[VERSION, DELETED][..] } else { &[VERSION, DELETED, "_id"] };
         let row = match &item.row {
-            Some(row) => Document::of_json_without(row, taken).map_err(bad)?,
+            Some(row) => Document::from_json_with_reserved(row, taken).map_err(bad)?,
             None => Document::new().bool(DELETED, true),
         };
         let document = match &item.row {
             Some(_) if self.has_id => row,
-            _ => id.clone().fields(&row),
+            _ => id.clone().with_fields(&row),
         };
-        let document = document.int(VERSION, version);
-        if document.length() > DOCUMENT_BYTES {
+        let document = document.int64(VERSION, version);
+        if document.encoded_len() > DOCUMENT_BYTES {
             return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 16 MB") });
         }
         Ok((id, document))
@@ -150,18 +150,18 @@ impl Mongo {
             };
             let why = error.to_string();
             if error.kind() == FaultKind::Unavailable {
-                self.backoff.wait(&self.doing, error.word(), &why, None)?;
+                self.backoff.wait(&self.doing, error.code(), &why, None)?;
                 continue;
             }
             match error {
-                ::mongo::Error::Refused { code, message, .. } if OF_DOCUMENTS.contains(&code) => {
+                ::mongo::Error::Command { code, message, .. } if OF_DOCUMENTS.contains(&code) => {
                     return Ok(Err(message));
                 }
                 ::mongo::Error::Auth(_) => {
                     return Err(Error::invalid(&self.doing, format!("auth: {why}"))
                         .hint("--password file:PATH or env:NAME; ?authSource= names the database that knows the user"));
                 }
-                other => return Err(Error::invalid(&self.doing, format!("{}: {why}", other.word()))),
+                other => return Err(Error::invalid(&self.doing, format!("{}: {why}", other.code()))),
             }
         }
     }
@@ -207,7 +207,7 @@ impl Mongo {
     /// Inserts items; those whose key is there come back.
     fn insert(&mut self, items: Vec<Ready>, tally: &mut Tally) -> cli::Result<Vec<Ready>> {
         let (count, mut there, mut passing) = (items.len(), Vec::new(), Vec::new());
-        let command = concerned(Document::new().text("insert", &self.collection));
+        let command = concerned(Document::new().string("insert", &self.collection));
         for Answered { answer, items } in
             self.write(&command, "documents", items, &|ready| ready.document.clone(), tally)?
         {
@@ -249,10 +249,10 @@ impl Mongo {
         if newer.is_empty() {
             return Ok(again);
         }
-        let command = concerned(Document::new().text("update", &self.collection));
+        let command = concerned(Document::new().string("update", &self.collection));
         let update = |ready: &Ready| {
             let version = i64::try_from(ready.item.version).unwrap_or(i64::MAX);
-            let older = Document::new().int("$lt", version);
+            let older = Document::new().int64("$lt", version);
             let which = ready.id.clone().document(VERSION, &older);
             Document::new().document("q", &which).document("u", &ready.document)
         };
@@ -279,12 +279,12 @@ impl Mongo {
     fn versions(&mut self, items: &[Ready]) -> cli::Result<HashMap<String, Option<u64>>> {
         let keys = items.iter().enumerate();
         let keys = keys.fold(Document::new(), |keys, (at, ready)| keys.document(&at.to_string(), &ready.id));
-        let which = Document::new().list("$or", &keys);
+        let which = Document::new().array("$or", &keys);
         let command = Document::new()
-            .text("find", &self.collection)
+            .string("find", &self.collection)
             .document("filter", &which)
-            .document("projection", &Document::new().int(VERSION, 1))
-            .int("batchSize", i64::try_from(items.len()).unwrap_or(i64::MAX))
+            .document("projection", &Document::new().int64(VERSION, 1))
+            .int64("batchSize", i64::try_from(items.len()).unwrap_or(i64::MAX))
             .bool("singleBatch", true);
         let mut answer = self.call(&command, None)?;
         let found = answer["cursor"]["firstBatch"].as_array_mut().map(std::mem::take).unwrap_or_default();
@@ -302,7 +302,7 @@ impl Mongo {
         let mut waiting = items.into_iter().peekable();
         while let Some(item) = waiting.next() {
             if let Some(ready) = self.ready(item, tally) {
-                bytes += ready.document.length();
+                bytes += ready.document.encoded_len();
                 left.push(ready);
             }
             if bytes < BATCH_BYTES && waiting.peek().is_some() {
@@ -346,7 +346,7 @@ const OF_DOCUMENTS: [i64; 8] = [2, 9, 52, 57, 66, 121, 10334, 17280];
 
 /// Each write is the majority's: a new primary has it, too.
 fn concerned(command: Document) -> Document {
-    command.bool("ordered", false).document("writeConcern", &Document::new().text("w", "majority"))
+    command.bool("ordered", false).document("writeConcern", &Document::new().string("w", "majority"))
 }
 
 fn count_put(item: &Item, tally: &mut Tally) {
@@ -372,7 +372,7 @@ fn errors(answer: &Value) -> HashMap<usize, (Wrong, String)> {
         let of_id = error["keyPattern"].as_object().is_none_or(|index| index.contains_key("_id"));
         let wrong = match error["code"].as_i64() {
             Some(11000) if of_id => Wrong::There,
-            Some(code) if ::mongo::passes(code) => Wrong::Passing,
+            Some(code) if ::mongo::is_retryable_code(code) => Wrong::Passing,
             _ => Wrong::Document,
         };
         Some((at, (wrong, error["errmsg"].as_str().unwrap_or_default().to_owned())))
@@ -383,8 +383,8 @@ fn errors(answer: &Value) -> HashMap<usize, (Wrong, String)> {
 /// Adds a part of a key: a number is a number, whatever it was written like.
 fn part(document: Document, name: &str, key: &Key) -> Result<Document, RowError> {
     match key {
-        Key::Text(text) | Key::Either(text) => Ok(document.text(name, text)),
-        Key::Number(text) => match Number::of(text) {
+        Key::Text(text) | Key::Either(text) => Ok(document.string(name, text)),
+        Key::Number(text) => match Number::parse(text) {
             Some(number) => Ok(document.number(name, number)),
             None => {
                 Err(RowError { rule: Some("key"), ..RowError::whole_row("a number of more than 34 digits") })
@@ -405,8 +405,8 @@ fn same(id: &Value) -> String {
     }
 }
 
-fn bad(wrong: ::mongo::Wrong) -> RowError {
-    RowError { field: wrong.field, rule: wrong.rule, message: wrong.why }
+fn bad(wrong: ::mongo::EncodeError) -> RowError {
+    RowError { field: wrong.field, rule: wrong.rule, message: wrong.message }
 }
 
 #[cfg(test)]
@@ -420,7 +420,7 @@ mod tests {
         assert_ne!(same(&json!("1")), same(&json!(1)));
         let key = |key: Key| {
             let id = part(Document::new(), "_id", &key).unwrap();
-            same(&read(&id.bytes()).unwrap()["_id"])
+            same(&decode(&id.to_bytes()).unwrap()["_id"])
         };
         let digits = "12345678901234567890";
         assert_ne!(key(Key::Text(digits.into())), key(Key::Number(digits.into())));
