@@ -1,4 +1,4 @@
-//! When a certificate expires: the one field of X.509 this crate reads.
+//! Reads a certificate's expiry time, the only X.509 field that this crate needs.
 //!
 //! ```text
 //! Certificate ::= SEQUENCE { tbsCertificate ::= SEQUENCE {
@@ -8,25 +8,25 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// When the certificate expires; `None` if it cannot be read.
+/// Returns the expiry time of a DER certificate; `None` if it cannot be parsed.
 pub(crate) fn not_after(der: &[u8]) -> Option<SystemTime> {
-    let (_, certificate, _) = element(der)?;
-    let (_, mut body, _) = element(certificate)?;
+    let (_, certificate, _) = split_element(der)?;
+    let (_, mut body, _) = split_element(certificate)?;
     // The version is absent in version 1.
     if body.first() == Some(&0xa0) {
-        body = element(body)?.2;
+        body = split_element(body)?.2;
     }
     for _ in ["serialNumber", "signature", "issuer"] {
-        body = element(body)?.2;
+        body = split_element(body)?.2;
     }
-    let (_, validity, _) = element(body)?;
-    let (_, _, validity) = element(validity)?;
-    let (tag, time, _) = element(validity)?;
-    moment(tag, time)
+    let (_, validity, _) = split_element(body)?;
+    let (_, _, validity) = split_element(validity)?;
+    let (tag, time, _) = split_element(validity)?;
+    parse_time(tag, time)
 }
 
-/// Tag, content and what follows the first element of `der`.
-fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+/// Splits off the first DER element and returns its tag, its content and the remaining bytes.
+fn split_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let (&tag, rest) = der.split_first()?;
     let (&first, rest) = rest.split_first()?;
     let (length, rest) = match first {
@@ -41,8 +41,9 @@ fn element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((tag, content, after))
 }
 
-/// `UTCTime` (tag 23, `YYMMDDhhmmssZ`, 1950 to 2049) or `GeneralizedTime` (tag 24, `YYYYMMDDhhmmssZ`).
-fn moment(tag: u8, text: &[u8]) -> Option<SystemTime> {
+/// Parses a `UTCTime` (tag 23, `YYMMDDhhmmssZ`, 1950 to 2049) or `GeneralizedTime` (tag 24,
+/// `YYYYMMDDhhmmssZ`).
+fn parse_time(tag: u8, text: &[u8]) -> Option<SystemTime> {
     let text = std::str::from_utf8(text).ok()?.strip_suffix('Z')?;
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
@@ -55,17 +56,20 @@ fn moment(tag: u8, text: &[u8]) -> Option<SystemTime> {
         (24, 14) => (text[..4].parse().ok()?, &text[4..]),
         _ => return None,
     };
-    let two = |n: usize| rest[2 * n..2 * n + 2].parse::<i64>().ok();
-    let seconds = days(year, two(0)?, two(1)?) * 86_400 + two(2)? * 3600 + two(3)? * 60 + two(4)?;
+    let digit_pair = |n: usize| rest[2 * n..2 * n + 2].parse::<i64>().ok();
+    let seconds = days_since_epoch(year, digit_pair(0)?, digit_pair(1)?) * 86_400
+        + digit_pair(2)? * 3600
+        + digit_pair(3)? * 60
+        + digit_pair(4)?;
     Some(match u64::try_from(seconds) {
         Ok(seconds) => UNIX_EPOCH + Duration::from_secs(seconds),
         Err(_) => UNIX_EPOCH,
     })
 }
 
-/// Days from 1970-01-01 to a Gregorian date, with the year taken to begin in
-/// March so that the leap day is its last.
-fn days(year: i64, month: i64, day: i64) -> i64 {
+/// Returns the days from 1970-01-01 to a Gregorian date. The year is counted from March, so that the leap day
+/// comes last.
+fn days_since_epoch(year: i64, month: i64, day: i64) -> i64 {
     let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
     // 719_468 days lie between 0000-03-01 and 1970-01-01.
     365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1 - 719_468
@@ -81,16 +85,16 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_of_time_are_read() {
-        assert_eq!(seconds(moment(23, b"700101000000Z")), 0);
-        assert_eq!(seconds(moment(23, b"240229120000Z")), 1_709_208_000);
-        assert_eq!(seconds(moment(24, b"20500101000000Z")), 2_524_608_000);
-        assert_eq!(moment(23, b"2402291200Z"), None);
-        assert_eq!(moment(24, b"2050010100000xZ"), None);
+    fn parses_utc_and_generalized_time() {
+        assert_eq!(seconds(parse_time(23, b"700101000000Z")), 0);
+        assert_eq!(seconds(parse_time(23, b"240229120000Z")), 1_709_208_000);
+        assert_eq!(seconds(parse_time(24, b"20500101000000Z")), 2_524_608_000);
+        assert_eq!(parse_time(23, b"2402291200Z"), None);
+        assert_eq!(parse_time(24, b"2050010100000xZ"), None);
     }
 
     #[test]
-    fn the_expiry_of_a_real_certificate_is_found() {
+    fn reads_the_expiry_of_a_real_certificate() {
         let mut params = rcgen::CertificateParams::new(vec!["kubernetes".to_owned()]).unwrap();
         params.not_after = rcgen::date_time_ymd(2031, 7, 9);
         let key = rcgen::KeyPair::generate().unwrap();
@@ -100,10 +104,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_bytes_break_it(bytes: Vec<u8>) {
+        fn never_panics_on_arbitrary_bytes(bytes: Vec<u8>) {
             not_after(&bytes);
-            moment(23, &bytes);
-            moment(24, &bytes);
+            parse_time(23, &bytes);
+            parse_time(24, &bytes);
         }
     }
 }

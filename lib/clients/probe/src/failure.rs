@@ -1,44 +1,44 @@
-//! What went wrong, as a word for machines and a text for people.
+//! Probe failures: a machine-readable cause and a human-readable message.
 
 use std::fmt;
 use std::io;
 
-/// Why a conversation ended early.
+/// The reason why a probe ended before it had read a complete response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The word.
+    /// The category of the failure.
     pub cause: Cause,
-    /// What the system or the TLS library said.
-    pub text: String,
+    /// The message from the operating system or the TLS library.
+    pub message: String,
 }
 
-/// Why a conversation ended early, as a word.
+/// The category of a [`Failure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Cause {
-    /// Nobody listens there.
+    /// The connection was refused.
     Refused,
-    /// The other side reset the connection.
+    /// The server reset the connection.
     Reset,
-    /// The deadline came first.
+    /// The deadline passed.
     Timeout,
-    /// The other side closed before it had answered.
+    /// The server closed the connection before the response was complete.
     Eof,
-    /// No way there: no route, host or network unreachable.
+    /// The host or network is unreachable.
     Unreachable,
     /// The certificate was not accepted.
     Certificate,
-    /// Anything else in the handshake or the encryption.
+    /// Any other handshake or encryption error.
     Tls,
-    /// What came back is not HTTP.
+    /// The response is not valid HTTP/1.
     Garbled,
-    /// This machine ran out of descriptors, memory or ports: nothing is known of the server.
+    /// The local host ran out of file descriptors, memory or ports, so the server's health is unknown.
     Local,
-    /// Anything else.
+    /// Any other error.
     Other,
 }
 
 impl Cause {
-    /// The lower-case word records carry.
+    /// Returns the lowercase error code used in records.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Refused => "refused",
@@ -57,42 +57,42 @@ impl Cause {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&self.message)
     }
 }
 
 impl std::error::Error for Failure {}
 
 impl Failure {
-    pub(crate) fn new(cause: Cause, text: impl Into<String>) -> Self {
-        Self { cause, text: text.into() }
+    pub(crate) fn new(cause: Cause, message: impl Into<String>) -> Self {
+        Self { cause, message: message.into() }
     }
 }
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        let cause = error.get_ref().and_then(|inner| inner.downcast_ref()).map(of_tls);
-        Self { cause: cause.unwrap_or_else(|| of_system(&error)), text: error.to_string() }
+        let cause = error.get_ref().and_then(|inner| inner.downcast_ref()).map(classify_tls_error);
+        Self { cause: cause.unwrap_or_else(|| classify_io_error(&error)), message: error.to_string() }
     }
 }
 
 impl From<rustls::Error> for Failure {
     fn from(error: rustls::Error) -> Self {
-        Self { cause: of_tls(&error), text: error.to_string() }
+        Self { cause: classify_tls_error(&error), message: error.to_string() }
     }
 }
 
-fn of_tls(error: &rustls::Error) -> Cause {
+fn classify_tls_error(error: &rustls::Error) -> Cause {
     match error {
         rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented => Cause::Certificate,
         _ => Cause::Tls,
     }
 }
 
-fn of_system(error: &io::Error) -> Cause {
+fn classify_io_error(error: &io::Error) -> Cause {
     use io::ErrorKind as E;
     // EMFILE and ENFILE have no kind of their own.
-    const NO_DESCRIPTOR: [i32; 2] = [23, 24];
+    const OUT_OF_DESCRIPTORS: [i32; 2] = [23, 24];
     match error.kind() {
         E::ConnectionRefused => Cause::Refused,
         E::ConnectionReset | E::ConnectionAborted | E::BrokenPipe => Cause::Reset,
@@ -100,7 +100,7 @@ fn of_system(error: &io::Error) -> Cause {
         E::UnexpectedEof => Cause::Eof,
         E::HostUnreachable | E::NetworkUnreachable | E::NetworkDown => Cause::Unreachable,
         E::AddrNotAvailable | E::OutOfMemory => Cause::Local,
-        _ if error.raw_os_error().is_some_and(|code| NO_DESCRIPTOR.contains(&code)) => Cause::Local,
+        _ if error.raw_os_error().is_some_and(|code| OUT_OF_DESCRIPTORS.contains(&code)) => Cause::Local,
         _ => Cause::Other,
     }
 }

@@ -1,62 +1,62 @@
-//! The head of an HTTP/1 response (RFC 9112 §4), as far as a health check cares.
+//! Parses the parts of an HTTP/1 response head (RFC 9112 §4) that a health check needs.
 
-/// The longest head that is read.
-pub(crate) const HEAD_BYTES: usize = 64 << 10;
+/// The size limit of a response head.
+pub(crate) const MAX_HEAD_BYTES: usize = 64 << 10;
 
-/// The status and how the body ends.
+/// The status and body framing of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Head {
     pub(crate) status: u16,
-    pub(crate) body: Body,
+    pub(crate) framing: BodyFraming,
 }
 
-/// How a body ends.
+/// The way in which the end of a response body is marked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Body {
-    /// After so many bytes.
+pub(crate) enum BodyFraming {
+    /// The body has this many bytes.
     Length(u64),
-    /// With an empty chunk.
+    /// The body ends with an empty chunk.
     Chunked,
-    /// When the server closes.
+    /// The body ends when the server closes the connection.
     Close,
 }
 
-/// What a buffer holds so far.
+/// The result of parsing the bytes received so far.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Parsed {
-    /// The end of the head has not come.
+pub(crate) enum HeadStatus {
+    /// The head is still incomplete.
     Partial,
-    /// The head, and how many bytes it takes.
-    Whole(Head, usize),
-    /// Not HTTP/1.
-    Garbled(&'static str),
+    /// The complete head and its length in bytes.
+    Complete(Head, usize),
+    /// The bytes are not a valid HTTP/1 head, for this reason.
+    Invalid(&'static str),
 }
 
-/// Reads the head at the start of `bytes`; informational ones (1xx) are passed over.
-pub(crate) fn parse(bytes: &[u8]) -> Parsed {
+/// Parses the head at the start of `bytes`, skipping informational (1xx) responses.
+pub(crate) fn parse(bytes: &[u8]) -> HeadStatus {
     let mut start = 0;
     loop {
         let rest = &bytes[start..];
-        let known = rest.len().min(b"HTTP/1.".len());
-        if rest[..known] != b"HTTP/1."[..known] {
-            return Parsed::Garbled("the answer is not HTTP/1");
+        let prefix_len = rest.len().min(b"HTTP/1.".len());
+        if rest[..prefix_len] != b"HTTP/1."[..prefix_len] {
+            return HeadStatus::Invalid("the answer is not HTTP/1");
         }
-        let Some(length) = rest.windows(4).position(|four| four == b"\r\n\r\n").map(|end| end + 4) else {
-            return if bytes.len() >= HEAD_BYTES {
-                Parsed::Garbled("the head of the answer is longer than 64 KiB")
+        let Some(length) = rest.windows(4).position(|window| window == b"\r\n\r\n").map(|end| end + 4) else {
+            return if bytes.len() >= MAX_HEAD_BYTES {
+                HeadStatus::Invalid("the head of the answer is longer than 64 KiB")
             } else {
-                Parsed::Partial
+                HeadStatus::Partial
             };
         };
-        match head(&rest[..length]) {
+        match parse_head(&rest[..length]) {
             Some(Head { status: 100 | 102..=199, .. }) => start += length,
-            Some(head) => return Parsed::Whole(head, start + length),
-            None => return Parsed::Garbled("the answer has an invalid status line"),
+            Some(head) => return HeadStatus::Complete(head, start + length),
+            None => return HeadStatus::Invalid("the answer has an invalid status line"),
         }
     }
 }
 
-fn head(bytes: &[u8]) -> Option<Head> {
+fn parse_head(bytes: &[u8]) -> Option<Head> {
     let mut lines = bytes.split(|&byte| byte == b'\n').map(<[u8]>::trim_ascii_end);
     // HTTP/1.x SP 3DIGIT
     let line = lines.next()?.get(8..)?;
@@ -65,22 +65,22 @@ fn head(bytes: &[u8]) -> Option<Head> {
         return None;
     }
     let status = std::str::from_utf8(digits).ok()?.parse().ok().filter(|status| *status >= 100)?;
-    let mut body = if matches!(status, 204 | 304) { Body::Length(0) } else { Body::Close };
+    let mut framing = if matches!(status, 204 | 304) { BodyFraming::Length(0) } else { BodyFraming::Close };
     for line in lines {
         let Some(colon) = line.iter().position(|&byte| byte == b':') else { continue };
         let (name, value) = (&line[..colon], line[colon + 1..].trim_ascii());
         if name.eq_ignore_ascii_case(b"transfer-encoding") && value.to_ascii_lowercase().ends_with(b"chunked")
         {
-            body = Body::Chunked;
-        } else if name.eq_ignore_ascii_case(b"content-length") && body == Body::Close {
-            body = Body::Length(std::str::from_utf8(value).ok()?.parse().ok()?);
+            framing = BodyFraming::Chunked;
+        } else if name.eq_ignore_ascii_case(b"content-length") && framing == BodyFraming::Close {
+            framing = BodyFraming::Length(std::str::from_utf8(value).ok()?.parse().ok()?);
         }
     }
-    Some(Head { status, body })
+    Some(Head { status, framing })
 }
 
 /// Whether a chunked body that ends in `tail` is complete.
-pub(crate) fn last_chunk(tail: &[u8]) -> bool {
+pub(crate) fn ends_with_last_chunk(tail: &[u8]) -> bool {
     tail == b"0\r\n\r\n" || tail.ends_with(b"\r\n0\r\n\r\n")
 }
 
@@ -90,21 +90,30 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_status_and_the_end_of_the_body_are_found() {
+    fn parses_the_status_and_body_framing() {
         let text = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
-        assert_eq!(parse(text), Parsed::Whole(Head { status: 200, body: Body::Length(2) }, text.len() - 2));
+        assert_eq!(
+            parse(text),
+            HeadStatus::Complete(Head { status: 200, framing: BodyFraming::Length(2) }, text.len() - 2)
+        );
         let text = b"HTTP/1.0 503\r\nTransfer-Encoding: Chunked\r\nContent-Length: 7\r\n\r\n";
-        assert_eq!(parse(text), Parsed::Whole(Head { status: 503, body: Body::Chunked }, text.len()));
+        assert_eq!(
+            parse(text),
+            HeadStatus::Complete(Head { status: 503, framing: BodyFraming::Chunked }, text.len())
+        );
     }
 
     #[test]
-    fn a_continue_before_the_answer_is_passed_over() {
+    fn skips_a_100_continue_response() {
         let text = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 401 No\r\n\r\n";
-        assert_eq!(parse(text), Parsed::Whole(Head { status: 401, body: Body::Close }, text.len()));
+        assert_eq!(
+            parse(text),
+            HeadStatus::Complete(Head { status: 401, framing: BodyFraming::Close }, text.len())
+        );
     }
 
     #[test]
-    fn what_is_not_http_is_known_from_its_first_byte() {
+    fn rejects_non_http_from_the_first_byte() {
         for text in [
             &b"S"[..],
             b"SSH-2.0-x\r\n",
@@ -112,14 +121,14 @@ mod tests {
             b"HTTP/1.1 20\r\n\r\n",
             b"HTTP/1.1 2000 \r\n\r\n",
         ] {
-            assert!(matches!(parse(text), Parsed::Garbled(_)), "{}", String::from_utf8_lossy(text));
+            assert!(matches!(parse(text), HeadStatus::Invalid(_)), "{}", String::from_utf8_lossy(text));
         }
-        assert_eq!(parse(b"HTTP"), Parsed::Partial);
+        assert_eq!(parse(b"HTTP"), HeadStatus::Partial);
     }
 
     proptest! {
         #[test]
-        fn no_bytes_break_it(bytes: Vec<u8>, tail: Vec<u8>) {
+        fn never_panics_on_arbitrary_bytes(bytes: Vec<u8>, tail: Vec<u8>) {
             parse(&bytes);
             parse(&[&b"HTTP/1.1 200 OK\r\n"[..], &bytes, b"\r\n\r\n", &tail].concat());
         }

@@ -1,19 +1,19 @@
-//! One GET on a new connection, with a hard deadline.
+//! HTTP health probe: one GET on a new connection, with a hard deadline.
 //!
-//! A [`Target`] is where to ask and whom to trust; [`Target::get`] opens a
-//! connection, shakes hands, asks, reads the answer, and says in its
-//! [`Reply`] in which [`Phase`] it ended, when, and why. Every wait on the
-//! way obeys the one deadline. Refused, reset and timed out are answers, not
-//! errors of this crate. Redirects are not followed: a server that points
-//! elsewhere is not the one that was asked.
+//! A [`Target`] is a resolved URL with its TLS trust settings. [`Target::get`] connects, performs the
+//! handshake, sends the request and reads the response. Its [`Reply`] reports the [`Phase`] in which the
+//! probe ended, the elapsed time and any failure. One deadline covers all steps. A refused, reset or
+//! timed-out connection is a probe result, not an error of this crate. Redirects are not followed, because
+//! they would test a different server. [`LoadGenerator`] probes at a fixed rate, and
+//! [`PersistentConnections`] monitors long-lived connections.
 //!
-//! Blocking sockets and rustls with ring, nothing else: a health check runs
-//! every second and must start in a millisecond.
+//! The crate uses only blocking sockets and rustls with ring, because a health check runs every second and
+//! must start within a millisecond.
 //!
 //! ```
 //! use std::time::{Duration, Instant};
 //! use probe::{Cause, Phase, Target, Trust};
-//! // Port 1 of this machine: nobody listens.
+//! // Nothing listens on port 1 of localhost.
 //! let deadline = Instant::now() + Duration::from_secs(1);
 //! let target = Target::new("http://127.0.0.1:1/readyz", &Trust::Insecure, None, deadline).unwrap();
 //! let reply = target.get(deadline);
@@ -24,8 +24,8 @@
 mod certificate;
 mod failure;
 mod head;
-mod held;
 mod load;
+mod persistent;
 mod reply;
 mod stream;
 mod target;
@@ -33,35 +33,35 @@ mod trust;
 mod url;
 
 pub use failure::{Cause, Failure};
-pub use held::{Held, Holding};
-pub use load::{Load, Pace, Sample};
+pub use load::{LoadConfig, LoadGenerator, Sample};
+pub use persistent::{ConnectionOutcome, PersistentConnections};
 pub use reply::{Phase, Reply};
 pub use target::Target;
 pub use trust::Trust;
-pub use url::at_address;
+pub use url::url_with_address;
 
 use std::io;
 
 use fault::{Fault, FaultKind};
 use stream::Stream;
 
-/// Why there is nobody to ask.
+/// A failure to set up a probe target.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not the URL of a web server.
-    #[error("`{url}` {why}")]
+    /// The text is not a valid HTTP or HTTPS URL.
+    #[error("`{url}` {reason}")]
     Url {
-        /// The text given.
+        /// The rejected text.
         url: String,
-        /// What is wrong with it.
-        why: &'static str,
+        /// The reason why it is invalid.
+        reason: &'static str,
     },
-    /// The name of the server has no address.
+    /// The host name could not be resolved.
     #[error("{host}: {source}")]
     Resolve {
-        /// The name.
+        /// The host name.
         host: String,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
     /// The name to verify is neither a DNS name nor an address.

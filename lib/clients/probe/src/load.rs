@@ -1,10 +1,9 @@
-//! Clients that come at a fixed rate, whatever happened to those before them.
+//! Open-loop load generator: requests start at a fixed rate, regardless of earlier results.
 //!
-//! A client that waits for its answer before it asks again (a closed loop)
-//! asks least while the service is down, and so hides the outage. Here the
-//! n-th request belongs to the moment n/rate; a pool large enough for every
-//! request to run into its deadline keeps that promise, and each [`Sample`]
-//! says how late the pool itself was.
+//! A closed-loop client waits for each response before it sends the next request, so it sends the least while
+//! the service is down and hides the outage. Here request n is due at n/rate seconds. The worker pool is
+//! large enough to keep that schedule even if every request times out, and each [`Sample`] reports how late
+//! the pool itself was.
 
 use std::io;
 use std::sync::Arc;
@@ -14,72 +13,74 @@ use std::time::{Duration, Instant};
 
 use crate::Target;
 
-/// Workers beyond those that can be busy at once, for a machine that stalls.
-const SPARE: u32 = 8;
+/// Extra workers beyond the maximum that can be busy, in case the host stalls.
+const SPARE_WORKERS: u32 = 8;
 
-/// A TLS handshake fits, and a thousand workers do too.
+/// A worker's stack size: enough for a TLS handshake, and small enough for a thousand workers.
 const STACK_BYTES: usize = 512 << 10;
 
-/// How clients come.
+/// The request rate, timeout and success criteria of a load test.
 #[derive(Clone, Debug)]
-pub struct Pace {
-    /// New clients a second.
+pub struct LoadConfig {
+    /// The number of new requests per second.
     pub rate: u32,
-    /// How long one waits for its answer.
-    pub deadline: Duration,
-    /// The HTTP statuses that are good answers.
-    pub expect: Vec<u16>,
+    /// The timeout of each request.
+    pub timeout: Duration,
+    /// The HTTP statuses that count as success.
+    pub expected_statuses: Vec<u16>,
 }
 
-impl Pace {
-    /// The workers it takes so that none is ever missing.
+impl LoadConfig {
+    /// Returns the number of workers needed so that a request never waits for one.
     pub fn workers(&self) -> u32 {
-        let busy = u128::from(self.rate) * self.deadline.as_micros();
-        u32::try_from(busy.div_ceil(1_000_000)).unwrap_or(u32::MAX).saturating_add(SPARE)
+        let busy = u128::from(self.rate) * self.timeout.as_micros();
+        u32::try_from(busy.div_ceil(1_000_000)).unwrap_or(u32::MAX).saturating_add(SPARE_WORKERS)
     }
 
-    /// The moment, from the start, to which the n-th request belongs.
+    /// Returns the time after the start at which request `n` is due.
     fn due(&self, n: u32) -> Duration {
         Duration::from_secs_f64(f64::from(n) / f64::from(self.rate.max(1)))
     }
 }
 
-/// What became of one client. Times count from [`Load::started`].
+/// The result of one request. Times are relative to [`LoadGenerator::started_at`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// When it came.
-    pub begun: Duration,
-    /// How much later that was than it should have been: the fault of this machine.
-    pub late: Duration,
-    /// When it had its answer, or gave up.
-    pub done: Duration,
+    /// The time at which the request started.
+    pub started_at: Duration,
+    /// The delay behind schedule, which the local host caused.
+    pub start_delay: Duration,
+    /// The time at which the request completed or failed.
+    pub finished_at: Duration,
     /// The HTTP status; `None` if none was read.
     pub status: Option<u16>,
-    /// Why it failed, in a word: that of [`Cause`](crate::Cause), or `status`; `None` if it did not.
+    /// The error code: that of a [`Cause`](crate::Cause), or `status` for an unexpected status. `None` on
+    /// success.
     pub error: Option<&'static str>,
 }
 
-/// Clients at work.
+/// A running load test.
 #[derive(Debug)]
-pub struct Load {
-    started: Instant,
+pub struct LoadGenerator {
+    started_at: Instant,
     stop: Arc<AtomicBool>,
     workers: Vec<JoinHandle<Vec<Sample>>>,
 }
 
-impl Load {
-    /// Starts them. Use a [`Target::fresh`]: a new client knows no session to resume.
+impl LoadGenerator {
+    /// Starts the workers. Pass a target from [`Target::without_resumption`], because a new client has no TLS
+    /// session to resume.
     ///
     /// # Errors
-    /// Fails if the system has no threads left.
-    pub fn start(target: &Target, pace: &Pace) -> io::Result<Self> {
-        let started = Instant::now() + Duration::from_millis(20);
-        let mut load = Self { started, stop: Arc::default(), workers: Vec::new() };
-        let next = Arc::new(AtomicU32::new(0));
-        for _ in 0..pace.workers() {
-            let (target, pace, next) = (target.clone(), pace.clone(), Arc::clone(&next));
+    /// Fails if a thread cannot be spawned.
+    pub fn start(target: &Target, config: &LoadConfig) -> io::Result<Self> {
+        let started_at = Instant::now() + Duration::from_millis(20);
+        let mut load = Self { started_at, stop: Arc::default(), workers: Vec::new() };
+        let next_request = Arc::new(AtomicU32::new(0));
+        for _ in 0..config.workers() {
+            let (target, config, next_request) = (target.clone(), config.clone(), Arc::clone(&next_request));
             let stop = Arc::clone(&load.stop);
-            let work = move || work(&target, &pace, started, &next, &stop);
+            let work = move || run_worker(&target, &config, started_at, &next_request, &stop);
             match thread::Builder::new().stack_size(STACK_BYTES).spawn(work) {
                 Ok(worker) => load.workers.push(worker),
                 Err(error) => {
@@ -91,41 +92,46 @@ impl Load {
         Ok(load)
     }
 
-    /// The moment the first client comes.
-    pub fn started(&self) -> Instant {
-        self.started
+    /// Returns the time at which the first request is due.
+    pub fn started_at(&self) -> Instant {
+        self.started_at
     }
 
-    /// Lets no more come, waits for those under way, and says what became of
-    /// all, in the order in which they came.
+    /// Stops new requests, waits for those in flight, and returns all samples in start order.
     pub fn finish(self) -> Vec<Sample> {
         self.stop.store(true, Ordering::SeqCst);
         let mut samples: Vec<_> =
             self.workers.into_iter().flat_map(|worker| worker.join().unwrap_or_default()).collect();
-        samples.sort_by_key(|sample| sample.begun);
+        samples.sort_by_key(|sample| sample.started_at);
         samples
     }
 }
 
-fn work(target: &Target, pace: &Pace, started: Instant, next: &AtomicU32, stop: &AtomicBool) -> Vec<Sample> {
+fn run_worker(
+    target: &Target,
+    config: &LoadConfig,
+    started_at: Instant,
+    next_request: &AtomicU32,
+    stop: &AtomicBool,
+) -> Vec<Sample> {
     let mut samples = Vec::new();
     loop {
-        let due = started + pace.due(next.fetch_add(1, Ordering::SeqCst));
-        thread::sleep(due.saturating_duration_since(Instant::now()));
+        let due_at = started_at + config.due(next_request.fetch_add(1, Ordering::SeqCst));
+        thread::sleep(due_at.saturating_duration_since(Instant::now()));
         if stop.load(Ordering::SeqCst) {
             return samples;
         }
-        let begun = Instant::now();
-        let reply = target.get(begun + pace.deadline);
+        let sent_at = Instant::now();
+        let reply = target.get(sent_at + config.timeout);
         let error = match &reply.error {
             Some(failure) => Some(failure.cause.as_str()),
-            None if reply.ok(&pace.expect) => None,
+            None if reply.is_success(&config.expected_statuses) => None,
             None => Some("status"),
         };
         samples.push(Sample {
-            begun: begun.saturating_duration_since(started),
-            late: begun.saturating_duration_since(due),
-            done: (begun + reply.elapsed).saturating_duration_since(started),
+            started_at: sent_at.saturating_duration_since(started_at),
+            start_delay: sent_at.saturating_duration_since(due_at),
+            finished_at: (sent_at + reply.elapsed).saturating_duration_since(started_at),
             status: reply.status,
             error,
         });
@@ -139,24 +145,25 @@ mod tests {
     use std::net::TcpListener;
 
     #[test]
-    fn clients_keep_coming_at_their_rate_while_nobody_answers() {
-        // Connections queue in the backlog; nobody ever answers.
+    fn keeps_the_rate_while_the_server_does_not_respond() {
+        // Connections queue in the backlog and never get a response.
         let silent = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}/", silent.local_addr().unwrap());
         let target = Target::new(&url, &Trust::Insecure, None, Instant::now()).unwrap();
-        let pace = Pace { rate: 50, deadline: Duration::from_millis(200), expect: vec![200] };
-        let load = Load::start(&target, &pace).unwrap();
+        let config =
+            LoadConfig { rate: 50, timeout: Duration::from_millis(200), expected_statuses: vec![200] };
+        let load = LoadGenerator::start(&target, &config).unwrap();
         thread::sleep(Duration::from_millis(620));
         let samples = load.finish();
-        // A closed loop would have made 3 requests a worker's worth of deadlines; 30 belong here.
+        // A closed loop would have made 3 requests per worker; the rate calls for 30.
         assert!((25..=32).contains(&samples.len()), "{}", samples.len());
         assert!(samples.iter().all(|sample| sample.error == Some("timeout")));
-        assert!(samples.iter().all(|sample| sample.done > sample.begun));
+        assert!(samples.iter().all(|sample| sample.finished_at > sample.started_at));
     }
 
     #[test]
-    fn there_is_a_worker_for_every_request_that_can_be_under_way() {
-        let pace = Pace { rate: 100, deadline: Duration::from_millis(300), expect: vec![] };
-        assert_eq!(pace.workers(), 30 + SPARE);
+    fn has_a_worker_for_every_request_in_flight() {
+        let config = LoadConfig { rate: 100, timeout: Duration::from_millis(300), expected_statuses: vec![] };
+        assert_eq!(config.workers(), 30 + SPARE_WORKERS);
     }
 }

@@ -1,10 +1,10 @@
-//! What came back.
+//! The result of a probe.
 
 use std::time::{Duration, SystemTime};
 
 use crate::Failure;
 
-/// The stages of a conversation, in order.
+/// The phases of a probe, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
     /// The TCP connection.
@@ -18,7 +18,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// The lower-case word records carry.
+    /// Returns the lowercase name used in records.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Connect => "connect",
@@ -29,24 +29,24 @@ impl Phase {
     }
 }
 
-/// What came back, or how far it got.
+/// The result of a probe: the response status, or the phase in which it failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// The stage in which it ended; [`Phase::Body`] if all went well.
+    /// The phase in which the probe ended; [`Phase::Body`] on success.
     pub phase: Phase,
     /// The HTTP status; `None` if none was read.
     pub status: Option<u16>,
-    /// From the start to the end, however it ended.
+    /// The duration of the probe, whether it succeeded or not.
     pub elapsed: Duration,
-    /// Why it ended early; `None` if a whole response was read.
+    /// The failure; `None` if a complete response was read.
     pub error: Option<Failure>,
-    /// When the server's certificate expires; `None` without TLS or if the handshake failed.
+    /// The expiry time of the server's certificate; `None` without TLS or if the handshake failed.
     pub not_after: Option<SystemTime>,
 }
 
 impl Reply {
-    /// Whether a whole response was read and its status is one of `expect`.
-    pub fn ok(&self, expect: &[u16]) -> bool {
-        self.error.is_none() && self.status.is_some_and(|status| expect.contains(&status))
+    /// Whether a complete response was read and its status is one of `expected_statuses`.
+    pub fn is_success(&self, expected_statuses: &[u16]) -> bool {
+        self.error.is_none() && self.status.is_some_and(|status| expected_statuses.contains(&status))
     }
 }

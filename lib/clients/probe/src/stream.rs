@@ -1,4 +1,4 @@
-//! A connection on which every wait obeys one deadline.
+//! TCP and TLS streams that enforce one overall deadline.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,43 +6,42 @@ use std::time::{Duration, Instant};
 
 use rustls::{ClientConnection, StreamOwned};
 
-/// A connection, encrypted or not, on which every read and write obeys one
-/// deadline for all of them together.
+/// A plain or TLS connection whose reads and writes all share one deadline.
 #[derive(Debug)]
-pub(crate) struct Stream(Kind);
+pub(crate) struct Stream(Transport);
 
 #[derive(Debug)]
-enum Kind {
-    Plain(Timed),
-    Tls(Box<StreamOwned<ClientConnection, Timed>>),
+enum Transport {
+    Plain(DeadlineSocket),
+    Tls(Box<StreamOwned<ClientConnection, DeadlineSocket>>),
 }
 
 impl Stream {
-    pub(crate) fn plain(socket: Timed) -> Self {
-        Self(Kind::Plain(socket))
+    pub(crate) fn plain(socket: DeadlineSocket) -> Self {
+        Self(Transport::Plain(socket))
     }
 
-    pub(crate) fn tls(session: ClientConnection, socket: Timed) -> Self {
-        Self(Kind::Tls(Box::new(StreamOwned::new(session, socket))))
+    pub(crate) fn tls(session: ClientConnection, socket: DeadlineSocket) -> Self {
+        Self(Transport::Tls(Box::new(StreamOwned::new(session, socket))))
     }
 
-    /// Sets the deadline of all that follows; `None` waits without end.
+    /// Sets the deadline for all later operations; `None` waits indefinitely.
     pub(crate) fn set_deadline(&mut self, deadline: Option<Instant>) {
-        self.timed().deadline = deadline;
+        self.deadline_socket().deadline = deadline;
     }
 
-    /// The TCP socket below, for its addresses and options.
+    /// Returns the underlying TCP socket, for its addresses and options.
     pub(crate) fn socket(&self) -> &TcpStream {
         match &self.0 {
-            Kind::Plain(timed) => &timed.socket,
-            Kind::Tls(tls) => &tls.sock.socket,
+            Transport::Plain(plain) => &plain.socket,
+            Transport::Tls(tls) => &tls.sock.socket,
         }
     }
 
-    fn timed(&mut self) -> &mut Timed {
+    fn deadline_socket(&mut self) -> &mut DeadlineSocket {
         match &mut self.0 {
-            Kind::Plain(timed) => timed,
-            Kind::Tls(tls) => &mut tls.sock,
+            Transport::Plain(plain) => plain,
+            Transport::Tls(tls) => &mut tls.sock,
         }
     }
 }
@@ -50,8 +49,8 @@ impl Stream {
 impl Read for Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.0 {
-            Kind::Plain(timed) => timed.read(buffer),
-            Kind::Tls(tls) => tls.read(buffer),
+            Transport::Plain(plain) => plain.read(buffer),
+            Transport::Tls(tls) => tls.read(buffer),
         }
     }
 }
@@ -59,52 +58,52 @@ impl Read for Stream {
 impl Write for Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.0 {
-            Kind::Plain(timed) => timed.write(bytes),
-            Kind::Tls(tls) => tls.write(bytes),
+            Transport::Plain(plain) => plain.write(bytes),
+            Transport::Tls(tls) => tls.write(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.0 {
-            Kind::Plain(timed) => timed.flush(),
-            Kind::Tls(tls) => tls.flush(),
+            Transport::Plain(plain) => plain.flush(),
+            Transport::Tls(tls) => tls.flush(),
         }
     }
 }
 
 /// A TCP socket with a deadline.
 #[derive(Debug)]
-pub(crate) struct Timed {
+pub(crate) struct DeadlineSocket {
     socket: TcpStream,
     deadline: Option<Instant>,
 }
 
-impl Timed {
+impl DeadlineSocket {
     pub(crate) fn connect(address: &SocketAddr, deadline: Instant) -> io::Result<Self> {
-        let left = left(Some(deadline))?.unwrap_or(Duration::MAX);
-        let socket = TcpStream::connect_timeout(address, left)?;
+        let remaining = time_until(Some(deadline))?.unwrap_or(Duration::MAX);
+        let socket = TcpStream::connect_timeout(address, remaining)?;
         socket.set_nodelay(true)?;
         Ok(Self { socket, deadline: Some(deadline) })
     }
 }
 
-impl Read for Timed {
+impl Read for DeadlineSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.set_read_timeout(left(self.deadline)?)?;
-        self.socket.read(buffer).map_err(timed_out)
+        self.socket.set_read_timeout(time_until(self.deadline)?)?;
+        self.socket.read(buffer).map_err(map_timeout)
     }
 }
 
-impl Write for Timed {
+impl Write for DeadlineSocket {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.socket.set_write_timeout(left(self.deadline)?)?;
-        self.socket.write(bytes).map_err(timed_out)
+        self.socket.set_write_timeout(time_until(self.deadline)?)?;
+        self.socket.write(bytes).map_err(map_timeout)
     }
 
-    // All records of a flight in one packet: fewer wake-ups on both sides.
+    // Sends all TLS records of a flight in one packet, which saves wake-ups on both sides.
     fn write_vectored(&mut self, parts: &[IoSlice]) -> io::Result<usize> {
-        self.socket.set_write_timeout(left(self.deadline)?)?;
-        self.socket.write_vectored(parts).map_err(timed_out)
+        self.socket.set_write_timeout(time_until(self.deadline)?)?;
+        self.socket.write_vectored(parts).map_err(map_timeout)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -112,16 +111,16 @@ impl Write for Timed {
     }
 }
 
-/// The time left, `None` for ever; an error once it is up, since a socket
-/// takes a timeout of zero for none.
-fn left(deadline: Option<Instant>) -> io::Result<Option<Duration>> {
+/// Returns the time until `deadline`, or `None` if there is none. Fails once it has passed, because a socket
+/// treats a zero timeout as no timeout.
+fn time_until(deadline: Option<Instant>) -> io::Result<Option<Duration>> {
     match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
         Some(Duration::ZERO) => Err(ErrorKind::TimedOut.into()),
-        left => Ok(left),
+        remaining => Ok(remaining),
     }
 }
 
-/// A socket timeout shows as "would block".
-fn timed_out(error: io::Error) -> io::Error {
+/// Maps `WouldBlock`, which is how a socket reports its timeout, to `TimedOut`.
+fn map_timeout(error: io::Error) -> io::Error {
     if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
 }

@@ -1,4 +1,4 @@
-//! Asking.
+//! The probe itself: name resolution, connection, request and response.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -10,16 +10,16 @@ use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection};
 
-use crate::head::{Body, HEAD_BYTES, Head, Parsed, last_chunk, parse};
-use crate::stream::Timed;
-use crate::trust::Keeper;
+use crate::head::{BodyFraming, Head, HeadStatus, MAX_HEAD_BYTES, ends_with_last_chunk, parse};
+use crate::stream::DeadlineSocket;
+use crate::trust::ChainRecorder;
 use crate::url::Url;
 use crate::{Cause, Error, Failure, Phase, Reply, Stream, Trust, certificate};
 
-/// The longest body that is read; what is longer is left unread, and no failure.
-const BODY_BYTES: u64 = 1 << 20;
+/// The number of body bytes that are read. The rest of a longer body is left unread, which is not a failure.
+const MAX_BODY_BYTES: u64 = 1 << 20;
 
-/// Where to ask, and whom to trust.
+/// A probe target: the resolved addresses, the request and the TLS settings.
 #[derive(Clone, Debug)]
 pub struct Target {
     addresses: Vec<SocketAddr>,
@@ -28,13 +28,11 @@ pub struct Target {
 }
 
 impl Target {
-    /// Takes a URL apart and finds its addresses, once: a name is resolved
-    /// here by the deadline, and never again. `server_name` is what the
-    /// certificate must be for, if not the URL's host.
+    /// Parses a URL and resolves its host once, within `deadline`. `server_name` overrides the name that the
+    /// certificate must match, which is otherwise the URL's host.
     ///
     /// # Errors
-    /// Fails if the URL, the name or the certificates make no sense, or if
-    /// the host's name has no address.
+    /// Fails if the URL, the server name or the CA certificates are invalid, or the host cannot be resolved.
     pub fn new(
         url: &str,
         trust: &Trust,
@@ -42,16 +40,16 @@ impl Target {
         deadline: Instant,
     ) -> Result<Self, Error> {
         let url = Url::parse(url)?;
-        let resolve = |source| Error::Resolve { host: url.host.clone(), source };
-        let addresses = look_up(&url.host, url.port, deadline).map_err(resolve)?;
+        let resolve_error = |source| Error::Resolve { host: url.host.clone(), source };
+        let addresses = resolve_host(&url.host, url.port, deadline).map_err(resolve_error)?;
         if addresses.is_empty() {
-            return Err(resolve(ErrorKind::AddrNotAvailable.into()));
+            return Err(resolve_error(ErrorKind::AddrNotAvailable.into()));
         }
         let name = server_name.unwrap_or(&url.host);
         let tls = if url.tls {
-            let verified = ServerName::try_from(name.to_owned());
-            let verified = verified.map_err(|_| Error::ServerName(name.to_owned()))?;
-            Some((Arc::new(trust.config()?), verified))
+            let tls_name = ServerName::try_from(name.to_owned());
+            let tls_name = tls_name.map_err(|_| Error::ServerName(name.to_owned()))?;
+            Some((Arc::new(trust.config()?), tls_name))
         } else {
             None
         };
@@ -62,22 +60,21 @@ impl Target {
         Ok(Self { addresses, request: request.into_bytes(), tls })
     }
 
-    /// Makes every handshake a full one, as that of a new client is.
-    /// Without it the second and later ones resume the session.
+    /// Disables TLS session resumption, so that every handshake is a full one, like that of a new client.
     #[must_use]
-    pub fn fresh(mut self) -> Self {
+    pub fn without_resumption(mut self) -> Self {
         if let Some((config, _)) = &mut self.tls {
             Arc::make_mut(config).resumption = Resumption::disabled();
         }
         self
     }
 
-    /// The addresses, in the order in which they are tried.
+    /// Returns the addresses in the order in which they are tried.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Asks, and says what came of it by the deadline.
+    /// Probes the target with one GET request and returns by `deadline`.
     pub fn get(&self, deadline: Instant) -> Reply {
         let start = Instant::now();
         let mut reply = Reply {
@@ -87,44 +84,45 @@ impl Target {
             error: None,
             not_after: None,
         };
-        reply.error = self.converse(deadline, &mut reply).err();
+        reply.error = self.run_probe(deadline, &mut reply).err();
         reply.elapsed = start.elapsed();
         reply
     }
 
-    /// Opens a connection and shakes hands, for a longer conversation.
+    /// Opens a connection and completes the handshake, for use with several requests.
     pub(crate) fn connect(&self, deadline: Instant) -> Result<Stream, Failure> {
         self.open(deadline, &mut Phase::Connect).map(|(stream, _)| stream)
     }
 
-    /// The certificates the server shows, DER, its own first; none over plain
-    /// HTTP. Nobody is trusted and nothing is asked: a server that would turn
-    /// us away for our own certificate has shown its own before.
+    /// Returns the server's certificate chain as DER, leaf first; empty for plain HTTP.
+    ///
+    /// The chain is not verified and no request is sent. This also works with a server that requires a client
+    /// certificate, because the server sends its chain first.
     ///
     /// # Errors
-    /// Fails with the stage it got to and the reason.
-    pub fn chain(&self, deadline: Instant) -> Result<Vec<Vec<u8>>, (Phase, Failure)> {
+    /// Fails with the phase that was reached and the failure.
+    pub fn certificate_chain(&self, deadline: Instant) -> Result<Vec<Vec<u8>>, (Phase, Failure)> {
         let Some((config, name)) = &self.tls else { return Ok(Vec::new()) };
-        let mut socket = self.socket(deadline).map_err(|error| (Phase::Connect, error.into()))?;
-        let (config, keeper) = Keeper::config(ClientConfig::clone(config));
+        let mut socket = self.connect_tcp(deadline).map_err(|error| (Phase::Connect, error.into()))?;
+        let (config, recorder) = ChainRecorder::install(ClientConfig::clone(config));
         let session = ClientConnection::new(Arc::new(config), name.clone());
         let mut session = session.map_err(|error| (Phase::Tls, error.into()))?;
         while session.is_handshaking() {
             match session.complete_io(&mut socket) {
-                Err(error) if keeper.shown().is_empty() => return Err((Phase::Tls, error.into())),
+                Err(error) if recorder.chain().is_empty() => return Err((Phase::Tls, error.into())),
                 Err(_) => break,
                 Ok(_) => {}
             }
         }
-        Ok(keeper.shown())
+        Ok(recorder.chain())
     }
 
-    /// The request [`Target::get`] sends.
+    /// Returns the request that [`Target::get`] sends.
     pub(crate) fn request(&self) -> &[u8] {
         &self.request
     }
 
-    fn converse(&self, deadline: Instant, reply: &mut Reply) -> Result<(), Failure> {
+    fn run_probe(&self, deadline: Instant, reply: &mut Reply) -> Result<(), Failure> {
         let (mut stream, not_after) = self.open(deadline, &mut reply.phase)?;
         reply.not_after = not_after;
         reply.phase = Phase::Http;
@@ -134,14 +132,14 @@ impl Target {
         let (head, length) = read_head(&mut stream, &mut buffer)?;
         reply.status = Some(head.status);
         reply.phase = Phase::Body;
-        read_body(&mut stream, head.body, &buffer[length..])
+        read_body(&mut stream, head.framing, &buffer[length..])
     }
 
-    /// A connection to the first address that takes one.
-    fn socket(&self, deadline: Instant) -> io::Result<Timed> {
+    /// Connects to the first address that accepts a connection.
+    fn connect_tcp(&self, deadline: Instant) -> io::Result<DeadlineSocket> {
         let mut socket = Err(ErrorKind::AddrNotAvailable.into());
         for address in &self.addresses {
-            socket = Timed::connect(address, deadline);
+            socket = DeadlineSocket::connect(address, deadline);
             if socket.is_ok() {
                 break;
             }
@@ -149,10 +147,10 @@ impl Target {
         socket
     }
 
-    /// A connection with its handshake done, and when the server's certificate
-    /// expires; `None` without TLS.
+    /// Connects and completes the handshake. Also returns the expiry time of the server's certificate, which
+    /// is `None` without TLS.
     fn open(&self, deadline: Instant, phase: &mut Phase) -> Result<(Stream, Option<SystemTime>), Failure> {
-        let mut socket = self.socket(deadline)?;
+        let mut socket = self.connect_tcp(deadline)?;
         *phase = Phase::Tls;
         let Some((config, name)) = &self.tls else { return Ok((Stream::plain(socket), None)) };
         let mut session = ClientConnection::new(Arc::clone(config), name.clone())?;
@@ -165,78 +163,77 @@ impl Target {
     }
 }
 
-/// The addresses of a host. The system looks a name up without a deadline, so
-/// a thread waits for it.
-fn look_up(host: &str, port: u16, deadline: Instant) -> io::Result<Vec<SocketAddr>> {
+/// Resolves a host on a separate thread, because the system resolver has no deadline.
+fn resolve_host(host: &str, port: u16, deadline: Instant) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(address, port)]);
     }
-    let (answer, answered) = mpsc::channel();
+    let (sender, receiver) = mpsc::channel();
     let name = (host.to_owned(), port);
     thread::Builder::new().spawn(move || {
-        let _ = answer.send(name.to_socket_addrs().map(Vec::from_iter));
+        let _ = sender.send(name.to_socket_addrs().map(Vec::from_iter));
     })?;
-    let left = deadline.saturating_duration_since(Instant::now());
-    answered.recv_timeout(left).unwrap_or_else(|_| {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    receiver.recv_timeout(remaining).unwrap_or_else(|_| {
         Err(io::Error::new(ErrorKind::TimedOut, "the name service did not answer in time"))
     })
 }
 
-/// Asks once more on a connection that is kept, and reads the whole answer.
-pub(crate) fn exchange(stream: &mut Stream, request: &[u8]) -> Result<(), Failure> {
+/// Sends a request on an open connection and reads the complete response.
+pub(crate) fn round_trip(stream: &mut Stream, request: &[u8]) -> Result<(), Failure> {
     stream.write_all(request)?;
     stream.flush()?;
     let mut buffer = Vec::new();
     let (head, length) = read_head(stream, &mut buffer)?;
-    read_body(stream, head.body, &buffer[length..])
+    read_body(stream, head.framing, &buffer[length..])
 }
 
 fn read_head(stream: &mut Stream, buffer: &mut Vec<u8>) -> Result<(Head, usize), Failure> {
-    let mut piece = [0; 4096];
-    while buffer.len() < HEAD_BYTES {
-        let read = stream.read(&mut piece)?;
-        if read == 0 {
+    let mut chunk = [0; 4096];
+    while buffer.len() < MAX_HEAD_BYTES {
+        let count = stream.read(&mut chunk)?;
+        if count == 0 {
             return Err(Failure::new(Cause::Eof, "closed before it had answered"));
         }
-        buffer.extend_from_slice(&piece[..read]);
+        buffer.extend_from_slice(&chunk[..count]);
         match parse(buffer) {
-            Parsed::Whole(head, length) => return Ok((head, length)),
-            Parsed::Garbled(why) => return Err(Failure::new(Cause::Garbled, why)),
-            Parsed::Partial => {}
+            HeadStatus::Complete(head, length) => return Ok((head, length)),
+            HeadStatus::Invalid(reason) => return Err(Failure::new(Cause::Garbled, reason)),
+            HeadStatus::Partial => {}
         }
     }
     Err(Failure::new(Cause::Garbled, "the head of the answer is longer than 64 KiB"))
 }
 
-fn read_body(stream: &mut Stream, body: Body, begun: &[u8]) -> Result<(), Failure> {
-    let mut tail = begun.to_vec();
-    let mut total = begun.len() as u64;
-    let mut piece = [0; 4096];
+fn read_body(stream: &mut Stream, framing: BodyFraming, buffered: &[u8]) -> Result<(), Failure> {
+    let mut tail = buffered.to_vec();
+    let mut total = buffered.len() as u64;
+    let mut chunk = [0; 4096];
     loop {
-        let done = match body {
-            Body::Length(length) => total >= length,
-            Body::Chunked => last_chunk(&tail),
-            Body::Close => false,
+        let is_complete = match framing {
+            BodyFraming::Length(length) => total >= length,
+            BodyFraming::Chunked => ends_with_last_chunk(&tail),
+            BodyFraming::Close => false,
         };
-        if done || total >= BODY_BYTES {
+        if is_complete || total >= MAX_BODY_BYTES {
             return Ok(());
         }
-        let read = match stream.read(&mut piece) {
-            // Closed without TLS's own goodbye: where closing is the end, it still is.
+        let count = match stream.read(&mut chunk) {
+            // A close without TLS `close_notify` still ends a body that is delimited by the close.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
-            read => read?,
+            count => count?,
         };
-        if read == 0 {
-            return if body == Body::Close { Ok(()) } else { Err(cut().into()) };
+        if count == 0 {
+            return if framing == BodyFraming::Close { Ok(()) } else { Err(truncated_body().into()) };
         }
-        total += read as u64;
-        tail.extend_from_slice(&piece[..read]);
-        // The longest end that is looked for has seven bytes.
+        total += count as u64;
+        tail.extend_from_slice(&chunk[..count]);
+        // The longest terminator that is searched for has seven bytes.
         tail.drain(..tail.len().saturating_sub(16));
     }
 }
 
-fn cut() -> io::Error {
+fn truncated_body() -> io::Error {
     io::Error::new(ErrorKind::UnexpectedEof, "closed in the middle of the body")
 }
 
@@ -250,22 +247,24 @@ mod tests {
     use std::net::TcpListener;
     use std::time::Duration;
 
-    /// A server that turns away whoever shows no certificate: its address, its own certificate.
-    fn strict(version: &'static SupportedProtocolVersion) -> (SocketAddr, CertificateDer<'static>) {
-        let made = rcgen::generate_simple_self_signed(vec!["etcd".into()]).unwrap();
-        let own = made.cert.der().clone();
+    /// Starts a server that requires a client certificate, and returns its address and certificate.
+    fn mutual_tls_server(
+        version: &'static SupportedProtocolVersion,
+    ) -> (SocketAddr, CertificateDer<'static>) {
+        let generated = rcgen::generate_simple_self_signed(vec!["etcd".into()]).unwrap();
+        let server_cert = generated.cert.der().clone();
         let mut roots = RootCertStore::empty();
-        roots.add(own.clone()).unwrap();
+        roots.add(server_cert.clone()).unwrap();
         let provider = Arc::new(ring::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
             .build()
             .unwrap();
-        let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der()).into();
+        let key = PrivatePkcs8KeyDer::from(generated.signing_key.serialize_der()).into();
         let config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[version])
             .unwrap()
             .with_client_cert_verifier(verifier)
-            .with_single_cert(vec![own.clone()], key)
+            .with_single_cert(vec![server_cert.clone()], key)
             .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
@@ -274,43 +273,43 @@ mod tests {
             let mut session = ServerConnection::new(Arc::new(config)).unwrap();
             while session.is_handshaking() && session.complete_io(&mut socket).is_ok() {}
         });
-        (address, own)
+        (address, server_cert)
     }
 
     fn chain(address: SocketAddr) -> Result<Vec<Vec<u8>>, (Phase, Failure)> {
         let target =
             Target::new(&format!("https://{address}/"), &Trust::Insecure, None, Instant::now()).unwrap();
-        target.chain(Instant::now() + Duration::from_millis(500))
+        target.certificate_chain(Instant::now() + Duration::from_millis(500))
     }
 
     #[test]
-    fn a_name_is_looked_up_no_longer_than_the_deadline() {
-        let sought = Target::new("http://nobody.invalid/", &Trust::Insecure, None, Instant::now());
-        let Err(Error::Resolve { source, .. }) = &sought else { panic!("{sought:?}") };
+    fn name_resolution_respects_the_deadline() {
+        let result = Target::new("http://nobody.invalid/", &Trust::Insecure, None, Instant::now());
+        let Err(Error::Resolve { source, .. }) = &result else { panic!("{result:?}") };
         assert_eq!(source.kind(), ErrorKind::TimedOut);
     }
 
     #[test]
-    fn who_wants_a_certificate_of_us_still_shows_its_own() {
+    fn reads_the_chain_of_a_server_that_requires_a_client_certificate() {
         for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
-            let (address, own) = strict(version);
-            assert_eq!(chain(address).unwrap(), [own.to_vec()], "{version:?}");
+            let (address, server_cert) = mutual_tls_server(version);
+            assert_eq!(chain(address).unwrap(), [server_cert.to_vec()], "{version:?}");
         }
     }
 
     #[test]
-    fn nobody_no_tls_and_silence_are_told_apart_in_time() {
+    fn distinguishes_timeout_non_tls_and_refusal() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         assert_eq!(chain(address).unwrap_err().1.cause, Cause::Timeout);
-        let speaker = thread::spawn(move || {
-            // The one that waited in vain comes first.
+        let ssh_server = thread::spawn(move || {
+            // The connection that timed out above is still first in the backlog.
             for socket in listener.incoming().take(2) {
                 let _ = socket.unwrap().write_all(b"SSH-2.0-here\r\n");
             }
         });
         assert_eq!(chain(address).unwrap_err().0, Phase::Tls);
-        speaker.join().unwrap();
+        ssh_server.join().unwrap();
         let (phase, failure) = chain(address).unwrap_err();
         assert_eq!((phase, failure.cause), (Phase::Connect, Cause::Refused));
     }

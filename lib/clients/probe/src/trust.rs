@@ -1,4 +1,4 @@
-//! Whose certificates are believed.
+//! TLS trust settings and certificate verifiers.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,26 +11,25 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 
 use crate::Error;
 
-/// Whose certificates are believed.
+/// The server certificates that a probe accepts.
 #[derive(Clone, Debug)]
 pub enum Trust {
-    /// Those signed by these certificate authorities (PEM).
+    /// Certificates signed by these certificate authorities (PEM).
     Ca(Vec<u8>),
-    /// Anybody's. Says that something answers, not who.
+    /// Any certificate. A probe then shows that a server responds, but not which one.
     Insecure,
 }
 
-/// Far above any CA bundle.
-const CA_BYTES: u64 = 4 << 20;
+/// The size limit of a CA file, far above any real bundle.
+const MAX_CA_BYTES: u64 = 4 << 20;
 
 impl Trust {
-    /// Believes the certificate authorities of a PEM file.
+    /// Trusts the certificate authorities in a PEM file.
     ///
     /// # Errors
-    /// Fails if the file cannot be read; what it holds is judged by
-    /// [`Target::new`](crate::Target::new).
+    /// Fails if the file cannot be read. Its content is validated by [`Target::new`](crate::Target::new).
     pub fn ca_file(path: &Path) -> Result<Self, Error> {
-        Ok(Self::Ca(files::read(path, CA_BYTES)?))
+        Ok(Self::Ca(files::read(path, MAX_CA_BYTES)?))
     }
 
     pub(crate) fn config(&self) -> Result<ClientConfig, Error> {
@@ -42,7 +41,7 @@ impl Trust {
             Self::Ca(pem) => builder.with_root_certificates(roots(pem)?).with_no_client_auth(),
             Self::Insecure => builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
+                .with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider)))
                 .with_no_client_auth(),
         };
         Ok(config)
@@ -58,38 +57,37 @@ fn roots(pem: &[u8]) -> Result<RootCertStore, Error> {
     if roots.is_empty() { Err(Error::Ca("no certificate in the CA file".into())) } else { Ok(roots) }
 }
 
-/// Accepts every certificate whatsoever, and keeps what was shown: nothing is
-/// asked over such a connection.
+/// Verifier that accepts any certificate and records the chain. No request is sent over such a connection.
 #[derive(Debug, Default)]
-pub(crate) struct Keeper {
-    shown: Mutex<Vec<Vec<u8>>>,
+pub(crate) struct ChainRecorder {
+    chain: Mutex<Vec<Vec<u8>>>,
 }
 
-impl Keeper {
-    /// A configuration that keeps what the server shows, and the keeper.
-    pub(crate) fn config(mut config: ClientConfig) -> (ClientConfig, Arc<Self>) {
-        let keeper = Arc::new(Self::default());
-        config.dangerous().set_certificate_verifier(Arc::<Self>::clone(&keeper));
-        (config, keeper)
+impl ChainRecorder {
+    /// Installs a new recorder as the verifier of `config` and returns both.
+    pub(crate) fn install(mut config: ClientConfig) -> (ClientConfig, Arc<Self>) {
+        let recorder = Arc::new(Self::default());
+        config.dangerous().set_certificate_verifier(Arc::<Self>::clone(&recorder));
+        (config, recorder)
     }
 
-    /// What the server has shown, DER, its own first.
-    pub(crate) fn shown(&self) -> Vec<Vec<u8>> {
-        self.shown.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns the recorded chain as DER, leaf first.
+    pub(crate) fn chain(&self) -> Vec<Vec<u8>> {
+        self.chain.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
-impl ServerCertVerifier for Keeper {
+impl ServerCertVerifier for ChainRecorder {
     fn verify_server_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         _: &ServerName<'_>,
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let chain = std::iter::once(own).chain(others).map(|der| der.to_vec()).collect();
-        *self.shown.lock().unwrap_or_else(PoisonError::into_inner) = chain;
+        let chain = std::iter::once(end_entity).chain(intermediates).map(|der| der.to_vec()).collect();
+        *self.chain.lock().unwrap_or_else(PoisonError::into_inner) = chain;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -116,11 +114,11 @@ impl ServerCertVerifier for Keeper {
     }
 }
 
-/// Accepts every certificate, but still demands that its key signed the handshake.
+/// Verifier that accepts any certificate but still checks that its key signed the handshake.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct InsecureVerifier(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for InsecureVerifier {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -136,18 +134,18 @@ impl ServerCertVerifier for Anybody {
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
+        verify_tls12_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
     }
 
     fn verify_tls13_signature(
         &self,
         message: &[u8],
         certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
+        signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
+        verify_tls13_signature(message, certificate, signature, &self.0.signature_verification_algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -1,14 +1,14 @@
-//! As much of a URL as a health check needs.
+//! A minimal URL parser for health checks.
 
 use std::net::{IpAddr, SocketAddr};
 
 use crate::Error;
 
-/// `http[s]://HOST[:PORT][/PATH]`, taken apart.
+/// The components of `http[s]://HOST[:PORT][/PATH]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Url {
     pub(crate) tls: bool,
-    /// Without the brackets of an IPv6 address.
+    /// The host, without the brackets of an IPv6 address.
     pub(crate) host: String,
     pub(crate) port: u16,
     /// Host and port as written, for the Host header.
@@ -18,47 +18,47 @@ pub(crate) struct Url {
 
 impl Url {
     pub(crate) fn parse(text: &str) -> Result<Self, Error> {
-        let wrong = |why| Error::Url { url: text.to_owned(), why };
+        let invalid = |reason| Error::Url { url: text.to_owned(), reason };
         if text.bytes().any(|byte| byte <= b' ' || byte >= 0x7f) {
-            return Err(wrong("contains blanks or characters that must be percent-encoded"));
+            return Err(invalid("contains blanks or characters that must be percent-encoded"));
         }
         let (tls, rest) = match text.split_once("://") {
             Some(("https", rest)) => (true, rest),
             Some(("http", rest)) => (false, rest),
-            _ => return Err(wrong("does not begin with https:// or http://")),
+            _ => return Err(invalid("does not begin with https:// or http://")),
         };
         let rest = rest.split('#').next().unwrap_or_default();
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if authority.contains('@') {
-            return Err(wrong("contains a user name: secrets do not belong in arguments"));
+            return Err(invalid("contains a user name: secrets do not belong in arguments"));
         }
         let (host, port) = match authority.strip_prefix('[') {
             Some(bracketed) => {
-                let (host, rest) = bracketed.split_once(']').ok_or_else(|| wrong("lacks a `]`"))?;
+                let (host, rest) = bracketed.split_once(']').ok_or_else(|| invalid("lacks a `]`"))?;
                 let address = host.parse::<std::net::Ipv6Addr>();
-                address.map_err(|_| wrong("has no IPv6 address between its brackets"))?;
+                address.map_err(|_| invalid("has no IPv6 address between its brackets"))?;
                 (host, rest)
             }
             None => authority.split_at(authority.find(':').unwrap_or(authority.len())),
         };
         if host.is_empty() {
-            return Err(wrong("has no host"));
+            return Err(invalid("has no host"));
         }
         let port = match port.strip_prefix(':').map(str::parse) {
             None if port.is_empty() => 80 + 363 * u16::from(tls),
             Some(Ok(port)) if port > 0 => port,
-            _ => return Err(wrong("has no usable port")),
+            _ => return Err(invalid("has no usable port")),
         };
         let path = if path.starts_with('/') { path.to_owned() } else { format!("/{path}") };
         Ok(Self { tls, host: host.to_owned(), port, authority: authority.to_owned(), path })
     }
 }
 
-/// The same URL at another address.
+/// Returns `url` with its host replaced by `address`.
 ///
 /// # Errors
-/// Fails if it is no URL.
-pub fn at_address(url: &str, address: IpAddr) -> Result<String, Error> {
+/// Fails if `url` is invalid.
+pub fn url_with_address(url: &str, address: IpAddr) -> Result<String, Error> {
     let Url { tls, port, path, .. } = Url::parse(url)?;
     let scheme = if tls { "https" } else { "http" };
     Ok(format!("{scheme}://{}{path}", SocketAddr::new(address, port)))
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn the_usual_forms_are_understood() {
+    fn parses_common_urls() {
         assert_eq!(
             parts("https://127.0.0.1:6443/readyz"),
             (true, "127.0.0.1".into(), 6443, "/readyz".into())
@@ -84,13 +84,13 @@ mod tests {
     }
 
     #[test]
-    fn the_same_url_is_found_at_another_address() {
-        let there = at_address("https://localhost/readyz?a", "fd00::100".parse().unwrap()).unwrap();
-        assert_eq!(there, "https://[fd00::100]:443/readyz?a");
+    fn replaces_the_host_with_an_address() {
+        let replaced = url_with_address("https://localhost/readyz?a", "fd00::100".parse().unwrap()).unwrap();
+        assert_eq!(replaced, "https://[fd00::100]:443/readyz?a");
     }
 
     #[test]
-    fn what_could_smuggle_a_header_or_is_no_url_is_refused() {
+    fn rejects_invalid_urls_and_header_injection() {
         for text in [
             "",
             "lb:6443",

@@ -61,7 +61,7 @@ impl Judge<'_> {
                 status: Status::Unknown,
                 severity: Severity::High,
                 current: Some(failure.cause.as_str().to_owned()),
-                why: failure.text.clone(),
+                why: failure.message.clone(),
                 ..Finding::default()
             });
         }

@@ -221,14 +221,15 @@ fn ask(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>, Unseen>
     let target = Target::new(&url, &Trust::Insecure, None, deadline).map_err(|error| match error {
         probe::Error::Resolve { ref source, .. } => Unseen::Silent(Failure {
             cause: Cause::Other,
-            text: format!("cannot resolve the name: {}", said(source)),
+            message: format!("cannot resolve the name: {}", said(source)),
         }),
         error => wrong(&error),
     })?;
-    let chain = target.chain(deadline).map_err(|(phase, failure)| match (phase, failure.cause) {
-        (Phase::Tls, Cause::Tls | Cause::Other) => Unseen::Wrong(format!("no TLS: {failure}")),
-        _ => Unseen::Silent(Failure { cause: failure.cause, text: said(failure) }),
-    })?;
+    let chain =
+        target.certificate_chain(deadline).map_err(|(phase, failure)| match (phase, failure.cause) {
+            (Phase::Tls, Cause::Tls | Cause::Other) => Unseen::Wrong(format!("no TLS: {failure}")),
+            _ => Unseen::Silent(Failure { cause: failure.cause, message: said(failure) }),
+        })?;
     let chain: Result<Vec<_>, _> = chain.iter().map(|der| Certificate::from_der(der)).collect();
     match chain.map_err(|error| wrong(&error))? {
         none if none.is_empty() => Err(Unseen::Wrong("the server presents no certificate".into())),

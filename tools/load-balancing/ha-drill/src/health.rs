@@ -63,7 +63,7 @@ impl Health {
         let mut good = 0;
         loop {
             let reply = self.target.get(Instant::now() + self.deadline);
-            let unwell = if reply.ok(&self.expect) {
+            let unwell = if reply.is_success(&self.expect) {
                 good += 1;
                 if good < GOOD {
                     format!("{good} good answers in a row, not {GOOD}")

@@ -268,9 +268,9 @@ impl Raw {
         for sample in samples {
             let record = DrillRequest {
                 run,
-                begun_ms: measure::ms(sample.begun),
-                late_ms: measure::ms(sample.late),
-                elapsed_ms: measure::ms(sample.done.saturating_sub(sample.begun)),
+                begun_ms: measure::ms(sample.started_at),
+                late_ms: measure::ms(sample.start_delay),
+                elapsed_ms: measure::ms(sample.finished_at.saturating_sub(sample.started_at)),
                 status: sample.status,
                 error: sample.error.map(str::to_owned),
             };

@@ -31,20 +31,20 @@ pub(crate) fn judge(samples: &[Sample], fault: Duration) -> Seen {
     for word in bad().filter_map(|sample| sample.error) {
         *errors.entry(word.to_owned()).or_default() += 1;
     }
-    let last_bad = bad().filter(|sample| sample.done >= fault).map(|sample| sample.begun).max();
+    let last_bad = bad().filter(|sample| sample.finished_at >= fault).map(|sample| sample.started_at).max();
     let recovered = last_bad.and_then(|last| {
-        let later = samples.iter().filter(|sample| sample.error.is_none() && sample.begun > last);
-        later.map(|sample| sample.done).min()
+        let later = samples.iter().filter(|sample| sample.error.is_none() && sample.started_at > last);
+        later.map(|sample| sample.finished_at).min()
     });
     Seen {
         outage,
         baseline,
-        first_fail: bad().find(|sample| sample.done >= fault).map(|sample| sample.begun),
+        first_fail: bad().find(|sample| sample.finished_at >= fault).map(|sample| sample.started_at),
         recovered,
         failed: bad().count() as u64,
-        failed_before: bad().filter(|sample| sample.done < fault).count() as u64,
+        failed_before: bad().filter(|sample| sample.finished_at < fault).count() as u64,
         errors,
-        late_max: samples.iter().map(|sample| sample.late).max().unwrap_or_default(),
+        late_max: samples.iter().map(|sample| sample.start_delay).max().unwrap_or_default(),
     }
 }
 
@@ -53,9 +53,9 @@ pub(crate) fn judge(samples: &[Sample], fault: Duration) -> Seen {
 /// last client's coming.
 fn gaps(samples: &[Sample], fault: Duration) -> (Duration, Duration) {
     let mut good: Vec<_> =
-        samples.iter().filter(|sample| sample.error.is_none()).map(|sample| sample.done).collect();
+        samples.iter().filter(|sample| sample.error.is_none()).map(|sample| sample.finished_at).collect();
     good.sort_unstable();
-    let end = samples.iter().map(|sample| sample.begun).max().unwrap_or_default();
+    let end = samples.iter().map(|sample| sample.started_at).max().unwrap_or_default();
     if good.last().is_none_or(|last| *last < end) {
         good.push(end);
     }
@@ -118,7 +118,13 @@ mod tests {
 
     fn sample(begun: u64, done: u64, error: Option<&'static str>) -> Sample {
         let ms = Duration::from_millis;
-        Sample { begun: ms(begun), late: Duration::ZERO, done: ms(done), status: None, error }
+        Sample {
+            started_at: ms(begun),
+            start_delay: Duration::ZERO,
+            finished_at: ms(done),
+            status: None,
+            error,
+        }
     }
 
     fn after(samples: &[Sample], fault: u64) -> Seen {

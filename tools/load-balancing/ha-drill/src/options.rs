@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Input, Metrics, Result};
 use load_balancing_records::{Drill as Drilled, DrillRun, PredictedMs, Prediction};
-use probe::{Pace, Target, Trust};
+use probe::{LoadConfig, Target, Trust};
 use process::StopSignal;
 
 use crate::health::{Curfew, Health};
@@ -145,7 +145,7 @@ impl Options {
         let health = Health {
             target,
             expect: self.expect.clone(),
-            deadline: pace.deadline,
+            deadline: pace.timeout,
             vip,
             nodes,
             ready: lab.ready.clone(),
@@ -230,8 +230,9 @@ impl Options {
         }
     }
 
-    fn pace(&self) -> Result<Pace> {
-        let pace = Pace { rate: self.rate, deadline: *self.deadline, expect: self.expect.clone() };
+    fn pace(&self) -> Result<LoadConfig> {
+        let pace =
+            LoadConfig { rate: self.rate, timeout: *self.deadline, expected_statuses: self.expect.clone() };
         if *self.at >= *self.duration {
             return Err(usage("--at is after --duration: the fault would come after the measurement"));
         }

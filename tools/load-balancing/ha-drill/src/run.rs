@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use load_balancing_records::{DrillRun, LongLivedConnections};
-use probe::{Held, Holding, Load, Pace, Sample};
+use probe::{ConnectionOutcome, LoadConfig, LoadGenerator, PersistentConnections, Sample};
 
 use crate::guard::Guard;
 use crate::health::{Curfew, Health, command};
@@ -36,7 +36,7 @@ pub(crate) struct Drill {
     pub(crate) health: Health,
     pub(crate) curfew: Curfew,
     pub(crate) settle: Duration,
-    pub(crate) pace: Pace,
+    pub(crate) pace: LoadConfig,
     /// When the fault comes, and when the run ends, after the first client.
     pub(crate) at: Duration,
     pub(crate) duration: Duration,
@@ -138,14 +138,15 @@ impl Drill {
             Some(prepare) => self.prepare(prepare)?,
             None => holders,
         };
-        let fresh = self.health.target.clone().fresh();
-        let kept = Holding::open(&fresh, self.long_lived, KEPT_ASKS_EVERY, Duration::from_secs(2))
-            .map_err(|why| Trouble::Unsettled(format!("opening long-lived connections: {why}")))?;
+        let fresh = self.health.target.clone().without_resumption();
+        let kept =
+            PersistentConnections::open(&fresh, self.long_lived, KEPT_ASKS_EVERY, Duration::from_secs(2))
+                .map_err(|why| Trouble::Unsettled(format!("opening long-lived connections: {why}")))?;
         let stress = Stress::start(self.stress);
         let watch = Watch::start(&self.health.nodes, self.health.vip, self.sample);
-        let load = Load::start(&fresh, &self.pace)
+        let load = LoadGenerator::start(&fresh, &self.pace)
             .map_err(|why| Trouble::Unsettled(format!("starting clients: {why}")))?;
-        let started = load.started();
+        let started = load.started_at();
         let mut ended = self.curfew.sleep_until(started + self.at);
         let fault = Instant::now();
         let injected = match &filled.inject {
@@ -241,17 +242,18 @@ impl Drill {
     }
 }
 
-fn tell(kept: &[Held], fault: Instant) -> LongLivedConnections {
-    let count =
-        |is: fn(&Held) -> bool| u32::try_from(kept.iter().filter(|one| is(one)).count()).unwrap_or(u32::MAX);
+fn tell(kept: &[ConnectionOutcome], fault: Instant) -> LongLivedConnections {
+    let count = |is: fn(&ConnectionOutcome) -> bool| {
+        u32::try_from(kept.iter().filter(|one| is(one)).count()).unwrap_or(u32::MAX)
+    };
     let noticed = kept.iter().filter_map(|one| match one {
-        Held::Over(at) => Some(at.saturating_duration_since(fault)),
-        Held::Alive | Held::Hung => None,
+        ConnectionOutcome::Closed(at) => Some(at.saturating_duration_since(fault)),
+        ConnectionOutcome::Alive | ConnectionOutcome::Hung => None,
     });
     LongLivedConnections {
-        alive: count(|one| *one == Held::Alive),
-        reset: count(|one| matches!(one, Held::Over(_))),
-        hung: count(|one| *one == Held::Hung),
+        alive: count(|one| *one == ConnectionOutcome::Alive),
+        reset: count(|one| matches!(one, ConnectionOutcome::Closed(_))),
+        hung: count(|one| *one == ConnectionOutcome::Hung),
         notice_ms_max: noticed.max().map(ms),
     }
 }

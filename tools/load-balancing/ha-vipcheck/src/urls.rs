@@ -50,14 +50,14 @@ impl Urls {
             let target = Target::new(&text, &trust, args.server_name.as_deref(), deadline);
             // Every check is a new client's; a watcher may resume its session.
             let target = target.doing(format!("reading {text}"))?;
-            Ok(Url { name, target: if args.watch { target } else { target.fresh() }, text })
+            Ok(Url { name, target: if args.watch { target } else { target.without_resumption() }, text })
         };
         let name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
         let own: cli::Result<Vec<_>> =
             args.urls.iter().enumerate().map(|(n, text)| url(name(n), text.clone())).collect();
         let vip = match (args.vip, args.urls.first()) {
             (Some(address), Some(first)) => {
-                let there = probe::at_address(first, address).doing("reading --url")?;
+                let there = probe::url_with_address(first, address).doing("reading --url")?;
                 Some(url("vip".into(), there)?)
             }
             _ => None,
@@ -94,8 +94,8 @@ fn answered(name: &str, url: &str, reply: &Reply, expect: &[u16], now: SystemTim
     };
     let phase = Some(reply.phase.as_str());
     let check = match &reply.error {
-        Some(failure) => failed(check, phase, failure.cause.as_str(), Some(failure.text.clone())),
-        None if !reply.ok(expect) => failed(check, Some("http"), "status", None),
+        Some(failure) => failed(check, phase, failure.cause.as_str(), Some(failure.message.clone())),
+        None if !reply.is_success(expect) => failed(check, Some("http"), "status", None),
         None => check,
     };
     Answered { check, cause: reply.error.as_ref().map(|failure| failure.cause) }
@@ -126,7 +126,7 @@ mod tests {
             phase: Phase::Body,
             status,
             elapsed: Duration::from_micros(2345),
-            error: error.map(|cause| Failure { cause, text: "why".into() }),
+            error: error.map(|cause| Failure { cause, message: "why".into() }),
             not_after: None,
         }
     }

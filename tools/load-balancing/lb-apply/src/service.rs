@@ -176,7 +176,7 @@ impl Service {
         }
         if let (Some(target), Some(url)) = (url, &self.verify_url) {
             let reply = target.get(deadline());
-            if !reply.ok(&[200]) {
+            if !reply.is_success(&[200]) {
                 let why = reply.error.map(|error| error.to_string());
                 let status = reply.status.map(|status| format!("status {status}"));
                 wrong.push(format!("{url}: {}", why.or(status).unwrap_or_default()));

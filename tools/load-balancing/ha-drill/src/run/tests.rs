@@ -56,7 +56,7 @@ fn drill(dir: &TempDir, inject: &str, heal: &str) -> Drill {
             at: Instant::now() + Duration::from_mins(1),
         },
         settle: Duration::from_secs(5),
-        pace: Pace { rate: 50, deadline: Duration::from_millis(200), expect: vec![200] },
+        pace: LoadConfig { rate: 50, timeout: Duration::from_millis(200), expected_statuses: vec![200] },
         at: Duration::from_millis(300),
         duration: Duration::from_millis(1500),
         sample: Duration::from_millis(50),
