@@ -1,207 +1,226 @@
-//! A machine that is asked for values.
+//! Get, get-next and walk operations on one SNMP agent.
 
 use std::ops::ControlFlow;
 
 use snmp::{Oid, Pdu, PduType, Value, VarBind};
 
-use crate::error::of_status;
-use crate::exchange::Exchange;
-use crate::{Access, Error, Result, Who};
+use crate::error::status_error;
+use crate::transport::Transport;
+use crate::{AgentConfig, Credentials, Error, Result};
 
-/// How many names one question has.
-const NAMES: usize = 24;
+/// The maximum number of OIDs in one request.
+const MAX_OIDS_PER_REQUEST: usize = 24;
 
-/// How long a machine has been up: everyone has it.
-const UPTIME: &[u32] = &[1, 3, 6, 1, 2, 1, 1, 3, 0];
+/// The OID of `sysUpTime.0`, which every agent has.
+const SYS_UPTIME: &[u32] = &[1, 3, 6, 1, 2, 1, 1, 3, 0];
 
 const CONTINUE: ControlFlow<()> = ControlFlow::Continue(());
 
-/// A machine that is asked for values.
+/// Client for one SNMP agent.
 #[derive(Debug)]
 pub struct Agent {
-    exchange: Exchange,
-    tries: u32,
-    /// How many values an answer of a walk may have: fewer once some were too many.
-    repetitions: u32,
-    /// Whether it is asked for one value after the other: it knows no other question.
-    is_plain: bool,
+    transport: Transport,
+    max_attempts: u32,
+    /// The maximum number of values in one response of a walk; reduced after a response was too big.
+    max_repetitions: u32,
+    /// Whether walks use `GetNext`, because the agent does not support `GetBulk`.
+    uses_get_next: bool,
 }
 
-/// A name that a walk is not through with, by its place, and how far it has come.
-type Open = (usize, Oid);
+/// An unfinished subtree of a walk: the index of its root and the last OID received.
+type WalkCursor = (usize, Oid);
 
-/// Who takes the values of a walk: the name it stands below, by its place, and the value, or why
-/// there are no more of that name.
-pub type Each<'a> = dyn FnMut(usize, Result<VarBind>) -> ControlFlow<()> + 'a;
+/// Callback that receives the values of a walk: the index of the subtree's root, and either a binding or the
+/// error that ended that subtree.
+pub type WalkVisitor<'a> = dyn FnMut(usize, Result<VarBind>) -> ControlFlow<()> + 'a;
 
 impl Agent {
-    /// The machine at an address, perhaps with a port. It is not asked yet.
+    /// Creates a client for the agent at `address`, with an optional port. Sends nothing yet.
     ///
     /// # Errors
-    /// Fails if there is no such address.
-    pub fn open(address: &str, access: &Access) -> Result<Self> {
-        let exchange = Exchange::open(address, access)?;
-        let is_plain = matches!(access.who, Who::Old(_));
-        Ok(Self { exchange, tries: access.tries, repetitions: access.repetitions, is_plain })
+    /// Fails if the address cannot be resolved.
+    pub fn open(address: &str, config: &AgentConfig) -> Result<Self> {
+        let transport = Transport::open(address, config)?;
+        let uses_get_next = matches!(config.credentials, Credentials::V1(_));
+        Ok(Self {
+            transport,
+            max_attempts: config.max_attempts,
+            max_repetitions: config.max_repetitions,
+            uses_get_next,
+        })
     }
 
-    /// Questions asked so far.
+    /// Returns the number of requests so far, not counting retries.
     pub fn requests(&self) -> u64 {
-        self.exchange.asked
+        self.transport.request_count
     }
 
-    /// The values of these names, each with its own luck.
+    /// Fetches the values of `oids`; each can fail separately.
     ///
     /// # Errors
-    /// Fails if the machine does not answer at all.
-    pub fn get(&mut self, names: &[Oid]) -> Result<Vec<Result<Value>>> {
-        Ok(self.each(PduType::Get, names)?.into_iter().map(|one| one.map(|binding| binding.value)).collect())
+    /// Fails if the agent does not respond.
+    pub fn get(&mut self, oids: &[Oid]) -> Result<Vec<Result<Value>>> {
+        Ok(self
+            .request_bindings(PduType::Get, oids)?
+            .into_iter()
+            .map(|result| result.map(|binding| binding.value))
+            .collect())
     }
 
-    /// What comes next after each of these names.
+    /// Fetches the binding that follows each of `oids`.
     ///
     /// # Errors
-    /// As [`Agent::get`].
-    pub fn next(&mut self, names: &[Oid]) -> Result<Vec<Result<VarBind>>> {
-        self.each(PduType::GetNext, names)
+    /// See [`Agent::get`].
+    pub fn get_next(&mut self, oids: &[Oid]) -> Result<Vec<Result<VarBind>>> {
+        self.request_bindings(PduType::GetNext, oids)
     }
 
-    fn each(&mut self, kind: PduType, names: &[Oid]) -> Result<Vec<Result<VarBind>>> {
-        let mut found = Vec::with_capacity(names.len());
-        for names in names.chunks(NAMES) {
-            let answer = self.exchange.ask(Pdu { kind, ..Pdu::request(names) }, self.tries)?;
-            match (of_status(answer.error_status), names) {
-                (None, _) if answer.bindings.len() == names.len() => {
-                    found.extend(answer.bindings.into_iter().map(Ok));
+    fn request_bindings(&mut self, kind: PduType, oids: &[Oid]) -> Result<Vec<Result<VarBind>>> {
+        let mut results = Vec::with_capacity(oids.len());
+        for oids in oids.chunks(MAX_OIDS_PER_REQUEST) {
+            let response = self.transport.request(Pdu { kind, ..Pdu::request(oids) }, self.max_attempts)?;
+            match (status_error(response.error_status), oids) {
+                (None, _) if response.bindings.len() == oids.len() => {
+                    results.extend(response.bindings.into_iter().map(Ok));
                 }
                 (None, _) => {
                     return Err(Error::unavailable("protocol", "its answer does not match the request"));
                 }
-                (Some(error), [name]) if error.is_not_found() => {
-                    found.push(Ok(VarBind { oid: name.clone(), value: Value::NoSuchObject }));
+                (Some(error), [oid]) if error.is_not_found() => {
+                    results.push(Ok(VarBind { oid: oid.clone(), value: Value::NoSuchObject }));
                 }
-                (Some(error), [_]) => found.push(Err(error)),
-                // One of them is to blame, or they are too many.
-                (Some(_), many) => {
-                    let (some, others) = many.split_at(many.len() / 2);
-                    found.extend(self.each(kind, some)?);
-                    found.extend(self.each(kind, others)?);
+                (Some(error), [_]) => results.push(Err(error)),
+                // Either one of the OIDs causes the error or there are too many, so bisect.
+                (Some(_), batch) => {
+                    let (first_half, second_half) = batch.split_at(batch.len() / 2);
+                    results.extend(self.request_bindings(kind, first_half)?);
+                    results.extend(self.request_bindings(kind, second_half)?);
                 }
             }
         }
-        Ok(found)
+        Ok(results)
     }
 
-    /// All values below these names, those of one name in their order. Names that end early do not
-    /// keep the others from being read.
+    /// Walks the subtrees below `roots` and passes their values to `visit`, each subtree in order. A subtree
+    /// that ends early does not affect the others.
     ///
     /// # Errors
-    /// Fails if the machine stops answering.
-    pub fn walk(&mut self, names: &[Oid], each: &mut Each) -> Result<()> {
-        self.go_on(names, names.iter().cloned().enumerate().collect(), each).map(|_| ())
+    /// Fails if the agent stops responding.
+    pub fn walk(&mut self, roots: &[Oid], visit: &mut WalkVisitor) -> Result<()> {
+        self.continue_walk(roots, roots.iter().cloned().enumerate().collect(), visit).map(|_| ())
     }
 
-    /// Goes on from where each name has come to.
-    fn go_on(&mut self, names: &[Oid], mut open: Vec<Open>, each: &mut Each) -> Result<ControlFlow<()>> {
-        while !open.is_empty() {
-            let after: Vec<_> = open.iter().map(|(_, last)| last.clone()).collect();
-            let told = match self.bulk(&after) {
-                Ok(answer) if answer.bindings.is_empty() => {
+    /// Continues the walk from each cursor.
+    fn continue_walk(
+        &mut self,
+        roots: &[Oid],
+        mut cursors: Vec<WalkCursor>,
+        visit: &mut WalkVisitor,
+    ) -> Result<ControlFlow<()>> {
+        while !cursors.is_empty() {
+            let last_oids: Vec<_> = cursors.iter().map(|(_, last)| last.clone()).collect();
+            let flow = match self.get_bulk(&last_oids) {
+                Ok(response) if response.bindings.is_empty() => {
                     return Err(Error::unavailable("protocol", "its answer to a walk is empty"));
                 }
-                Ok(answer) => sort(names, &mut open, answer.bindings, each),
-                Err(error) if !self.is_of_one(&error) => return Err(error),
-                Err(error) => return self.one_by_one(names, open, error, each),
+                Ok(response) => dispatch_bindings(roots, &mut cursors, response.bindings, visit),
+                Err(error) if !self.is_oid_specific(&error) => return Err(error),
+                Err(error) => return self.walk_separately(roots, cursors, error, visit),
             };
-            if told.is_break() {
-                return Ok(told);
+            if flow.is_break() {
+                return Ok(flow);
             }
         }
         Ok(CONTINUE)
     }
 
-    /// One of these names is to blame: each goes on alone, until it is known which.
-    fn one_by_one(
+    /// Continues each subtree on its own, to isolate the one that caused `error`.
+    fn walk_separately(
         &mut self,
-        names: &[Oid],
-        open: Vec<Open>,
+        roots: &[Oid],
+        cursors: Vec<WalkCursor>,
         error: Error,
-        each: &mut Each,
+        visit: &mut WalkVisitor,
     ) -> Result<ControlFlow<()>> {
-        if let [(name, _)] = open[..] {
-            // Those who know no better word for the end are at it.
-            return Ok(if error.is_not_found() { CONTINUE } else { each(name, Err(error)) });
+        if let [(root, _)] = cursors[..] {
+            // Some agents signal the end of a subtree with `noSuchName`.
+            return Ok(if error.is_not_found() { CONTINUE } else { visit(root, Err(error)) });
         }
-        for one in open {
-            if self.go_on(names, vec![one], each)?.is_break() {
+        for cursor in cursors {
+            if self.continue_walk(roots, vec![cursor], visit)?.is_break() {
                 return Ok(ControlFlow::Break(()));
             }
         }
         Ok(CONTINUE)
     }
 
-    /// Whether an error says something of the names that were asked for, and not of the machine.
-    /// Some are silent about one table alone.
-    fn is_of_one(&mut self, error: &Error) -> bool {
+    /// Whether `error` concerns the requested OIDs rather than the agent as a whole. Some agents time out on
+    /// one table only.
+    fn is_oid_specific(&mut self, error: &Error) -> bool {
         match error.code {
-            "timeout" => self.exchange.is_answered && self.get(&[Oid::default().join(UPTIME)]).is_ok(),
-            word => matches!(word, "absent" | "failed" | "forbidden" | "too-big"),
+            "timeout" => self.transport.has_responded && self.get(&[Oid::default().join(SYS_UPTIME)]).is_ok(),
+            code => matches!(code, "absent" | "failed" | "forbidden" | "too-big"),
         }
     }
 
-    /// Asks for many values at once, and for half as many each time that was too much.
-    fn bulk(&mut self, after: &[Oid]) -> Result<Pdu> {
-        let width = u32::try_from(after.len()).unwrap_or(u32::MAX).max(1);
-        while !self.is_plain {
-            // The first question is small: silence then means that nobody is there.
-            let rows = if self.exchange.is_answered { (self.repetitions / width).max(1) } else { 1 };
-            let question = Pdu { kind: PduType::GetBulk, error_index: rows, ..Pdu::request(after) };
-            let answer = self.put(question, if rows > 1 { 1 } else { self.tries });
-            let is_too_much =
+    /// Sends a `GetBulk` request, halving the repetitions each time the agent cannot handle them.
+    fn get_bulk(&mut self, last_oids: &[Oid]) -> Result<Pdu> {
+        let width = u32::try_from(last_oids.len()).unwrap_or(u32::MAX).max(1);
+        while !self.uses_get_next {
+            // The first request is small, so that a timeout means that the agent is unreachable.
+            let rows = if self.transport.has_responded { (self.max_repetitions / width).max(1) } else { 1 };
+            let request = Pdu { kind: PduType::GetBulk, error_index: rows, ..Pdu::request(last_oids) };
+            let response = self.request_checked(request, if rows > 1 { 1 } else { self.max_attempts });
+            let is_overload =
                 |error: &Error| matches!(error.code, "timeout" | "protocol" | "failed" | "too-big");
-            if !answer.as_ref().is_err_and(is_too_much) {
-                return answer;
+            if !response.as_ref().is_err_and(is_overload) {
+                return response;
             }
             if rows == 1 {
-                // Some do not know this question at all.
-                let plain = self.put(Pdu { kind: PduType::GetNext, ..Pdu::request(after) }, 1);
-                self.is_plain = plain.is_ok();
-                return plain.or(answer);
+                // Some agents do not support `GetBulk` at all.
+                let fallback =
+                    self.request_checked(Pdu { kind: PduType::GetNext, ..Pdu::request(last_oids) }, 1);
+                self.uses_get_next = fallback.is_ok();
+                return fallback.or(response);
             }
-            self.repetitions = rows * width / 2;
+            self.max_repetitions = rows * width / 2;
         }
-        self.put(Pdu { kind: PduType::GetNext, ..Pdu::request(after) }, self.tries)
+        self.request_checked(Pdu { kind: PduType::GetNext, ..Pdu::request(last_oids) }, self.max_attempts)
     }
 
-    /// Puts a question whose answer has to be one.
-    fn put(&mut self, question: Pdu, tries: u32) -> Result<Pdu> {
-        let answer = self.exchange.ask(question, tries)?;
-        of_status(answer.error_status).map_or(Ok(answer), Err)
+    /// Sends a request and converts an error status in the response into an error.
+    fn request_checked(&mut self, request: Pdu, max_attempts: u32) -> Result<Pdu> {
+        let response = self.transport.request(request, max_attempts)?;
+        status_error(response.error_status).map_or(Ok(response), Err)
     }
 }
 
-/// Hands over what an answer has for each name, and notes where each has come to. Names that have
-/// come to their end are open no more.
-fn sort(names: &[Oid], open: &mut Vec<Open>, bindings: Vec<VarBind>, each: &mut Each) -> ControlFlow<()> {
-    let mut ended = vec![false; open.len()];
-    for (at, binding) in bindings.into_iter().enumerate() {
-        let at = at % open.len();
-        let (name, last) = &mut open[at];
-        if ended[at] {
+/// Passes a response's bindings to `visit`, advances the cursors, and removes those whose subtree has ended.
+fn dispatch_bindings(
+    roots: &[Oid],
+    cursors: &mut Vec<WalkCursor>,
+    bindings: Vec<VarBind>,
+    visit: &mut WalkVisitor,
+) -> ControlFlow<()> {
+    let mut ended = vec![false; cursors.len()];
+    for (position, binding) in bindings.into_iter().enumerate() {
+        let column = position % cursors.len();
+        let (root, last) = &mut cursors[column];
+        if ended[column] {
             continue;
         }
-        if binding.value == Value::EndOfMibView || binding.oid.strip_prefix(&names[*name]).is_none() {
-            ended[at] = true;
+        if binding.value == Value::EndOfMibView || binding.oid.strip_prefix(&roots[*root]).is_none() {
+            ended[column] = true;
         } else if binding.oid > *last {
             last.clone_from(&binding.oid);
-            each(*name, Ok(binding))?;
+            visit(*root, Ok(binding))?;
         } else {
-            ended[at] = true;
-            let why = format!("its values repeat: after {last} comes {}", binding.oid);
-            each(*name, Err(Error::invalid("loop", why)))?;
+            ended[column] = true;
+            let message = format!("its values repeat: after {last} comes {}", binding.oid);
+            visit(*root, Err(Error::invalid("loop", message)))?;
         }
     }
     let mut ended = ended.into_iter();
-    open.retain(|_| !ended.next().unwrap_or_default());
+    cursors.retain(|_| !ended.next().unwrap_or_default());
     CONTINUE
 }

@@ -1,19 +1,20 @@
-//! Why a machine does not tell something.
+//! SNMP errors and the mapping of error statuses to them.
 
 pub use fault::FailureReason as Error;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// What the status of an answer means; 0 is none.
-pub(crate) fn of_status(status: u32) -> Option<Error> {
-    let why = match status {
+/// Converts the `error-status` of a response; `None` for 0 (`noError`).
+pub(crate) fn status_error(status: u32) -> Option<Error> {
+    let message = match status {
         0 => return None,
         1 => return Some(Error::invalid("too-big", "the answer would be too big for it")),
         6 | 16 => {
-            let why = "no permission to read this";
+            let message = "no permission to read this";
             return Some(
-                Error::invalid("forbidden", why).hint("not in this user's view, or the user must encrypt"),
+                Error::invalid("forbidden", message)
+                    .hint("not in this user's view, or the user must encrypt"),
             );
         }
         2 => return Some(Error::invalid("absent", "it has no such name")),
@@ -21,5 +22,5 @@ pub(crate) fn of_status(status: u32) -> Option<Error> {
         13 => "it has no resources left (resourceUnavailable)".to_owned(),
         other => format!("error {other} from the agent"),
     };
-    Some(Error::unavailable("failed", why))
+    Some(Error::unavailable("failed", message))
 }

@@ -1,16 +1,16 @@
-//! Asks machines over SNMP, and tells why one does not answer.
+//! SNMP client that queries agents and diagnoses why one does not respond.
 //!
-//! An [`Agent`] is one machine. [`Agent::get`] asks for values by name, [`Agent::walk`] for all
-//! that stand below some names, many in one answer. One that is too much for the machine is asked
-//! for again in smaller parts, one that it does not understand in the words of v1, and a walk that
-//! goes in circles ends.
+//! An [`Agent`] is the client for one device, set up by an [`AgentConfig`]. [`Agent::get`] fetches values by
+//! OID, and [`Agent::walk`] fetches whole subtrees with `GetBulk`. A request that is too big for the agent is
+//! retried in smaller parts, an agent that does not support `GetBulk` gets `GetNext` instead, and a walk
+//! whose OIDs do not increase is stopped.
 
 mod agent;
 mod error;
-mod exchange;
 mod session;
+mod transport;
 
-pub use agent::{Agent, Each};
+pub use agent::{Agent, WalkVisitor};
 pub use error::{Error, Result};
 
 use std::sync::Arc;
@@ -19,40 +19,40 @@ use std::time::{Duration, Instant};
 use process::StopSignal;
 use snmp::UsmUser;
 
-/// Who asks, and how patiently.
+/// The credentials, timeouts and retry limits for querying an agent.
 #[derive(Clone, Debug)]
-pub struct Access {
-    /// Who asks.
-    pub who: Who,
-    /// How long one answer may take.
-    pub attempt: Duration,
-    /// How often a question is tried.
-    pub tries: u32,
-    /// How many values one answer of a walk may have.
-    pub repetitions: u32,
-    /// When all has to be over.
+pub struct AgentConfig {
+    /// The SNMP version and credentials.
+    pub credentials: Credentials,
+    /// The time to wait for one response.
+    pub attempt_timeout: Duration,
+    /// The maximum number of attempts per request.
+    pub max_attempts: u32,
+    /// The maximum number of values in one response of a walk.
+    pub max_repetitions: u32,
+    /// The deadline for all requests.
     pub deadline: Instant,
-    /// Tells that the end was asked for.
+    /// The shutdown signal, which interrupts a request.
     pub stop: Arc<StopSignal>,
 }
 
-/// Who asks.
+/// The SNMP version and its credentials.
 #[derive(Clone)]
-pub enum Who {
-    /// Whoever knows this word: v2c.
-    Community(String),
-    /// The same by v1, for what is too old for more.
-    Old(String),
-    /// A user: v3. The second is the part of the machine that is asked, mostly empty.
-    User(UsmUser, String),
+pub enum Credentials {
+    /// A community string for v2c.
+    V2c(String),
+    /// A community string for v1, for agents that support nothing newer.
+    V1(String),
+    /// A v3 user and the context name, which is usually empty.
+    V3(UsmUser, String),
 }
 
-/// Without the community, which stands in the place of a password.
-impl std::fmt::Debug for Who {
+/// Omits the community, which serves as a password.
+impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Community(_) | Self::Old(_) => f.write_str("Community(..)"),
-            Self::User(login, _) => login.fmt(f),
+            Self::V2c(_) | Self::V1(_) => f.write_str("Community(..)"),
+            Self::V3(login, _) => login.fmt(f),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What is known between two questions: nothing with a community, an engine and its clock with a user.
+//! Message encoding and the state kept between requests: none for a community, the engine ID and clock for a
+//! v3 user.
 
 use std::time::Instant;
 
@@ -7,163 +8,167 @@ use snmp::{
     V3Message,
 };
 
-use crate::{Error, Result, Who};
+use crate::{Credentials, Error, Result};
 
-/// How questions are wrapped, and answers unwrapped.
+/// Encodes requests and decodes responses for one SNMP version.
 #[derive(Debug)]
 pub(crate) enum Session {
-    /// The word, and the version of the messages.
+    /// The community string and the message version.
     Community(Vec<u8>, u8),
-    User(Box<User>),
+    User(Box<UserSession>),
 }
 
-/// A user at one machine.
+/// The state of a v3 user at one agent.
 #[derive(Debug)]
-pub(crate) struct User {
+pub(crate) struct UserSession {
     login: UsmUser,
     context: Vec<u8>,
-    /// The machine's engine; empty until it has told it.
-    engine: Vec<u8>,
+    /// The agent's engine ID; empty until it has been discovered.
+    engine_id: Vec<u8>,
     keys: Option<LocalizedKeys>,
-    clock: Clock,
+    clock: EngineClock,
     salt: u64,
 }
 
-/// The machine's clock, and when it was read.
+/// The agent's engine boots and engine time, and when they were received.
 #[derive(Clone, Copy, Debug)]
-struct Clock {
+struct EngineClock {
     boots: u32,
     time: u32,
-    read: Instant,
+    received_at: Instant,
 }
 
-/// What a datagram was.
+/// A decoded datagram from the agent.
 #[derive(Debug)]
-pub(crate) enum Heard {
-    /// An answer, to whatever question.
-    Answer(Pdu),
-    /// The machine told what we have to know first: its engine, or its clock.
-    Again,
+pub(crate) enum Incoming {
+    /// A response, possibly to an earlier request.
+    Response(Pdu),
+    /// A report with the agent's engine ID or clock; the request must be sent again.
+    Resync,
 }
 
-/// The counters in reports that say why a message was not taken (RFC 3414).
-const REPORTS: &[u32] = &[1, 3, 6, 1, 6, 3, 15, 1, 1];
+/// The OID of the `usmStats` counters, which reports use to state why a message was rejected (RFC 3414).
+const USM_STATS: &[u32] = &[1, 3, 6, 1, 6, 3, 15, 1, 1];
 
 impl Session {
-    pub(crate) fn new(who: &Who) -> Self {
-        match who {
-            Who::Community(word) => Self::Community(word.clone().into_bytes(), V2C),
-            Who::Old(word) => Self::Community(word.clone().into_bytes(), V1),
-            Who::User(login, context) => Self::User(Box::new(User {
+    pub(crate) fn new(credentials: &Credentials) -> Self {
+        match credentials {
+            Credentials::V2c(community) => Self::Community(community.clone().into_bytes(), V2C),
+            Credentials::V1(community) => Self::Community(community.clone().into_bytes(), V1),
+            Credentials::V3(login, context) => Self::User(Box::new(UserSession {
                 login: login.clone(),
                 context: context.clone().into_bytes(),
-                engine: Vec::new(),
+                engine_id: Vec::new(),
                 keys: None,
-                clock: Clock { boots: 0, time: 0, read: Instant::now() },
+                clock: EngineClock { boots: 0, time: 0, received_at: Instant::now() },
                 salt: std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), 0),
             })),
         }
     }
 
-    /// Whether the machine has told who it is, which only needs it to be there.
-    pub(crate) fn is_met(&self) -> bool {
-        matches!(self, Self::User(user) if !user.engine.is_empty())
+    /// Whether the agent has reported its engine ID, which shows only that it is reachable.
+    pub(crate) fn is_engine_discovered(&self) -> bool {
+        matches!(self, Self::User(user) if !user.engine_id.is_empty())
     }
 
-    /// The bytes of a question.
-    pub(crate) fn write(&mut self, question: &Pdu) -> Vec<u8> {
+    /// Encodes a request.
+    pub(crate) fn encode(&mut self, request: &Pdu) -> Vec<u8> {
         match self {
-            Self::Community(word, version) => {
-                let body = Body::Pdu(question.clone());
-                Message { version: *version, community: word.clone(), body }.encode()
+            Self::Community(community, version) => {
+                let body = Body::Pdu(request.clone());
+                Message { version: *version, community: community.clone(), body }.encode()
             }
-            Self::User(user) => user.write(question),
+            Self::User(user) => user.encode(request),
         }
     }
 
-    /// What a datagram says; an error that ends it all if it says that we are not let in.
-    pub(crate) fn read(&mut self, bytes: &[u8], id: i32) -> Result<Heard> {
-        let odd = |error: snmp::Error| Error::unavailable("protocol", format!("unexpected answer: {error}"));
+    /// Decodes a datagram. An authentication failure yields an `auth` error, which ends the request.
+    pub(crate) fn decode(&mut self, bytes: &[u8], id: i32) -> Result<Incoming> {
+        let protocol_error =
+            |error: snmp::Error| Error::unavailable("protocol", format!("unexpected answer: {error}"));
         match self {
-            Self::Community(..) => match Message::decode(bytes).map_err(odd)?.body {
-                Body::Pdu(pdu) => Ok(Heard::Answer(pdu)),
+            Self::Community(..) => match Message::decode(bytes).map_err(protocol_error)?.body {
+                Body::Pdu(pdu) => Ok(Incoming::Response(pdu)),
                 Body::V1Trap(_) => Err(Error::unavailable("protocol", "its answer is a trap")),
             },
-            Self::User(user) => user.read(&V3Message::decode(bytes).map_err(odd)?, bytes, id),
+            Self::User(user) => user.decode(&V3Message::decode(bytes).map_err(protocol_error)?, bytes, id),
         }
     }
 }
 
-impl User {
-    fn write(&mut self, question: &Pdu) -> Vec<u8> {
+impl UserSession {
+    fn encode(&mut self, request: &Pdu) -> Vec<u8> {
         self.salt = self.salt.wrapping_add(1);
-        let mut outside = V3Header { message_id: question.request_id, ..V3Header::default() };
-        if self.engine.is_empty() {
-            // Who nobody is asks for nothing: the machine says who it is.
-            let nothing = Pdu { request_id: question.request_id, ..Pdu::request(&[]) };
-            return ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu: nothing }
-                .seal(&outside, None, [0; 8]);
+        let mut header = V3Header { message_id: request.request_id, ..V3Header::default() };
+        if self.engine_id.is_empty() {
+            // Engine discovery: an empty request without a user makes the agent report its engine ID.
+            let discovery = Pdu { request_id: request.request_id, ..Pdu::request(&[]) };
+            return ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu: discovery }
+                .seal(&header, None, [0; 8]);
         }
-        let since = u32::try_from(self.clock.read.elapsed().as_secs()).unwrap_or(u32::MAX);
-        outside.engine_id.clone_from(&self.engine);
-        outside.user = self.login.name.clone().into_bytes();
-        (outside.engine_boots, outside.engine_time) =
-            (self.clock.boots, self.clock.time.saturating_add(since));
-        let inside = ScopedPdu {
-            context_engine_id: self.engine.clone(),
+        let elapsed = u32::try_from(self.clock.received_at.elapsed().as_secs()).unwrap_or(u32::MAX);
+        header.engine_id.clone_from(&self.engine_id);
+        header.user = self.login.name.clone().into_bytes();
+        (header.engine_boots, header.engine_time) =
+            (self.clock.boots, self.clock.time.saturating_add(elapsed));
+        let scoped = ScopedPdu {
+            context_engine_id: self.engine_id.clone(),
             context_name: self.context.clone(),
-            pdu: question.clone(),
+            pdu: request.clone(),
         };
-        inside.seal(&outside, self.keys.as_ref(), self.salt.to_be_bytes())
+        scoped.seal(&header, self.keys.as_ref(), self.salt.to_be_bytes())
     }
 
-    fn read(&mut self, sealed: &V3Message, bytes: &[u8], id: i32) -> Result<Heard> {
-        let keys = if sealed.is_signed() { self.keys.as_ref() } else { None };
-        let scoped = match sealed.open(bytes, keys) {
+    fn decode(&mut self, message: &V3Message, bytes: &[u8], id: i32) -> Result<Incoming> {
+        let keys = if message.is_signed() { self.keys.as_ref() } else { None };
+        let scoped = match message.open(bytes, keys) {
             Ok(scoped) => scoped,
             // Reports about the clock are signed, but not encrypted.
-            Err(SecurityError::LevelTooLow) => self.signed_only(sealed, bytes)?,
-            Err(why) => {
-                return Err(Error::unavailable("protocol", format!("its answer is not trusted: {why}")));
+            Err(SecurityError::LevelTooLow) => self.decode_signed_report(message, bytes)?,
+            Err(reason) => {
+                return Err(Error::unavailable("protocol", format!("its answer is not trusted: {reason}")));
             }
         };
         match scoped.pdu.kind {
-            PduType::Report if sealed.header.message_id == id => self.report(sealed, &scoped.pdu),
-            PduType::Response if keys.is_some() || self.keys.is_none() => Ok(Heard::Answer(scoped.pdu)),
+            PduType::Report if message.header.message_id == id => self.handle_report(message, &scoped.pdu),
+            PduType::Response if keys.is_some() || self.keys.is_none() => Ok(Incoming::Response(scoped.pdu)),
             _ => Err(Error::unavailable("protocol", "its answer is not signed")),
         }
     }
 
-    fn signed_only(&self, sealed: &V3Message, bytes: &[u8]) -> Result<ScopedPdu> {
-        let keys = self.login.without_privacy().localize(&self.engine);
-        let scoped = sealed.open(bytes, keys.as_ref()).ok();
+    fn decode_signed_report(&self, message: &V3Message, bytes: &[u8]) -> Result<ScopedPdu> {
+        let keys = self.login.without_privacy().localize(&self.engine_id);
+        let scoped = message.open(bytes, keys.as_ref()).ok();
         let report = scoped.filter(|scoped| scoped.pdu.kind == PduType::Report);
         report.ok_or_else(|| Error::unavailable("protocol", "its answer is not encrypted"))
     }
 
-    fn report(&mut self, sealed: &V3Message, report: &Pdu) -> Result<Heard> {
-        let reports = Oid::default().join(REPORTS);
-        let reason = report.bindings.first().and_then(|one| one.oid.strip_prefix(&reports)?.first().copied());
-        let refused = |why: String| Error::invalid("auth", why);
+    fn handle_report(&mut self, message: &V3Message, report: &Pdu) -> Result<Incoming> {
+        let usm_stats = Oid::default().join(USM_STATS);
+        let counter = report
+            .bindings
+            .first()
+            .and_then(|binding| binding.oid.strip_prefix(&usm_stats)?.first().copied());
+        let auth_error = |reason: String| Error::invalid("auth", reason);
         let user = &self.login.name;
-        Err(match reason {
-            Some(2 | 4) if !sealed.header.engine_id.is_empty() => {
-                self.clock = Clock {
-                    boots: sealed.header.engine_boots,
-                    time: sealed.header.engine_time,
-                    read: Instant::now(),
+        Err(match counter {
+            Some(2 | 4) if !message.header.engine_id.is_empty() => {
+                self.clock = EngineClock {
+                    boots: message.header.engine_boots,
+                    time: message.header.engine_time,
+                    received_at: Instant::now(),
                 };
-                if self.engine != sealed.header.engine_id {
-                    self.engine.clone_from(&sealed.header.engine_id);
-                    self.keys = self.login.localize(&self.engine);
+                if self.engine_id != message.header.engine_id {
+                    self.engine_id.clone_from(&message.header.engine_id);
+                    self.keys = self.login.localize(&self.engine_id);
                 }
-                return Ok(Heard::Again);
+                return Ok(Incoming::Resync);
             }
-            Some(1) => refused(format!("it requires another security level for {user}"))
+            Some(1) => auth_error(format!("it requires another security level for {user}"))
                 .hint("the user may have no password there, or only one for signing"),
-            Some(3) => refused(format!("it has no user {user}")),
-            Some(5) => refused(format!("wrong password of {user}, or another algorithm than --auth")),
-            Some(6) => refused("wrong --privacy-password, or another algorithm than --privacy".to_owned()),
+            Some(3) => auth_error(format!("it has no user {user}")),
+            Some(5) => auth_error(format!("wrong password of {user}, or another algorithm than --auth")),
+            Some(6) => auth_error("wrong --privacy-password, or another algorithm than --privacy".to_owned()),
             _ => Error::unavailable("protocol", "it rejects the messages for an unknown reason"),
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cli::{Duration, Error, Look, secret};
 use fault::SecretRef;
 use snmp::{AuthProtocol, PrivacyProtocol, UsmUser};
-use snmp_agent::{Access, Who};
+use snmp_agent::{AgentConfig, Credentials};
 
 /// The options of it. Only places of secrets stand here, never one itself.
 #[derive(Clone, Debug, clap::Args)]
@@ -48,11 +48,11 @@ pub(crate) struct Options {
 
 impl Options {
     /// Who asks. A password becomes a key here, once for all machines.
-    pub(crate) fn who(&self) -> cli::Result<Who> {
+    pub(crate) fn who(&self) -> cli::Result<Credentials> {
         let Some(user) = &self.user else {
             let community = self.community.as_ref().map(secret).transpose()?;
             let community = community.unwrap_or_else(|| "public".to_owned());
-            return Ok(if self.v1 { Who::Old(community) } else { Who::Community(community) });
+            return Ok(if self.v1 { Credentials::V1(community) } else { Credentials::V2c(community) });
         };
         let read = |place: &Option<SecretRef>| match place.as_ref().map(|place| (place, secret(place))) {
             Some((place, Ok(text))) if text.is_empty() => {
@@ -63,16 +63,16 @@ impl Options {
         let (password, privacy) = (read(&self.password)?, read(&self.privacy_password)?);
         let auth = password.as_deref().map(|password| (self.auth, password));
         let login = UsmUser::new(user, auth, privacy.as_deref().map(|password| (self.privacy, password)));
-        Ok(Who::User(login, self.context.clone()))
+        Ok(Credentials::V3(login, self.context.clone()))
     }
 
     /// The same, for one look.
-    pub(crate) fn within(&self, who: Who, look: &Look) -> Access {
-        Access {
-            who,
-            attempt: self.request_timeout.into(),
-            tries: self.tries,
-            repetitions: self.max_repetitions,
+    pub(crate) fn within(&self, who: Credentials, look: &Look) -> AgentConfig {
+        AgentConfig {
+            credentials: who,
+            attempt_timeout: self.request_timeout.into(),
+            max_attempts: self.tries,
+            max_repetitions: self.max_repetitions,
             deadline: look.deadline,
             stop: Arc::clone(&look.stop),
         }

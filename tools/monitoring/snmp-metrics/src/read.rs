@@ -43,7 +43,7 @@ fn of_it<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<Vec<&'a Profi
     let trees: BTreeSet<_> =
         profiles.iter().flat_map(|one| [Some(&one.below), one.unless.as_ref()]).flatten().collect();
     let trees: Vec<_> = trees.into_iter().cloned().collect();
-    let next = agent.next(&trees)?;
+    let next = agent.get_next(&trees)?;
     let there: BTreeSet<_> = trees
         .iter()
         .zip(next)
