@@ -8,7 +8,7 @@ mod rule;
 
 use yaml::{Field, Problem, Problems};
 
-pub use self::rule::{Cast, Decimal, Dedupe, Hash, Part, Range, Rule, Scalar, Template, expected};
+pub use self::rule::{Cast, Decimal, Dedupe, Hash, Range, Rule, Scalar, Segment, Template, expected_fields};
 pub use crate::field_path::FieldPath;
 
 /// Parses one rule, or a list of rules, outside a pipeline document.

@@ -1,21 +1,20 @@
-//! From the document's tree to the model.
+//! Decodes the YAML tree into the model.
 //!
-//! What cannot be read is noted and stands as an empty value, so that the
-//! checks of [`check`](crate::check) can still judge the rest; nobody else
-//! sees such a model.
+//! An invalid field is recorded as a problem and replaced with an empty value, so that
+//! [`check`](crate::check) can still validate the rest. Such a partial model never reaches a caller.
 
 use std::collections::BTreeMap;
 
 use units::Span;
 use yaml::{Field, MappingReader};
 
+use crate::expressions::{Aggregate, Partition};
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
     Role, Roll, Schedule, Shape, Sink, Source, Topic, Warehouse, Watch, Windows,
 };
-use crate::words::{Aggregate, Partition};
 use crate::zone::{Weekday, Zone};
-use crate::{clean, defaults, rules};
+use crate::{clean, defaults, validators};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -27,25 +26,25 @@ const WEEKDAYS: [(&str, Weekday); 7] = [
     ("sunday", Weekday::Sunday),
 ];
 
-/// What a database may be.
-const DATABASES: [&str; 3] = ["sqlite", "postgres", "mysql"];
-const WAREHOUSES: [&str; 3] = ["postgres", "redshift", "redshift-serverless"];
+/// The URL schemes of source databases.
+const DATABASE_SCHEMES: [&str; 3] = ["sqlite", "postgres", "mysql"];
+const WAREHOUSE_SCHEMES: [&str; 3] = ["postgres", "redshift", "redshift-serverless"];
 
-/// The whole document; none if it is no mapping.
+/// Decodes the whole document. Returns `None` if it is not a mapping or is another kind of document.
 pub(crate) fn pipeline(root: &Field) -> Option<Pipeline> {
-    let others: [(&str, &[&str]); 2] = [
+    let other_documents: [(&str, &[&str]); 2] = [
         ("a platform document, not a pipeline document", &["cluster", "hosts"]),
         ("a Kubernetes manifest, not a pipeline document", &["apiVersion", "kind"]),
     ];
-    if root.reject_other_document(&others) {
+    if root.reject_other_document(&other_documents) {
         return None;
     }
     let mut keys = root.mapping()?;
     let pipeline = Pipeline {
         version: keys.required("version", |f| f.integer(1..=1)).unwrap_or_default(),
-        name: keys.required("name", rules::label).unwrap_or_default(),
+        name: keys.required("name", validators::label).unwrap_or_default(),
         databases: keys.optional_or("databases", BTreeMap::new(), |f| {
-            mapping(f, |name, f| Some((word(name, f)?, database(f)?)))
+            mapping(f, |name, f| Some((database_name(name, f)?, database(f)?)))
         }),
         kafka: keys.optional("kafka", kafka),
         topics: keys
@@ -61,7 +60,7 @@ pub(crate) fn pipeline(root: &Field) -> Option<Pipeline> {
     Some(pipeline)
 }
 
-/// A mapping with free keys.
+/// Decodes a mapping with user-defined keys.
 fn mapping<T>(
     field: &Field,
     read: impl Fn(&str, &Field) -> Option<(String, T)>,
@@ -69,36 +68,36 @@ fn mapping<T>(
     Some(field.entries()?.iter().filter_map(|(name, field)| read(name, field)).collect())
 }
 
-/// A name of something of the document.
-fn word(name: &str, field: &Field) -> Option<String> {
-    let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    let ok = (1..=63).contains(&name.len()) && name.chars().all(fine);
-    if !ok {
+/// Validates a key of the `databases` mapping.
+fn database_name(name: &str, field: &Field) -> Option<String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let is_valid = (1..=63).contains(&name.len()) && name.chars().all(is_allowed);
+    if !is_valid {
         field.report("a name is 1 to 63 letters, digits, `-` and `_`");
     }
-    ok.then(|| name.to_owned())
+    is_valid.then(|| name.to_owned())
 }
 
 fn topic_name(name: &str, field: &Field) -> Option<String> {
-    let ok = rules::is_topic(name);
-    if !ok {
+    let is_valid = validators::is_topic_name(name);
+    if !is_valid {
         field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
     }
-    ok.then(|| name.to_owned())
+    is_valid.then(|| name.to_owned())
 }
 
 fn field_name(name: &str, field: &Field) -> Option<String> {
-    let ok = rules::is_field(name);
-    if !ok {
+    let is_valid = validators::is_field_name(name);
+    if !is_valid {
         field.report("a field's name is 1 to 256 bytes without control characters");
     }
-    ok.then(|| name.to_owned())
+    is_valid.then(|| name.to_owned())
 }
 
 fn database(field: &Field) -> Option<Database> {
     let mut keys = field.mapping()?;
     let database = Database {
-        url: keys.required("url", |f| rules::url(f, &DATABASES)).unwrap_or_default(),
+        url: keys.required("url", |f| validators::url(f, &DATABASE_SCHEMES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
     };
     keys.finish();
@@ -108,24 +107,27 @@ fn database(field: &Field) -> Option<Database> {
 fn kafka(field: &Field) -> Option<Kafka> {
     let mut keys = field.mapping()?;
     let kafka = Kafka {
-        brokers: keys.required("brokers", |f| rules::some(f, rules::authority)).unwrap_or_default(),
+        brokers: keys
+            .required("brokers", |f| validators::non_empty_list(f, validators::authority))
+            .unwrap_or_default(),
         security: keys.optional("security", Field::parse),
-        config: keys.optional_or("config", BTreeMap::new(), settings),
+        config: keys.optional_or("config", BTreeMap::new(), kafka_config),
     };
     keys.finish();
     Some(kafka)
 }
 
-/// Settings of Kafka: a name to text.
-fn settings(field: &Field) -> Option<BTreeMap<String, String>> {
+/// Decodes a mapping of Kafka configuration properties.
+fn kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
     mapping(field, |name, f| {
-        let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
-        if name.is_empty() || !name.chars().all(fine) {
+        let is_allowed =
+            |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '.' | '_' | '-');
+        if name.is_empty() || !name.chars().all(is_allowed) {
             f.report("a setting's name is made of a-z, 0-9 and dots");
             return None;
         }
-        // Who reads the file should not read this.
-        if ["password", "secret", "sasl.username", "private"].iter().any(|word| name.contains(word)) {
+        // The document is shared, so it must not contain secrets.
+        if ["password", "secret", "sasl.username", "private"].iter().any(|keyword| name.contains(keyword)) {
             f.report_with_hint(
                 "secrets do not belong in this file",
                 "use kafka.security with env:NAME or file:PATH",
@@ -141,15 +143,15 @@ fn topic(field: &Field) -> Option<Topic> {
     let topic = Topic {
         partitions: keys.optional_or("partitions", defaults::partitions(), |f| f.integer(1..=10_000)),
         replicas: keys.optional_or("replicas", defaults::replicas(), |f| f.integer(1..=100)),
-        key: keys.optional_or("key", Vec::new(), names_or_none),
-        schema: keys.optional("schema", rules::file),
-        config: keys.optional_or("config", BTreeMap::new(), settings),
+        key: keys.optional_or("key", Vec::new(), names_or_empty),
+        schema: keys.optional("schema", validators::file),
+        config: keys.optional_or("config", BTreeMap::new(), kafka_config),
     };
     keys.finish();
     Some(topic)
 }
 
-/// A source; an empty one if it is no mapping, so that the others keep their numbers.
+/// Decodes a source. Returns an empty one for an invalid entry, so that later sources keep their indexes.
 fn source(field: &Field) -> Source {
     let mut source = Source {
         name: String::new(),
@@ -171,42 +173,42 @@ fn source(field: &Field) -> Source {
     let Some(mut keys) = field.mapping() else { return source };
     let mode = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
     let role = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
-    source.name = keys.required("name", rules::label).unwrap_or_default();
-    source.from = keys.required("from", rules::name).unwrap_or_default();
+    source.name = keys.required("name", validators::label).unwrap_or_default();
+    source.from = keys.required("from", validators::name).unwrap_or_default();
     source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role));
-    source.table = keys.required("table", rules::name).unwrap_or_default();
-    source.columns = keys.optional_or("columns", Vec::new(), names_or_none);
+    source.table = keys.required("table", validators::name).unwrap_or_default();
+    source.columns = keys.optional_or("columns", Vec::new(), names_or_empty);
     source.mode = keys.optional_or("mode", Mode::default(), |f| f.one_of(&mode));
-    source.cursor = keys.optional_or("cursor", Vec::new(), names_or_none);
+    source.cursor = keys.optional_or("cursor", Vec::new(), names_or_empty);
     source.overlap = keys.optional_or("overlap", Span::default(), Field::parse);
     source.slot = keys.optional("slot", slot);
-    source.publication = keys.optional("publication", rules::name);
+    source.publication = keys.optional("publication", validators::name);
     source.server_id = keys.optional("server_id", |f| f.integer(1..=u32::MAX));
     source.accept_gaps = keys.optional_or("accept_gaps", false, Field::boolean);
-    source.every = keys.optional("every", rules::span);
+    source.every = keys.optional("every", validators::positive_span);
     source.clean = keys.optional_or("clean", Vec::new(), |f| f.list(clean::decode::rule));
-    source.to = keys.required("to", rules::topic).unwrap_or_default();
+    source.to = keys.required("to", validators::topic).unwrap_or_default();
     keys.finish();
     source
 }
 
-/// Names, perhaps none: the normal form writes an empty list.
-fn names_or_none(field: &Field) -> Option<Vec<String>> {
+/// Decodes a list of names that may be empty, as it is in the normal form.
+fn names_or_empty(field: &Field) -> Option<Vec<String>> {
     match field.value() {
         yaml::Value::List(items) if items.is_empty() => Some(Vec::new()),
-        _ => rules::names(field),
+        _ => validators::names(field),
     }
 }
 
-/// A replication slot's name, as `PostgreSQL` takes it.
+/// Decodes a replication slot name by PostgreSQL's rules.
 fn slot(field: &Field) -> Option<String> {
     let text = field.text()?;
-    let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
-    let ok = (1..=63).contains(&text.len()) && text.chars().all(fine);
-    if !ok {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
+    let is_valid = (1..=63).contains(&text.len()) && text.chars().all(is_allowed);
+    if !is_valid {
         field.report("a slot's name is 1 to 63 of a-z, 0-9 and `_`");
     }
-    ok.then_some(text)
+    is_valid.then_some(text)
 }
 
 fn windows(field: &Field) -> Windows {
@@ -232,17 +234,18 @@ fn windows(field: &Field) -> Windows {
     let Some(mut keys) = field.mapping() else { return windows };
     let engine = [("native", Engine::Native), ("spark", Engine::Spark)];
     let emit = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
-    windows.name = keys.required("name", rules::label).unwrap_or_default();
+    windows.name = keys.required("name", validators::label).unwrap_or_default();
     windows.engine = keys.optional_or("engine", Engine::default(), |f| f.one_of(&engine));
-    windows.from = keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default();
-    windows.to = keys.required("to", rules::topic).unwrap_or_default();
+    windows.from =
+        keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default();
+    windows.to = keys.required("to", validators::topic).unwrap_or_default();
     if let Some(time) = keys.required("time", event_time) {
         windows.time = time;
     }
     if let Some(window) = keys.required("window", shape) {
         windows.window = window;
     }
-    windows.by = keys.optional_or("by", Vec::new(), names_or_none);
+    windows.by = keys.optional_or("by", Vec::new(), names_or_empty);
     windows.aggregates = keys.required("aggregates", aggregates).unwrap_or_default();
     windows.emit = keys.optional_or("emit", Emit::default(), |f| f.one_of(&emit));
     windows.dedupe = keys.optional("dedupe", dedupe);
@@ -262,11 +265,11 @@ fn aggregates(field: &Field) -> Option<BTreeMap<String, Aggregate>> {
 fn event_time(field: &Field) -> Option<EventTime> {
     let mut keys = field.mapping()?;
     let time = EventTime {
-        field: keys.required("field", rules::name).unwrap_or_default(),
+        field: keys.required("field", validators::name).unwrap_or_default(),
         watermark: keys.required("watermark", Field::parse).unwrap_or_default(),
-        idle: keys.optional("idle", rules::span),
+        idle: keys.optional("idle", validators::positive_span),
         lateness: keys.optional_or("lateness", Span::default(), Field::parse),
-        late: keys.optional("late", rules::topic),
+        late: keys.optional("late", validators::topic),
     };
     keys.finish();
     Some(time)
@@ -274,17 +277,17 @@ fn event_time(field: &Field) -> Option<EventTime> {
 
 fn shape(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
-    let tumbling = keys.optional("tumbling", rules::span).map(Shape::Tumbling);
-    let session = keys.optional("session", rules::span).map(Shape::Session);
+    let tumbling = keys.optional("tumbling", validators::positive_span).map(Shape::Tumbling);
+    let session = keys.optional("session", validators::positive_span).map(Shape::Session);
     let hop = keys.optional("hop", hop);
     let day = keys.optional("day", day);
     let week = keys.optional("week", week);
     keys.finish();
-    let given = match field.value() {
+    let key_count = match field.value() {
         yaml::Value::Map(entries) => entries.len(),
         _ => 0,
     };
-    if given != 1 {
+    if key_count != 1 {
         field.report_with_hint(
             "exactly one kind of window is required",
             "{tumbling: 1m}, {hop: {size: 10m, every: 1m}}, {session: 15m}, {day: {timezone: Europe/Berlin}} or {week: {}}",
@@ -295,14 +298,14 @@ fn shape(field: &Field) -> Option<Shape> {
 
 fn day(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
-    let timezone = keys.optional_or("timezone", Zone::UTC, rules::timezone);
+    let timezone = keys.optional_or("timezone", Zone::UTC, validators::timezone);
     keys.finish();
     Some(Shape::Day { timezone })
 }
 
 fn week(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
-    let timezone = keys.optional_or("timezone", Zone::UTC, rules::timezone);
+    let timezone = keys.optional_or("timezone", Zone::UTC, validators::timezone);
     let begins = keys.optional_or("begins", Weekday::default(), |f| f.one_of(&WEEKDAYS));
     keys.finish();
     Some(Shape::Week { timezone, begins })
@@ -310,8 +313,8 @@ fn week(field: &Field) -> Option<Shape> {
 
 fn hop(field: &Field) -> Option<Shape> {
     let mut keys = field.mapping()?;
-    let size = keys.required("size", rules::span);
-    let every = keys.required("every", rules::span);
+    let size = keys.required("size", validators::positive_span);
+    let every = keys.required("every", validators::positive_span);
     keys.finish();
     let (size, every) = (size?, every?);
     if every > size || size.ms / every.ms > 1000 {
@@ -326,8 +329,8 @@ fn hop(field: &Field) -> Option<Shape> {
 fn dedupe(field: &Field) -> Option<Dedupe> {
     let mut keys = field.mapping()?;
     let dedupe = Dedupe {
-        key: keys.required("key", rules::names).unwrap_or_default(),
-        within: keys.required("within", rules::span).unwrap_or_default(),
+        key: keys.required("key", validators::names).unwrap_or_default(),
+        within: keys.required("within", validators::positive_span).unwrap_or_default(),
     };
     keys.finish();
     Some(dedupe)
@@ -336,16 +339,16 @@ fn dedupe(field: &Field) -> Option<Dedupe> {
 fn join(field: &Field) -> Option<Join> {
     let mut keys = field.mapping()?;
     let join = Join {
-        topic: keys.required("topic", rules::topic).unwrap_or_default(),
-        on: keys.required("on", rules::names).unwrap_or_default(),
-        within: keys.required("within", rules::span).unwrap_or_default(),
+        topic: keys.required("topic", validators::topic).unwrap_or_default(),
+        on: keys.required("on", validators::names).unwrap_or_default(),
+        within: keys.required("within", validators::positive_span).unwrap_or_default(),
     };
     keys.finish();
     Some(join)
 }
 
 fn sink(field: &Field) -> Sink {
-    let none = || {
+    let placeholder = || {
         Sink::Lake(Lake {
             name: String::new(),
             from: Vec::new(),
@@ -354,22 +357,22 @@ fn sink(field: &Field) -> Sink {
             roll: Roll::default(),
         })
     };
-    let Some(mut keys) = field.mapping() else { return none() };
+    let Some(mut keys) = field.mapping() else { return placeholder() };
     let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
     match kind {
         Some('l') => Sink::Lake(lake(keys)),
         Some('w') => Sink::Warehouse(warehouse(keys)),
         Some('n') => Sink::Nosql(nosql(keys)),
-        // Which keys are known here is not known either.
-        _ => none(),
+        // Without a valid kind, the other keys cannot be validated.
+        _ => placeholder(),
     }
 }
 
 fn lake(mut keys: MappingReader) -> Lake {
     let lake = Lake {
-        name: keys.required("name", rules::label).unwrap_or_default(),
-        from: keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default(),
-        url: keys.required("url", |f| rules::url(f, &["s3", "file"])).unwrap_or_default(),
+        name: keys.required("name", validators::label).unwrap_or_default(),
+        from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
+        url: keys.required("url", |f| validators::url(f, &["s3", "file"])).unwrap_or_default(),
         partition: keys.optional_or("partition", Vec::new(), partition),
         roll: keys.optional_or("roll", Roll::default(), roll),
     };
@@ -378,20 +381,20 @@ fn lake(mut keys: MappingReader) -> Lake {
 }
 
 fn partition(field: &Field) -> Option<Vec<Partition>> {
-    let folders: Vec<Partition> = field.list(Field::parse)?;
-    for (n, folder) in folders.iter().enumerate() {
-        if folders[..n].iter().any(|other| other.name == folder.name) {
-            field.report(format!("`{}` occurs twice", folder.name));
+    let partitions: Vec<Partition> = field.list(Field::parse)?;
+    for (n, partition) in partitions.iter().enumerate() {
+        if partitions[..n].iter().any(|other| other.name == partition.name) {
+            field.report(format!("`{}` occurs twice", partition.name));
         }
     }
-    Some(folders)
+    Some(partitions)
 }
 
 fn roll(field: &Field) -> Option<Roll> {
     let mut keys = field.mapping()?;
     let roll = Roll {
         size: keys.optional_or("size", defaults::roll_size(), Field::parse),
-        age: keys.optional_or("age", defaults::roll_age(), rules::span),
+        age: keys.optional_or("age", defaults::roll_age(), validators::positive_span),
     };
     keys.finish();
     Some(roll)
@@ -400,15 +403,15 @@ fn roll(field: &Field) -> Option<Roll> {
 fn warehouse(mut keys: MappingReader) -> Warehouse {
     let mode = [("append", LoadMode::Append), ("merge", LoadMode::Merge)];
     let warehouse = Warehouse {
-        name: keys.required("name", rules::label).unwrap_or_default(),
-        from: keys.required("from", rules::label).unwrap_or_default(),
-        topic: keys.optional("topic", rules::topic),
-        url: keys.required("url", |f| rules::url(f, &WAREHOUSES)).unwrap_or_default(),
+        name: keys.required("name", validators::label).unwrap_or_default(),
+        from: keys.required("from", validators::label).unwrap_or_default(),
+        topic: keys.optional("topic", validators::topic),
+        url: keys.required("url", |f| validators::url(f, &WAREHOUSE_SCHEMES)).unwrap_or_default(),
         password: keys.optional("password", Field::parse),
-        role: keys.optional("role", rules::name),
-        table: keys.required("table", rules::name).unwrap_or_default(),
-        key: keys.optional_or("key", Vec::new(), names_or_none),
-        version_field: keys.optional_with_alias("version_field", "newer_by", rules::name),
+        role: keys.optional("role", validators::name),
+        table: keys.required("table", validators::name).unwrap_or_default(),
+        key: keys.optional_or("key", Vec::new(), names_or_empty),
+        version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
         mode: keys.optional_or("mode", LoadMode::default(), |f| f.one_of(&mode)),
     };
     keys.finish();
@@ -418,14 +421,14 @@ fn warehouse(mut keys: MappingReader) -> Warehouse {
 fn nosql(mut keys: MappingReader) -> Nosql {
     let store = [("dynamodb", NosqlKind::Dynamodb), ("mongo", NosqlKind::Mongo), ("redis", NosqlKind::Redis)];
     let nosql = Nosql {
-        name: keys.required("name", rules::label).unwrap_or_default(),
-        from: keys.required("from", |f| rules::some(f, rules::topic)).unwrap_or_default(),
+        name: keys.required("name", validators::label).unwrap_or_default(),
+        from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
         store: keys.required("store", |f| f.one_of(&store)).unwrap_or_default(),
-        url: keys.optional("url", |f| rules::url(f, &["http", "https", "mongodb", "redis"])),
-        table: keys.required("table", rules::name).unwrap_or_default(),
-        pk: keys.required("pk", rules::name).unwrap_or_default(),
-        sk: keys.optional("sk", rules::name),
-        version_field: keys.optional_with_alias("version_field", "newer_by", rules::name),
+        url: keys.optional("url", |f| validators::url(f, &["http", "https", "mongodb", "redis"])),
+        table: keys.required("table", validators::name).unwrap_or_default(),
+        pk: keys.required("pk", validators::name).unwrap_or_default(),
+        sk: keys.optional("sk", validators::name),
+        version_field: keys.optional_with_alias("version_field", "newer_by", validators::name),
         password: keys.optional("password", Field::parse),
     };
     keys.finish();
@@ -435,16 +438,16 @@ fn nosql(mut keys: MappingReader) -> Nosql {
 fn schedule(field: &Field) -> Option<Schedule> {
     let mut keys = field.mapping()?;
     let schedule = Schedule {
-        cron: keys.required("cron", rules::cron).unwrap_or_default(),
+        cron: keys.required("cron", validators::cron).unwrap_or_default(),
         timezone: keys.optional_or("timezone", defaults::timezone(), |f| {
-            rules::timezone(f).map(|zone| zone.to_string())
+            validators::timezone(f).map(|zone| zone.to_string())
         }),
         catchup: keys.optional_or("catchup", false, Field::boolean),
         max_active: keys.optional_or("max_active", defaults::max_active(), |f| f.integer(1..=100)),
         retries: keys.optional_or("retries", defaults::retries(), |f| f.integer(0..=100)),
-        delay: keys.optional_or("delay", defaults::delay(), rules::span),
+        delay: keys.optional_or("delay", defaults::delay(), validators::positive_span),
         backoff: keys.optional_or("backoff", defaults::backoff(), |f| f.integer(1..=10)),
-        timeout: keys.optional_or("timeout", defaults::timeout(), rules::span),
+        timeout: keys.optional_or("timeout", defaults::timeout(), validators::positive_span),
     };
     keys.finish();
     Some(schedule)
@@ -455,7 +458,7 @@ fn watch(field: &Field) -> Option<Watch> {
     let watch = Watch {
         lag_max: keys.optional("lag_max", |f| f.integer(0..=u64::from(u32::MAX))),
         lag_for: keys.optional_or("lag_for", defaults::lag_for(), Field::parse),
-        freshness: keys.optional("freshness", rules::span),
+        freshness: keys.optional("freshness", validators::positive_span),
     };
     keys.finish();
     Some(watch)

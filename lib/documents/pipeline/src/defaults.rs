@@ -1,4 +1,4 @@
-//! What holds where the document says nothing; the schema shows the same.
+//! The default values of omitted keys, shared by the decoder and the JSON Schema.
 
 use units::{Size, Span};
 
@@ -10,7 +10,7 @@ pub(crate) fn replicas() -> u16 {
     1
 }
 
-/// A key takes some 100 bytes.
+/// Each remembered key takes about 100 bytes of memory.
 pub(crate) fn dedupe_last() -> u32 {
     1_000_000
 }

@@ -1,4 +1,4 @@
-//! Where a field stands in a row.
+//! Paths to the fields of a row, in dotted or JSON Pointer notation.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,89 +7,90 @@ use std::str::FromStr;
 use serde::{Serialize, Serializer};
 use units::excerpt;
 
-/// A field: `country` at the top of a row, `meta.country` in an object there, or
-/// either as RFC 6901 has it, `/meta/country`, for names that hold a dot.
+/// The path of a field: top-level (`country`), nested (`meta.country`), or an RFC 6901 JSON Pointer
+/// (`/meta/country`), which allows names that contain a dot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct FieldPath(#[cfg_attr(feature = "schema", schemars(with = "String"))] Names);
+pub struct FieldPath(#[cfg_attr(feature = "schema", schemars(with = "String"))] Segments);
 
-/// The first apart from the rest, so that a row finds its field at once.
+/// The segments of a path. The first is stored separately for fast lookup in a row.
 #[derive(Clone, Debug)]
-struct Names {
+struct Segments {
     first: String,
-    below: Vec<String>,
-    /// Whether it was written with a slash: it is called so, however few rows have it.
-    insists: bool,
+    rest: Vec<String>,
+    /// Whether the path was written as a JSON Pointer, which confirms the name even if few rows have the
+    /// field.
+    is_pointer: bool,
 }
 
-impl Ord for Names {
+impl Ord for Segments {
     fn cmp(&self, other: &Self) -> Ordering {
-        (&self.first, &self.below).cmp(&(&other.first, &other.below))
+        (&self.first, &self.rest).cmp(&(&other.first, &other.rest))
     }
 }
 
-impl PartialOrd for Names {
+impl PartialOrd for Segments {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Names {
+impl PartialEq for Segments {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Names {}
+impl Eq for Segments {}
 
 impl FieldPath {
-    /// The name at the top of the row.
+    /// Returns the name of the top-level field.
     #[inline]
     pub fn first(&self) -> &str {
         &self.0.first
     }
 
-    /// The names below it; none for a field at the top.
+    /// Returns the names after the first; empty for a top-level field.
     #[inline]
-    pub fn below(&self) -> &[String] {
-        &self.0.below
+    pub fn rest(&self) -> &[String] {
+        &self.0.rest
     }
 
-    /// As [`ndjson::FieldNameChecker`] looks for it.
-    pub fn wanted(&self) -> String {
-        if self.0.insists { self.pointer() } else { self.to_string() }
+    /// Formats the path for [`ndjson::Named`], keeping pointer notation if it was written that way.
+    pub fn lookup_path(&self) -> String {
+        if self.0.is_pointer { self.pointer() } else { self.to_string() }
     }
 
-    /// Whether it was written with a slash, which says that few rows may have it.
+    /// Whether the path was written as a JSON Pointer, which declares that the field may be rare.
     pub fn is_rare(&self) -> bool {
-        self.0.insists
+        self.0.is_pointer
     }
 
     /// Returns all names, outermost first.
     pub fn names(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(&self.0.first).chain(&self.0.below).map(String::as_str)
+        std::iter::once(&self.0.first).chain(&self.0.rest).map(String::as_str)
     }
 
-    /// Returns the field at the top of the row that contains it.
+    /// Returns the path of the top-level field that contains this one.
     #[must_use]
     pub fn top(&self) -> Self {
-        Self(Names { below: Vec::new(), ..self.0.clone() })
+        Self(Segments { rest: Vec::new(), ..self.0.clone() })
     }
 
-    /// Returns the path without its first names; `None` if none is left.
+    /// Returns the path without its first `count` names, or `None` if none is left.
     pub fn skip(&self, count: usize) -> Option<Self> {
         let mut names = self.names().skip(count).map(str::to_owned);
-        Some(Self(Names { first: names.next()?, below: names.collect(), insists: self.0.insists }))
+        Some(Self(Segments { first: names.next()?, rest: names.collect(), is_pointer: self.0.is_pointer }))
     }
 
-    /// Returns it as RFC 6901 writes it.
+    /// Formats the path as an RFC 6901 JSON Pointer.
     pub fn pointer(&self) -> String {
         self.names().map(|name| format!("/{}", name.replace('~', "~0").replace('/', "~1"))).collect()
     }
 
-    /// Whether it is this one or lies in it.
+    /// Whether this path equals `other` or is nested in it.
     pub fn is_within(&self, other: &Self) -> bool {
-        self.first() == other.first() && self.below().starts_with(other.below())
+        self.first() == other.first() && self.rest().starts_with(other.rest())
     }
 }
 
@@ -98,12 +99,12 @@ impl FromStr for FieldPath {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let mut names = ndjson::path_segments(text).map_err(|error| error.to_string())?;
-        if !names.iter().all(|name| crate::rules::is_field(name)) {
+        if !names.iter().all(|name| crate::validators::is_field_name(name)) {
             let shown = excerpt(text);
             return Err(format!("`{shown}`: a field's name is 1 to 256 bytes without control characters"));
         }
-        let below = names.split_off(1);
-        Ok(Self(Names { first: names.swap_remove(0), below, insists: text.starts_with('/') }))
+        let rest = names.split_off(1);
+        Ok(Self(Segments { first: names.swap_remove(0), rest, is_pointer: text.starts_with('/') }))
     }
 }
 
@@ -113,7 +114,7 @@ impl fmt::Display for FieldPath {
             return f.write_str(&self.pointer());
         }
         f.write_str(self.first())?;
-        self.below().iter().try_for_each(|name| write!(f, ".{name}"))
+        self.rest().iter().try_for_each(|name| write!(f, ".{name}"))
     }
 }
 
@@ -128,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_say_the_same_and_the_shorter_is_written() {
+    fn parses_both_notations_and_prefers_the_dotted_one() {
         for (text, written) in [
             ("country", "country"),
             ("/country", "country"),

@@ -1,43 +1,43 @@
-//! The pipeline document: from databases to topics to windows to stores.
+//! Parses and validates `pipeline.yaml`, which describes how rows flow from databases through Kafka topics
+//! and windowed aggregations into sinks.
 //!
-//! [`parse`] turns `pipeline.yaml` into a [`Pipeline`] with every default
-//! filled in, or says all that is wrong with it at once. The format is
-//! described in bareplane-pipeline(5).
+//! [`parse`] returns a [`Pipeline`] with every default filled in, or all [`Problem`]s at once.
+//! [`Pipeline::warnings`] finds valid settings that give misleading results. The format is described in
+//! bareplane-pipeline(5).
 //!
-//! The rules of cleaning have a module of their own, [`clean`]: commands read
-//! the same rules from their arguments.
+//! Cleaning rules have their own module, [`clean`], because commands also read them from their arguments.
 
-mod changes;
+mod change_conflicts;
 mod check;
 pub mod clean;
 mod decode;
 mod defaults;
-mod doubts;
+mod expressions;
 mod field_path;
-mod internal;
+mod implicit_topics;
 mod model;
-mod rules;
 #[cfg(feature = "schema")]
 mod schema;
-mod words;
+mod validators;
+mod warnings;
 mod zone;
 
-pub use doubts::Doubt;
+pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
-    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, NoSink, Nosql, NosqlKind,
-    Pipeline, Role, Roll, Schedule, Shape, Sink, Source, Topic, Warehouse, Watch, Windows,
+    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
+    Role, Roll, Schedule, Shape, Sink, Source, Topic, UnknownSink, Warehouse, Watch, Windows,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use units::{Size, Span};
-pub use words::{Aggregate, Function, Partition, PartitionOf, SecretRef};
+pub use warnings::Warning;
 pub use yaml::{MAX_BYTES, Problem};
-pub use zone::{NoZone, Weekday, Zone};
+pub use zone::{UnknownZone, Weekday, Zone};
 
-/// Reads a pipeline document.
+/// Parses and validates a pipeline document.
 ///
 /// # Errors
-/// Everything that is wrong with it, in the order of the document.
+/// Returns every problem, in document order.
 pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = yaml::Problems::default();
@@ -65,21 +65,21 @@ mod tests {
     const EXAMPLE: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/pipeline.yaml"));
 
-    /// What the example is told with one passage replaced.
-    fn told(passage: &str, by: &str) -> Vec<String> {
+    /// Returns the problems of the example document after replacing one passage.
+    fn problems_with(passage: &str, replacement: &str) -> Vec<String> {
         assert!(EXAMPLE.contains(passage), "the example holds {passage:?}");
-        let told = parse(&EXAMPLE.replacen(passage, by, 1)).err().unwrap_or_default();
-        told.iter().map(ToString::to_string).collect()
+        let problems = parse(&EXAMPLE.replacen(passage, replacement, 1)).err().unwrap_or_default();
+        problems.iter().map(ToString::to_string).collect()
     }
 
-    fn only(passage: &str, by: &str) -> String {
-        let told = told(passage, by);
-        assert_eq!(told.len(), 1, "{told:#?}");
-        told[0].split_once(": ").unwrap().1.to_owned()
+    fn single_problem(passage: &str, replacement: &str) -> String {
+        let problems = problems_with(passage, replacement);
+        assert_eq!(problems.len(), 1, "{problems:#?}");
+        problems[0].split_once(": ").unwrap().1.to_owned()
     }
 
     #[test]
-    fn the_example_is_whole_and_its_normal_form_says_the_same() {
+    fn the_example_round_trips_through_its_normal_form() {
         let pipeline = parse(EXAMPLE).unwrap();
         assert_eq!(pipeline.topics.len(), 8);
         let normal = serde_json::to_string_pretty(&pipeline).unwrap();
@@ -87,111 +87,141 @@ mod tests {
     }
 
     #[test]
-    fn names_that_nothing_has_are_found_with_the_ones_there_are() {
+    fn reports_an_unknown_name_with_the_defined_ones() {
         assert_eq!(
-            only("from: A, table", "from: D, table"),
+            single_problem("from: A, table", "from: D, table"),
             "sources[0].from: no database `D`; there are: A, B, C"
         );
-        assert_eq!(only("to: V", "to: T"), "sources[0].to: no topic `T`; there are: P, Q, R, S, V, W, X, Y");
-        assert!(only("from: [V], to: P", "from: [U], to: P").starts_with("windows[0].from[0]: no topic"));
-        assert!(only("from: [P, Q, R, S]", "from: [P, Q, R, T]").starts_with("sinks[0].from[3]: no topic"));
+        assert_eq!(
+            single_problem("to: V", "to: T"),
+            "sources[0].to: no topic `T`; there are: P, Q, R, S, V, W, X, Y"
+        );
+        assert!(
+            single_problem("from: [V], to: P", "from: [U], to: P")
+                .starts_with("windows[0].from[0]: no topic")
+        );
+        assert!(
+            single_problem("from: [P, Q, R, S]", "from: [P, Q, R, T]")
+                .starts_with("sinks[0].from[3]: no topic")
+        );
     }
 
     #[test]
-    fn a_step_has_a_name_of_its_own() {
+    fn rejects_duplicate_step_names() {
         assert_eq!(
-            only("name: b-orders", "name: a-orders"),
+            single_problem("name: b-orders", "name: a-orders"),
             "sources[1].name: sources[0] is also named a-orders"
         );
         assert_eq!(
-            only("name: lake", "name: v-minutes"),
+            single_problem("name: lake", "name: v-minutes"),
             "sinks[0].name: windows[0] is also named v-minutes"
         );
     }
 
     #[test]
-    fn a_step_does_not_read_what_it_writes_not_even_by_a_detour() {
+    fn rejects_direct_and_indirect_cycles() {
         assert_eq!(
-            only("from: [V], to: P", "from: [P], to: P"),
+            single_problem("from: [V], to: P", "from: [P], to: P"),
             "windows[0].to: P is also read by this step"
         );
-        let detour = EXAMPLE.replacen("from: [V], to: P", "from: [Q], to: P", 1);
-        let detour = detour.replacen("from: [W], to: Q", "from: [P], to: Q", 1);
-        let told = parse(&detour).unwrap_err();
-        assert!(told.iter().any(|p| p.message.contains("comes back to it")), "{told:?}");
+        let cyclic = EXAMPLE.replacen("from: [V], to: P", "from: [Q], to: P", 1);
+        let cyclic = cyclic.replacen("from: [W], to: Q", "from: [P], to: Q", 1);
+        let problems = parse(&cyclic).unwrap_err();
+        assert!(problems.iter().any(|p| p.message.contains("comes back to it")), "{problems:?}");
     }
 
     #[test]
-    fn how_a_table_is_read_decides_what_must_be_said() {
+    fn the_source_mode_decides_which_keys_are_required() {
         assert_eq!(
-            only("mode: incremental, cursor: [updated_at, id], ", "mode: incremental, "),
+            single_problem("mode: incremental, cursor: [updated_at, id], ", "mode: incremental, "),
             "sources[0].cursor: missing: incremental reading needs a cursor"
         );
         assert!(
-            only("mode: incremental, cursor: [updated_at, id], ", "mode: cdc, ").contains("SQLite has no")
+            single_problem("mode: incremental, cursor: [updated_at, id], ", "mode: cdc, ")
+                .contains("SQLite has no")
         );
-        assert!(only("clicks, mode: incremental, ", "clicks, ").contains("only applies to incremental"));
+        assert!(
+            single_problem("clicks, mode: incremental, ", "clicks, ").contains("only applies to incremental")
+        );
     }
 
     #[test]
-    fn a_secret_is_a_reference_and_stands_in_no_url() {
-        assert!(only("url: \"sqlite:a.db\"", "url: \"postgres://u:p@db/a\"").contains("no password"));
-        assert!(only("key: \"file:mask.key\"", "key: topsecret").contains("env:NAME or file:PATH"));
+    fn rejects_inline_secrets_and_passwords_in_urls() {
+        assert!(
+            single_problem("url: \"sqlite:a.db\"", "url: \"postgres://u:p@db/a\"").contains("no password")
+        );
+        assert!(single_problem("key: \"file:mask.key\"", "key: topsecret").contains("env:NAME or file:PATH"));
     }
 
     #[test]
-    fn every_rule_of_cleaning_is_judged_where_it_stands() {
-        assert!(only("{trim: [customer]}", "{trim: [customer], lower: [x]}").contains("one rule"));
-        assert!(only("{trim: [customer]}", "{trimm: [customer]}").contains("did you mean `trim`?"));
-        assert!(only("decimal(12,2)", "decimal(2,12)").contains("decimal"));
-        assert!(only("{range: {amount: \"0..100000\"}}", "{range: {amount: \"9..1\"}}").contains("range"));
-        assert!(only("{one_of: {country: [DE, FR, IT, PL]}}", "{match: {country: \"[\"}}").contains("match"));
+    fn reports_invalid_cleaning_rules() {
+        assert!(single_problem("{trim: [customer]}", "{trim: [customer], lower: [x]}").contains("one rule"));
+        assert!(single_problem("{trim: [customer]}", "{trimm: [customer]}").contains("did you mean `trim`?"));
+        assert!(single_problem("decimal(12,2)", "decimal(2,12)").contains("decimal"));
+        assert!(
+            single_problem("{range: {amount: \"0..100000\"}}", "{range: {amount: \"9..1\"}}")
+                .contains("range")
+        );
+        assert!(
+            single_problem("{one_of: {country: [DE, FR, IT, PL]}}", "{match: {country: \"[\"}}")
+                .contains("match")
+        );
         assert_eq!(
-            only("{trim: [customer]}", "{jq: \".a | nonsense\"}"),
+            single_problem("{trim: [customer]}", "{jq: \".a | nonsense\"}"),
             "sources[0].clean[2].jq: no filter nonsense"
         );
-        assert!(only("{trim: [customer]}", "{trim: [a..b]}").contains("has an empty name"));
-        assert!(only("{trim: [customer]}", "{trim: [a.b, /a/b]}").contains("occurs twice"));
-        assert!(only("{trim: [customer]}", "{rename: {a: b, a.c: d}}").contains("inside `a`"));
+        assert!(single_problem("{trim: [customer]}", "{trim: [a..b]}").contains("has an empty name"));
+        assert!(single_problem("{trim: [customer]}", "{trim: [a.b, /a/b]}").contains("occurs twice"));
+        assert!(single_problem("{trim: [customer]}", "{rename: {a: b, a.c: d}}").contains("inside `a`"));
     }
 
     #[test]
-    fn a_key_is_remembered_by_number_or_by_time_and_the_time_has_a_field() {
+    fn dedupe_needs_a_count_or_a_duration_with_a_time_field() {
         let rule = "{dedupe: {key: [order_id], last: 100000}}";
-        assert!(only(rule, "{dedupe: {key: [id]}}").contains("last: N, or within: 10m with time: FIELD"));
-        assert!(only(rule, "{dedupe: {key: [id], within: 10m}}").contains("the field that says when"));
-        assert!(only(rule, "{dedupe: {key: [id], last: 5, time: ts}}").contains("needs `within`"));
-        assert!(told(rule, "{dedupe: {key: [id], within: 10m, time: meta.ts}}").is_empty());
-    }
-
-    #[test]
-    fn a_folder_of_a_lake_is_judged_where_it_stands() {
         assert!(
-            only("[topic, dt=day(window_start)]", "[topic, dt=week(x)]").contains("is not one of: topic")
+            single_problem(rule, "{dedupe: {key: [id]}}")
+                .contains("last: N, or within: 10m with time: FIELD")
         );
-        assert!(only("[topic, dt=day(window_start)]", "[topic, topic]").contains("twice"));
+        assert!(
+            single_problem(rule, "{dedupe: {key: [id], within: 10m}}").contains("the field that says when")
+        );
+        assert!(single_problem(rule, "{dedupe: {key: [id], last: 5, time: ts}}").contains("needs `within`"));
+        assert!(problems_with(rule, "{dedupe: {key: [id], within: 10m, time: meta.ts}}").is_empty());
     }
 
     #[test]
-    fn redshift_loads_from_s3_and_has_keys_of_its_own() {
-        let with = |lake: &str, rest: &str| {
+    fn rejects_invalid_and_duplicate_lake_partitions() {
+        assert!(
+            single_problem("[topic, dt=day(window_start)]", "[topic, dt=week(x)]")
+                .contains("is not one of: topic")
+        );
+        assert!(single_problem("[topic, dt=day(window_start)]", "[topic, topic]").contains("twice"));
+    }
+
+    #[test]
+    fn redshift_requires_s3_and_has_its_own_keys() {
+        let sink_problems = |lake: &str, rest: &str| {
             let sinks = format!(
                 "\n  - {{kind: lake, name: l2, from: [P], url: \"{lake}\"}}\n  - {{kind: warehouse, name: wh, from: l2, table: t, {rest}}}\n"
             );
-            told("\nschedule:", &format!("{sinks}schedule:")).join("; ")
+            problems_with("\nschedule:", &format!("{sinks}schedule:")).join("; ")
         };
-        assert_eq!(with("s3://b/p", "url: \"redshift://app@c/d\", role: default, version_field: rev"), "");
-        assert!(with("file:x", "url: \"redshift-serverless://w/d\"").contains("only loads from S3"));
-        assert!(
-            with("s3://b/p", "url: \"postgres://u@h/d\", role: default").contains("only applies to Redshift")
+        assert_eq!(
+            sink_problems("s3://b/p", "url: \"redshift://app@c/d\", role: default, version_field: rev"),
+            ""
         );
-        assert!(with("s3://b/p", "url: \"sqlite:a.db\"").contains("redshift://"));
+        assert!(sink_problems("file:x", "url: \"redshift-serverless://w/d\"").contains("only loads from S3"));
+        assert!(
+            sink_problems("s3://b/p", "url: \"postgres://u@h/d\", role: default")
+                .contains("only applies to Redshift")
+        );
+        assert!(sink_problems("s3://b/p", "url: \"sqlite:a.db\"").contains("redshift://"));
     }
 
     #[test]
-    fn a_cron_line_that_never_or_nowhere_runs_is_refused() {
+    fn rejects_invalid_cron_expressions() {
         for bad in ["* * * *", "60 * * * *", "*/0 * * * *", "5-1 * * * *", "a * * * *", "* * 0 * *"] {
-            assert!(only("*/5 * * * *", bad).starts_with("schedule.cron: "), "{bad}");
+            assert!(single_problem("*/5 * * * *", bad).starts_with("schedule.cron: "), "{bad}");
         }
     }
 }

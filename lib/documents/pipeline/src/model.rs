@@ -1,4 +1,4 @@
-//! The pipeline document as a value: what a person wrote, defaults filled in.
+//! The typed model of a pipeline document, with defaults filled in.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use units::{Size, Span};
 
 use crate::clean::Rule;
 use crate::defaults;
-use crate::words::{Aggregate, Partition, SecretRef};
+use crate::expressions::{Aggregate, Partition, SecretRef};
 use crate::zone::{Weekday, Zone};
 
-/// From databases to topics to windows to stores.
+/// A data pipeline from databases through topics and windowed aggregations to sinks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -18,107 +18,107 @@ pub struct Pipeline {
     /// The version of this format: 1.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 1)))]
     pub version: u32,
-    /// Its name: an RFC 1123 label.
+    /// The pipeline's name: an RFC 1123 label.
     pub name: String,
-    /// The databases rows come from, by name.
+    /// The source databases, by name.
     #[serde(default)]
     pub databases: BTreeMap<String, Database>,
-    /// The brokers; null where pipes carry everything on one machine.
+    /// The Kafka connection; null if the steps are connected by pipes on one host.
     pub kafka: Option<Kafka>,
     /// The topics, by name.
     pub topics: BTreeMap<String, Topic>,
-    /// What is read from the databases, cleaned, and written to topics.
+    /// The steps that read a table, clean its rows and write them to a topic.
     #[serde(default)]
     pub sources: Vec<Source>,
-    /// What is made of the topics, window by window.
+    /// The steps that aggregate topics in time windows.
     #[serde(default)]
     pub windows: Vec<Windows>,
-    /// Where the topics end up.
+    /// The steps that store the rows of topics.
     #[serde(default)]
     pub sinks: Vec<Sink>,
-    /// When it runs; null if it always does.
+    /// The schedule of runs; null if the pipeline runs continuously.
     pub schedule: Option<Schedule>,
-    /// When somebody has to look.
+    /// The alert thresholds for consumer lag and freshness.
     #[serde(default)]
     pub watch: Watch,
 }
 
-/// A database.
+/// A source database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Database {
-    /// `sqlite:PATH`, `postgres://USER@HOST:PORT/NAME`, `mysql://…`, or where such a
-    /// URL is found: `env:NAME`, `file:PATH`.
+    /// `sqlite:PATH`, `postgres://USER@HOST:PORT/NAME`, `mysql://…`, or a reference to such a URL:
+    /// `env:NAME`, `file:PATH`.
     pub url: String,
-    /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<SecretRef>,
 }
 
-/// The brokers.
+/// The connection settings for Kafka.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Kafka {
-    /// Each `HOST:PORT`.
+    /// The bootstrap brokers, each as `HOST:PORT`.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub brokers: Vec<String>,
-    /// Where the client's secret settings are found, `key=value` lines; null if there are none.
+    /// The source of the client's secret settings, as `key=value` lines; null if there are none.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub security: Option<SecretRef>,
-    /// Further settings of the client, by librdkafka's names.
+    /// Additional client settings, by librdkafka's property names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
 }
 
-/// A topic.
+/// A Kafka topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Topic {
-    /// Its partitions.
+    /// The number of partitions.
     #[serde(default = "crate::defaults::partitions")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10000)))]
     pub partitions: u32,
-    /// On how many brokers each partition is kept.
+    /// The replication factor: the number of brokers that store each partition.
     #[serde(default = "crate::defaults::replicas")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub replicas: u16,
-    /// The fields whose values say which partition a row goes to; none leave it open.
+    /// The fields that determine a row's partition; if empty, any partition may be used.
     #[serde(default)]
     pub key: Vec<String>,
-    /// The file with the JSON Schema every row of it is valid by; null if there is none.
+    /// The JSON Schema file that every row must satisfy; null if there is none.
     pub schema: Option<String>,
-    /// Further settings, by Kafka's names.
+    /// Additional topic settings, by Kafka's property names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
 }
 
-/// A table that is read, cleaned, and written to a topic.
+/// A step that reads a table, cleans its rows and writes them to a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Source {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The database.
+    /// The name of the database to read.
     pub from: String,
-    /// What kind of work the database is used for here.
+    /// The kind of workload that the database serves.
     #[serde(default)]
     pub role: Role,
     /// The table, with its schema where it has one.
     pub table: String,
-    /// The columns; none mean all.
+    /// The columns to read; empty for all.
     #[serde(default)]
     pub columns: Vec<String>,
-    /// How it is read.
+    /// The extraction mode.
     #[serde(default)]
     pub mode: Mode,
-    /// The columns incremental reading goes by, most significant first.
+    /// The cursor columns of incremental reading, most significant first.
     #[serde(default)]
     pub cursor: Vec<String>,
-    /// How far before the last row incremental reading begins again.
+    /// The period before the last row read that incremental reading covers again.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub overlap: Span,
@@ -126,238 +126,238 @@ pub struct Source {
     pub slot: Option<String>,
     /// The publication of change capture (`PostgreSQL`).
     pub publication: Option<String>,
-    /// The number change capture goes by among the server's replicas (`MySQL`).
+    /// The replica server ID that change capture uses (`MySQL`).
     #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
     pub server_id: Option<u32>,
-    /// Whether changes are followed although the database's log does not have all of them.
+    /// Whether change capture continues even if changes are missing from the database's log.
     #[serde(default)]
     pub accept_gaps: bool,
-    /// How often NiFi reads the table; null if the schedule says so, as it does elsewhere.
+    /// The interval at which NiFi reads the table; null to follow `schedule`, as other runners do.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub every: Option<Span>,
-    /// What becomes of each row, one rule after the other.
+    /// The cleaning rules, applied to each row in order.
     #[serde(default)]
     pub clean: Vec<Rule>,
-    /// The topic.
+    /// The output topic.
     pub to: String,
 }
 
-/// What kind of work a database is used for.
+/// The kind of workload that a database serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Many small changes.
+    /// Many small changes (OLTP).
     #[default]
     Transactional,
-    /// Few large questions.
+    /// Few large queries (OLAP).
     Analytical,
 }
 
-/// How a table is read.
+/// The extraction mode of a source.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Mode {
-    /// All of it, each time.
+    /// Reads the whole table on every run.
     #[default]
     Snapshot,
-    /// What is new by its cursor.
+    /// Reads the rows after the last cursor position.
     Incremental,
-    /// Every change as the database made it.
+    /// Captures every change from the database's log.
     Cdc,
 }
 
-/// What is made of topics, window by window.
+/// A step that aggregates topics in time windows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Windows {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// What does it.
+    /// The engine that runs the step.
     #[serde(default)]
     pub engine: Engine,
-    /// The topics it reads.
+    /// The input topics.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub from: Vec<String>,
-    /// The topic it writes.
+    /// The output topic.
     pub to: String,
-    /// When a row happened.
+    /// The event time field and the handling of late rows.
     pub time: EventTime,
-    /// The windows.
+    /// The type and size of the windows.
     pub window: Shape,
-    /// The fields rows are grouped by; none make one group.
+    /// The fields to group by; if empty, all rows form one group.
     #[serde(default)]
     pub by: Vec<String>,
-    /// What is made of each group: a name to count, sum(FIELD), min, max, avg, first, last,
+    /// The aggregates of each group. Maps an output name to count, sum(FIELD), min, max, avg, first, last,
     /// distinct(FIELD) or quantile(FIELD,0.99).
     #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<String, String>"))]
     pub aggregates: BTreeMap<String, Aggregate>,
-    /// When results go out.
+    /// The point at which results are emitted.
     #[serde(default)]
     pub emit: Emit,
-    /// Which rows are the same; null if all are counted.
+    /// The deduplication of input rows; null to count every row.
     pub dedupe: Option<Dedupe>,
-    /// Another topic whose rows are put beside these; null for none.
+    /// A join with another topic; null for none.
     pub join: Option<Join>,
 }
 
-/// What aggregates.
+/// The engine that runs a window step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Engine {
-    /// stream-agg.
+    /// The stream-agg command.
     #[default]
     Native,
-    /// A job spark-render makes.
+    /// A Spark job that spark-render generates.
     Spark,
 }
 
-/// When a row happened, and how long late ones are waited for.
+/// The event time field of rows, and the handling of late rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EventTime {
-    /// The field with the time.
+    /// The field that holds the event time.
     pub field: String,
-    /// How much later than the newest row one may come and still be in time.
+    /// The watermark delay: how far a row may lag behind the newest one and still be on time.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub watermark: Span,
-    /// After how long without rows a partition holds the others up no longer; null for never.
+    /// The time without rows after which a partition stops holding back the watermark; null for never.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub idle: Option<Span>,
-    /// How long after its end a window takes late rows and is sent again.
+    /// The allowed lateness: how long after its end a window still accepts rows and is emitted again.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub lateness: Span,
-    /// The topic of rows that came too late; null if they are only counted.
+    /// The topic for rows that arrive too late; null to only count them.
     pub late: Option<String>,
 }
 
-/// The windows: exactly one kind.
+/// The type of window. Exactly one must be given.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Shape {
-    /// One after the other, each so long.
+    /// Consecutive, non-overlapping windows of this length.
     Tumbling(#[cfg_attr(feature = "schema", schemars(with = "String"))] Span),
-    /// Each so long, a new one every so often.
+    /// Hopping windows of a fixed length that start at a fixed interval.
     Hop {
-        /// How long.
+        /// The length of a window.
         #[cfg_attr(feature = "schema", schemars(with = "String"))]
         size: Span,
-        /// How often.
+        /// The interval between the starts of two windows.
         #[cfg_attr(feature = "schema", schemars(with = "String"))]
         every: Span,
     },
-    /// Days, from midnight to midnight.
+    /// Calendar days, from midnight to midnight.
     Day {
-        /// Where.
+        /// The time zone that defines midnight.
         #[serde(default)]
         #[cfg_attr(feature = "schema", schemars(with = "String"))]
         timezone: Zone,
     },
-    /// Weeks, from midnight to midnight.
+    /// Calendar weeks, from midnight to midnight.
     Week {
-        /// Where.
+        /// The time zone that defines midnight.
         #[serde(default)]
         #[cfg_attr(feature = "schema", schemars(with = "String"))]
         timezone: Zone,
-        /// Their first day.
+        /// The first day of the week.
         #[serde(default)]
         begins: Weekday,
     },
-    /// As long as rows come with gaps shorter than this.
+    /// Session windows, which end after a gap of this length without rows.
     Session(#[cfg_attr(feature = "schema", schemars(with = "String"))] Span),
 }
 
-/// When results go out.
+/// The point at which a window's results are emitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Emit {
-    /// Once, when the window is over.
+    /// Once, when the window closes.
     #[default]
     Final,
-    /// Whenever they change.
+    /// Whenever the results change.
     Update,
-    /// Both.
+    /// Whenever the results change, and when the window closes.
     Both,
 }
 
-/// Which rows are the same.
+/// The deduplication of a window step's input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Dedupe {
-    /// The fields that make them so.
+    /// The fields that identify duplicate rows.
     pub key: Vec<String>,
-    /// Within how long.
+    /// The maximum time between two rows that count as duplicates.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub within: Span,
 }
 
-/// Another topic whose rows are put beside these.
+/// A join of a window step's input with another topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Join {
-    /// The topic.
+    /// The topic to join.
     pub topic: String,
-    /// The fields that have to be equal.
+    /// The fields that must be equal in both rows.
     pub on: Vec<String>,
-    /// How far apart in time they may be.
+    /// The maximum time between two joined rows.
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub within: Span,
 }
 
-/// Where topics end up.
+/// A step that stores the rows of topics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Sink {
-    /// Parquet files.
+    /// Parquet files in a data lake.
     Lake(Lake),
     /// A table of an analytical database.
     Warehouse(Warehouse),
-    /// A store of keys.
+    /// A key-value or document store.
     Nosql(Nosql),
 }
 
-/// Parquet files in folders.
+/// A sink that writes Parquet files into partition directories.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Lake {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The topics.
+    /// The input topics.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub from: Vec<String>,
-    /// `s3://BUCKET/PREFIX`, `file:PATH`, or where such a URL is found: `env:NAME`, `file:PATH`.
+    /// `s3://BUCKET/PREFIX`, `file:PATH`, or a reference to such a URL: `env:NAME`, `file:PATH`.
     pub url: String,
-    /// The folders, outermost first: `topic`, `FIELD`, `NAME=FIELD`, `NAME=day(FIELD)` or
+    /// The partition directories, outermost first: `topic`, `FIELD`, `NAME=FIELD`, `NAME=day(FIELD)` or
     /// `NAME=hour(FIELD)`.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
     pub partition: Vec<Partition>,
-    /// When a file is complete.
+    /// The limits at which a file is closed and a new one started.
     #[serde(default)]
     pub roll: Roll,
 }
 
-/// When a file is complete: whatever comes first.
+/// The rolling policy of lake files. A file is closed when it reaches either limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Roll {
-    /// So large.
+    /// The maximum size of a file.
     #[serde(default = "crate::defaults::roll_size")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub size: Size,
-    /// So old.
+    /// The maximum time for which a file stays open.
     #[serde(default = "crate::defaults::roll_age")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub age: Span,
@@ -369,7 +369,7 @@ impl Default for Roll {
     }
 }
 
-/// A table of an analytical database.
+/// A sink that loads a lake's files into a table of an analytical database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
@@ -379,43 +379,43 @@ pub struct Warehouse {
     pub name: String,
     /// The lake whose files are loaded.
     pub from: String,
-    /// The topic of it; null if it has one alone.
+    /// The lake's topic to load; may be null if the lake has only one.
     pub topic: Option<String>,
     /// The database: `postgres://…` as in `databases`, `redshift://[USER@]CLUSTER/DATABASE`,
-    /// `redshift-serverless://WORKGROUP/DATABASE`, or where such a URL is found.
+    /// `redshift-serverless://WORKGROUP/DATABASE`, or a reference to such a URL.
     pub url: String,
-    /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<SecretRef>,
-    /// The role Redshift reads the lake with: its ARN, or `default`; null for that one, and for
-    /// other databases.
+    /// The IAM role with which Redshift reads the lake: an ARN, or `default`. Null means the default role,
+    /// and is required for other databases.
     pub role: Option<String>,
-    /// The table.
+    /// The target table.
     pub table: String,
-    /// The columns that make two rows the same; needed to merge.
+    /// The key columns that identify a row; required for merging.
     #[serde(default)]
     pub key: Vec<String>,
-    /// The column that says which of two rows of one commit is newer, for Redshift, which keeps
-    /// no order of rows; null if no key is in one twice.
+    /// The column that decides which of two rows in one commit is newer, for Redshift, which does not
+    /// preserve row order. Null if no key occurs twice in a commit.
     pub version_field: Option<String>,
-    /// What becomes of rows that are there already.
+    /// The handling of rows that already exist in the table.
     #[serde(default)]
     pub mode: LoadMode,
 }
 
-/// What becomes of rows that are there already.
+/// The handling of rows that already exist in a warehouse table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum LoadMode {
-    /// Nobody looks.
+    /// Inserts all rows without checking for existing ones.
     #[default]
     Append,
-    /// They are replaced.
+    /// Replaces existing rows that have the same key.
     Merge,
 }
 
-/// A store of keys.
+/// A sink that writes to a key-value or document store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(transform = crate::schema::add_newer_by_alias))]
@@ -423,12 +423,12 @@ pub enum LoadMode {
 pub struct Nosql {
     /// The step's name: an RFC 1123 label.
     pub name: String,
-    /// The topics.
+    /// The input topics.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub from: Vec<String>,
-    /// What it is.
+    /// The type of store.
     pub store: NosqlKind,
-    /// Where it is, if it is not the one of the cloud; null for that.
+    /// The store's URL; null for the cloud provider's default endpoint.
     pub url: Option<String>,
     /// The table or collection.
     pub table: String,
@@ -436,14 +436,14 @@ pub struct Nosql {
     pub pk: String,
     /// The field that is the sort key; null if there is none.
     pub sk: Option<String>,
-    /// The field that says which of two rows is newer; null if their offsets do.
+    /// The field that decides which of two rows is newer; null to decide by their offsets.
     pub version_field: Option<String>,
-    /// Where the password is found: `env:NAME` or `file:PATH`; null if none is needed.
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub password: Option<SecretRef>,
 }
 
-/// A kind of store.
+/// A type of key-value or document store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -457,53 +457,53 @@ pub enum NosqlKind {
     Redis,
 }
 
-/// When it runs.
+/// The schedule and retry policy of pipeline runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// Minute, hour, day of the month, month, day of the week, as cron has them.
+    /// A cron expression: minute, hour, day of the month, month, day of the week.
     pub cron: String,
     /// The time zone of `cron`.
     #[serde(default = "crate::defaults::timezone")]
     pub timezone: String,
-    /// Whether runs that were missed are made up for.
+    /// Whether missed runs are executed later.
     #[serde(default)]
     pub catchup: bool,
-    /// How many runs there may be at a time.
+    /// The maximum number of concurrent runs.
     #[serde(default = "crate::defaults::max_active")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub max_active: u32,
-    /// How often a step that answers 3 is tried again.
+    /// The number of retries for a step that exits with status 3.
     #[serde(default = "crate::defaults::retries")]
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = 100)))]
     pub retries: u32,
-    /// How long before the first time.
+    /// The delay before the first retry.
     #[serde(default = "crate::defaults::delay")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub delay: Span,
-    /// By how much that grows each time.
+    /// The factor by which the delay grows with each retry.
     #[serde(default = "crate::defaults::backoff")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10)))]
     pub backoff: u32,
-    /// How long a step may take.
+    /// The timeout of one step.
     #[serde(default = "crate::defaults::timeout")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub timeout: Span,
 }
 
-/// When somebody has to look.
+/// The alert thresholds for consumer lag and freshness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Watch {
-    /// How many records a group may be behind; null for any number.
+    /// The maximum lag of a consumer group, in records; null for no limit.
     pub lag_max: Option<u64>,
-    /// For how long it may be behind further.
+    /// The time for which the lag may exceed `lag_max`.
     #[serde(default = "crate::defaults::lag_for")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub lag_for: Span,
-    /// How old the newest record of a topic may be; null for any age.
+    /// The maximum age of a topic's newest record; null for no limit.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub freshness: Option<Span>,
 }
@@ -515,7 +515,7 @@ impl Default for Watch {
 }
 
 impl Sink {
-    /// The step's name.
+    /// Returns the step's name.
     pub fn name(&self) -> &str {
         match self {
             Self::Lake(lake) => &lake.name,
@@ -524,7 +524,7 @@ impl Sink {
         }
     }
 
-    /// The topics it reads; none if it reads a lake.
+    /// Returns the sink's input topics; empty for a warehouse, which reads a lake.
     pub fn topics(&self) -> &[String] {
         match self {
             Self::Lake(lake) => &lake.from,
@@ -534,31 +534,33 @@ impl Sink {
     }
 }
 
-/// No sink of the kind has the name.
+/// The error for a name that no sink of the requested kind has.
 #[derive(Debug, thiserror::Error)]
-#[error("no {kind} `{name}`; there are: {there}")]
-pub struct NoSink {
+#[error("no {kind} `{name}`; there are: {available}")]
+pub struct UnknownSink {
     kind: &'static str,
     name: String,
-    there: String,
+    available: String,
 }
 
 impl Pipeline {
-    /// The sink of a kind that has this name; `of` tells the kind.
+    /// Finds a sink by name. `select` returns a sink's settings if it is of the requested kind.
     ///
     /// # Errors
-    /// Says which ones there are, if there is no such.
+    /// Fails if there is no such sink, and lists the sinks of that kind.
     pub fn sink<'a, T>(
         &'a self,
         name: &str,
         kind: &'static str,
-        of: impl Fn(&'a Sink) -> Option<&'a T>,
-    ) -> Result<&'a T, NoSink> {
-        let of_kind = || self.sinks.iter().filter_map(|sink| Some((sink.name(), of(sink)?)));
-        of_kind().find(|(known, _)| *known == name).map(|(_, found)| found).ok_or_else(|| {
-            let there = of_kind().map(|(known, _)| known).collect::<Vec<_>>().join(", ");
-            let there = if there.is_empty() { "none".to_owned() } else { there };
-            NoSink { kind, name: name.to_owned(), there }
-        })
+        select: impl Fn(&'a Sink) -> Option<&'a T>,
+    ) -> Result<&'a T, UnknownSink> {
+        let candidates = || self.sinks.iter().filter_map(|sink| Some((sink.name(), select(sink)?)));
+        candidates().find(|(sink_name, _)| *sink_name == name).map(|(_, settings)| settings).ok_or_else(
+            || {
+                let available = candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
+                let available = if available.is_empty() { "none".to_owned() } else { available };
+                UnknownSink { kind, name: name.to_owned(), available }
+            },
+        )
     }
 }

@@ -1,13 +1,13 @@
-//! Every value of a normal form replaced in turn by what is never right: the
-//! error names exactly its place.
+//! Replaces each value of a normalized document with an invalid one, and checks that the error names that
+//! value's path.
 
 use serde_json::{Value, json};
 
 const EXAMPLE: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/pipeline.yaml"));
 
-/// What the example leaves out.
-const REST: &str = r#"
+/// A document with the features that the example does not use.
+const OTHER_FEATURES: &str = r#"
 version: 1
 name: rest
 databases:
@@ -34,31 +34,31 @@ sinks:
 "#;
 
 #[test]
-fn every_value_that_is_wrong_is_told_at_its_place() {
-    let mut seen = 0;
-    for text in [EXAMPLE, REST] {
+fn reports_every_invalid_value_at_its_path() {
+    let mut checked = 0;
+    for text in [EXAMPLE, OTHER_FEATURES] {
         let pipeline = pipeline::parse(text).unwrap_or_else(|problems| panic!("{problems:#?}"));
         let normal = serde_json::to_value(&pipeline).unwrap();
         assert_eq!(pipeline::parse(&normal.to_string()).as_ref(), Ok(&pipeline));
-        let mut places = Vec::new();
-        collect(&normal, String::new(), String::new(), &mut places);
-        for (pointer, path) in places {
+        let mut scalars = Vec::new();
+        collect_scalars(&normal, String::new(), String::new(), &mut scalars);
+        for (pointer, path) in scalars {
             let mut broken = normal.clone();
             *broken.pointer_mut(&pointer).unwrap() = json!({"zzz": [1]});
             let problems = pipeline::parse(&broken.to_string()).expect_err(&path);
-            let named = problems.iter().any(|problem| {
-                let below = problem.path.strip_prefix(path.as_str());
-                below.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+            let is_reported = problems.iter().any(|problem| {
+                let suffix = problem.path.strip_prefix(path.as_str());
+                suffix.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
             });
-            assert!(named, "{path}: {problems:#?}");
-            seen += 1;
+            assert!(is_reported, "{path}: {problems:#?}");
+            checked += 1;
         }
     }
-    assert!(seen > 200, "{seen}");
+    assert!(checked > 200, "{checked}");
 }
 
 #[test]
-fn every_key_that_is_unknown_is_told() {
+fn reports_every_unknown_key() {
     let normal = serde_json::to_value(pipeline::parse(EXAMPLE).unwrap()).unwrap();
     for pointer in [
         "",
@@ -80,20 +80,20 @@ fn every_key_that_is_unknown_is_told() {
     }
 }
 
-/// Every scalar's JSON pointer and path.
-fn collect(value: &Value, pointer: String, path: String, places: &mut Vec<(String, String)>) {
+/// Collects the JSON Pointer and the document path of every scalar.
+fn collect_scalars(value: &Value, pointer: String, path: String, scalars: &mut Vec<(String, String)>) {
     match value {
         Value::Object(fields) => {
             for (key, value) in fields {
-                let below = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-                collect(value, format!("{pointer}/{key}"), below, places);
+                let child_path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
+                collect_scalars(value, format!("{pointer}/{key}"), child_path, scalars);
             }
         }
         Value::Array(items) => {
             for (n, value) in items.iter().enumerate() {
-                collect(value, format!("{pointer}/{n}"), format!("{path}[{n}]"), places);
+                collect_scalars(value, format!("{pointer}/{n}"), format!("{path}[{n}]"), scalars);
             }
         }
-        _ => places.push((pointer, path)),
+        _ => scalars.push((pointer, path)),
     }
 }

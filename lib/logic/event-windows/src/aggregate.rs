@@ -74,13 +74,13 @@ impl From<&pipeline::Aggregate> for Aggregate {
         match asked {
             Asked::Count => Self::Count,
             Asked::Quantile { per_mille, .. } => Self::Quantile(*per_mille),
-            Asked::Of(Function::Sum, _) => Self::Sum,
-            Asked::Of(Function::Min, _) => Self::Min,
-            Asked::Of(Function::Max, _) => Self::Max,
-            Asked::Of(Function::Avg, _) => Self::Average,
-            Asked::Of(Function::First, _) => Self::First,
-            Asked::Of(Function::Last, _) => Self::Last,
-            Asked::Of(Function::Distinct, _) => Self::Distinct,
+            Asked::Field(Function::Sum, _) => Self::Sum,
+            Asked::Field(Function::Min, _) => Self::Min,
+            Asked::Field(Function::Max, _) => Self::Max,
+            Asked::Field(Function::Avg, _) => Self::Average,
+            Asked::Field(Function::First, _) => Self::First,
+            Asked::Field(Function::Last, _) => Self::Last,
+            Asked::Field(Function::Distinct, _) => Self::Distinct,
         }
     }
 }

@@ -77,7 +77,7 @@ impl From<&pipeline::Shape> for Windows {
             pipeline::Shape::Session(gap) => Self::Session { gap_us: gap.as_micros() },
             pipeline::Shape::Day { timezone } => Self::Days { count: 1, first: 0, zone: *timezone },
             pipeline::Shape::Week { timezone, begins } => {
-                Self::Days { count: 7, first: begins.since_1970(), zone: *timezone }
+                Self::Days { count: 7, first: begins.days_from_epoch(), zone: *timezone }
             }
         }
     }

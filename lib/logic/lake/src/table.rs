@@ -8,7 +8,7 @@ use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Phy
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type as Node;
-use pipeline::{Partition, PartitionOf};
+use pipeline::{Partition, PartitionSource};
 use values::time;
 
 use crate::cell::Cell;
@@ -91,7 +91,7 @@ impl Table {
             let start = to.len();
             match source {
                 None => escape(topic, to),
-                Some(at) => value(&folder.of, &cells[*at], self.schema.columns()[*at].of, to),
+                Some(at) => value(&folder.source, &cells[*at], self.schema.columns()[*at].of, to),
             }
             // Names of folders end at 255 bytes on most file systems.
             if to.len() - start > 200 {
@@ -104,14 +104,16 @@ impl Table {
     }
 }
 
-fn value(folder: &PartitionOf, cell: &Cell, of: Type, to: &mut String) {
+fn value(folder: &PartitionSource, cell: &Cell, of: Type, to: &mut String) {
     match (cell, of) {
         (Cell::Null, _) => to.push_str(NULL),
         (Cell::Text(text), _) if text.is_empty() => to.push_str(NULL),
         (Cell::Text(text), _) => escape(text, to),
         (Cell::Bool(yes), _) => to.push_str(if *yes { "true" } else { "false" }),
         (Cell::Int(days), Type::Date) => moment(days * time::MICROS_PER_DAY, false, to),
-        (Cell::Int(micros), Type::Timestamp) => moment(*micros, matches!(folder, PartitionOf::Hour(_)), to),
+        (Cell::Int(micros), Type::Timestamp) => {
+            moment(*micros, matches!(folder, PartitionSource::Hour(_)), to)
+        }
         (Cell::Decimal(value), Type::Decimal { scale, .. }) => to.push_str(&decimal::written(*value, scale)),
         (Cell::Int(value), _) => to.push_str(&value.to_string()),
         // Table::new has refused them.
@@ -131,9 +133,9 @@ fn moment(micros: i64, hour: bool, to: &mut String) {
 }
 
 fn source(folder: &Partition, schema: &Schema) -> Result<Option<usize>> {
-    let field = match &folder.of {
-        PartitionOf::Topic => return Ok(None),
-        PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => field,
+    let field = match &folder.source {
+        PartitionSource::Topic => return Ok(None),
+        PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => field,
     };
     let wrong = |why: String| Err(Error::Partition(format!("folders by {folder}: {why}")));
     let Some(place) = schema.position(field) else {
@@ -141,9 +143,9 @@ fn source(folder: &Partition, schema: &Schema) -> Result<Option<usize>> {
         return wrong(format!("no column {field}; there are: {}", names.join(", ")));
     };
     let of = schema.columns()[place].of;
-    let fits = match &folder.of {
-        PartitionOf::Hour(_) => of == Type::Timestamp,
-        PartitionOf::Day(_) => matches!(of, Type::Timestamp | Type::Date),
+    let fits = match &folder.source {
+        PartitionSource::Hour(_) => of == Type::Timestamp,
+        PartitionSource::Day(_) => matches!(of, Type::Timestamp | Type::Date),
         // Times would be folders of a row each; doubles are not exact; JSON has many forms.
         _ => !matches!(of, Type::Timestamp | Type::Double | Type::Json),
     };

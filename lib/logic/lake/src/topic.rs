@@ -7,7 +7,7 @@ use std::thread;
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::statistics::Statistics;
 use percent_encoding::percent_decode_str;
-use pipeline::{Partition, PartitionOf};
+use pipeline::{Partition, PartitionSource};
 
 use crate::log::{Commit, File, Lake};
 use crate::schema::{Column, Schema, Type};
@@ -36,12 +36,12 @@ impl Topic {
 
     /// Whether its outermost folder is the topic's own: the table's place, not a part of its rows.
     pub fn has_own_folder(&self) -> bool {
-        self.folders.first().is_some_and(|first| first.of == PartitionOf::Topic)
+        self.folders.first().is_some_and(|first| first.source == PartitionSource::Topic)
     }
 
     /// Whether other topics may have files in its folders.
     pub fn shares_folders(&self) -> bool {
-        !self.folders.iter().any(|folder| folder.of == PartitionOf::Topic)
+        !self.folders.iter().any(|folder| folder.source == PartitionSource::Topic)
     }
 
     /// The folders that are columns, outermost first.

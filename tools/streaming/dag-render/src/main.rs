@@ -120,8 +120,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             source.name
         ));
     }
-    for pipeline::Doubt { path, why, hint, .. } in
-        pipeline.doubts().into_iter().chain(pipeline.change_conflicts())
+    for pipeline::Warning { path, message: why, hint, .. } in
+        pipeline.warnings().into_iter().chain(pipeline.change_conflicts())
     {
         cli::warn_hint(format!("{path}: {why}"), hint);
     }

@@ -141,7 +141,7 @@ fn groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<String>> 
     };
     let steps = || document.windows.iter().filter(|step| step.engine == Engine::Native);
     let named = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
-    let groups: Vec<_> = named.map(|step| document.group(step)).collect();
+    let groups: Vec<_> = named.map(|step| document.consumer_group(step)).collect();
     if groups.is_empty() {
         let there: Vec<_> = steps().map(|step| step.name.as_str()).collect();
         let error = Error::invalid(

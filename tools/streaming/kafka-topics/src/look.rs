@@ -51,5 +51,5 @@ pub(crate) fn wanted(pipeline: &pipeline::Pipeline) -> BTreeMap<String, Shape> {
         replicas: topic.replicas,
         config: topic.config,
     };
-    pipeline.every_topic().into_iter().map(|(name, topic)| (name, shape(topic))).collect()
+    pipeline.all_topics().into_iter().map(|(name, topic)| (name, shape(topic))).collect()
 }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use cli::{Context, Error};
 use lake::Schema;
 use message::change::PlainFields;
-use pipeline::{Kafka, Partition, PartitionOf, Roll, Sink};
+use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink};
 
 use crate::Args;
 
@@ -154,9 +154,11 @@ fn step_of(file: &cli::Input, step: &str) -> cli::Result<Step> {
 impl Job {
     /// Returns the fields that folders and `--row-schema` name, to refuse change records.
     pub(crate) fn plain_fields(&self) -> PlainFields {
-        let folders = self.folders.iter().filter_map(|folder| match &folder.of {
-            PartitionOf::Topic => None,
-            PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => Some(field),
+        let folders = self.folders.iter().filter_map(|folder| match &folder.source {
+            PartitionSource::Topic => None,
+            PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
+                Some(field)
+            }
         });
         let columns = self.schema.iter().flat_map(Schema::columns).map(|column| &column.name);
         folders.chain(columns).map(String::as_str).collect()
@@ -166,7 +168,8 @@ impl Job {
     pub(crate) fn named(&self, in_messages: bool) -> ndjson::FieldNameChecker {
         let mut named = ndjson::FieldNameChecker::new();
         for folder in &self.folders {
-            let (PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field)) = &folder.of
+            let (PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field)) =
+                &folder.source
             else {
                 continue;
             };

@@ -9,7 +9,7 @@ use cli::{Answer, Context, Error, Out, Rejects};
 use fault::FaultKind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
 use message::change::{NotPlain, PlainFields};
-use pipeline::PartitionOf;
+use pipeline::PartitionSource;
 use process::StopSignal;
 use records::Reject;
 use streaming_records::LakeFile;
@@ -277,9 +277,11 @@ impl Run<'_> {
         let Some(state) = self.topics.get(topic).filter(|_| self.job.schema.is_none()) else {
             return Ok(false);
         };
-        let named = self.job.folders.iter().filter_map(|folder| match &folder.of {
-            PartitionOf::Topic => None,
-            PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => Some(&**field),
+        let named = self.job.folders.iter().filter_map(|folder| match &folder.source {
+            PartitionSource::Topic => None,
+            PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
+                Some(&**field)
+            }
         });
         let named: Vec<_> = named.collect();
         let wider = state.columns.table().and_then(|table| table.schema().widened(row, &named));

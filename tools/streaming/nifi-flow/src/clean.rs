@@ -44,7 +44,7 @@ pub(crate) fn work(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec
         Rule::Default(fields) => fields
             .iter()
             .map(|(path, value)| {
-                Ok(Work::Replace(format!("(?<={})null(?=[,}}])", key(path)?), by(value.json())?))
+                Ok(Work::Replace(format!("(?<={})null(?=[,}}])", key(path)?), by(value.to_json())?))
             })
             .collect(),
         Rule::Drop(fields) => fields.iter().map(|path| drop(path, columns)).collect(),
@@ -72,7 +72,7 @@ fn either<V>(
 }
 
 fn top(path: &FieldPath) -> Result<&str, String> {
-    if path.below().is_empty() {
+    if path.rest().is_empty() {
         Ok(path.first())
     } else {
         Err(format!("`{path}`: NiFi writes database objects as text, so they have no fields"))
@@ -97,7 +97,7 @@ fn any(values: &[Scalar]) -> Result<String, String> {
         Scalar::Int(number) => {
             Err(format!("{number}: NiFi may write numbers from 10000000 on with an exponent"))
         }
-        value => Ok(regex(&value.json())),
+        value => Ok(regex(&value.to_json())),
     };
     Ok(values.iter().map(one).collect::<Result<Vec<_>, _>>()?.join("|"))
 }

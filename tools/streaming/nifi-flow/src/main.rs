@@ -281,7 +281,7 @@ impl How {
 
     fn render(&self, version: &Version) -> cli::Result<Value> {
         let pipeline = self.pipeline()?;
-        for pipeline::Doubt { path, why, hint, .. } in pipeline.doubts() {
+        for pipeline::Warning { path, message: why, hint, .. } in pipeline.warnings() {
             cli::warn_hint(format!("{path}: {why}"), hint);
         }
         flow::render(&pipeline, self, version)

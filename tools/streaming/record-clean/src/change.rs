@@ -182,7 +182,7 @@ impl Columns {
             let is_outermost = change.shape.path.is_some_and(<[_]>::is_empty);
             return is_outermost && matches!(name, "before" | "after" | "unchanged");
         }
-        if !path.below().is_empty() {
+        if !path.rest().is_empty() {
             return self.has_seen_complete_row
                 || path.names().any(|name| matches!(name, "before" | "after"))
                 || change.shape.is_tombstone()

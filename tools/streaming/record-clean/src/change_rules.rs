@@ -74,7 +74,7 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
             let is_copy = matches!(step.rule, Rule::Copy(_));
             for (left, right) in names {
                 let (old, new) = if is_copy { (right, left) } else { (left, right) };
-                if is_unknown(row, old) && !(old.below().is_empty() && new.below().is_empty()) {
+                if is_unknown(row, old) && !(old.rest().is_empty() && new.rest().is_empty()) {
                     return needs_value(old);
                 }
             }
@@ -92,7 +92,7 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
                     return needs_value(new);
                 }
             }
-            if let Some(new) = dependent.iter().find(|new| !new.below().is_empty()) {
+            if let Some(new) = dependent.iter().find(|new| !new.rest().is_empty()) {
                 return needs_value(new);
             }
             step.apply(row, now)?;

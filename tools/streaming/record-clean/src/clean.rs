@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
-use pipeline::clean::{Cast, Decimal, FieldPath, Part, Rule, Scalar, Template};
+use pipeline::clean::{Cast, Decimal, FieldPath, Rule, Scalar, Segment, Template};
 use regex::Regex;
 use ring::hmac;
 
@@ -168,7 +168,7 @@ impl Step {
             Rule::Default(values) => {
                 for (path, value) in values {
                     if row.valued(path)?.is_none() {
-                        row.set(path, Cow::Owned(value.json()))?;
+                        row.set(path, Cow::Owned(value.to_json()))?;
                     }
                 }
             }
@@ -281,7 +281,7 @@ fn require(row: &Row, path: &FieldPath) -> Result<(), Wrong> {
 /// stands; one that is or comes to be in an object goes to the end.
 fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), Wrong> {
     let taken = |new| Wrong::field(new, "another field has this name already");
-    let in_place = |(old, new): &(&FieldPath, &FieldPath)| old.below().is_empty() && new.below().is_empty();
+    let in_place = |(old, new): &(&FieldPath, &FieldPath)| old.rest().is_empty() && new.rest().is_empty();
     let at_top = || names.iter().filter(in_place);
     let mut moved = Vec::new();
     for (old, new) in names.iter().filter(|name| !in_place(name)) {
@@ -309,8 +309,8 @@ fn format(row: &Row, template: &Template) -> Result<String, Wrong> {
     let mut made = String::new();
     for part in &template.0 {
         match part {
-            Part::Text(text) => made.push_str(text),
-            Part::Field(path) => {
+            Segment::Text(text) => made.push_str(text),
+            Segment::Field(path) => {
                 if let Some(json) = row.valued(path)? {
                     made.push_str(&sound(json).map_err(|error| Wrong::field(path, error))?);
                 }
@@ -356,8 +356,8 @@ fn in_range(json: &str, range: &pipeline::clean::Range) -> Result<(), String> {
         other => return Err(format!("{} is not a number", other.name())),
     };
     let inside = number.as_ref().is_some_and(|number| {
-        range.from.as_ref().is_none_or(|from| from <= number)
-            && range.to.as_ref().is_none_or(|to| number <= to)
+        range.min.as_ref().is_none_or(|from| from <= number)
+            && range.max.as_ref().is_none_or(|to| number <= to)
     });
     if inside { Ok(()) } else { Err(format!("{} is not in {range}", shown(json))) }
 }
@@ -390,7 +390,7 @@ fn is_among(json: &str, values: &[Scalar]) -> Result<bool, String> {
                 _ => false,
             })
         }
-        Kind::Bool => values.iter().any(|value| matches!(value, Scalar::Bool(_)) && value.json() == json),
+        Kind::Bool => values.iter().any(|value| matches!(value, Scalar::Bool(_)) && value.to_json() == json),
         Kind::Null | Kind::Nested => false,
     })
 }

@@ -208,7 +208,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn clean(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let now = Offset::UTC.to_datetime(args.now.unwrap_or_else(Timestamp::now));
-    let named = pipeline::clean::expected(&rules);
+    let named = pipeline::clean::expected_fields(&rules);
     let cleaner = Cleaner::new(rules, now, |hash| key(args, hash))?;
     let rejects = args.reject.as_deref().map(cli::Rejects::create).transpose()?;
     let mut run = Run::new(&args.rows, cleaner, named, rejects, out)?;

@@ -75,10 +75,10 @@ impl<'a> Row<'a> {
     /// The value there, as JSON.
     pub(crate) fn get(&self, path: &FieldPath) -> Result<Option<&str>, Wrong> {
         let Some(field) = self.named(path.first()) else { return Ok(None) };
-        if path.below().is_empty() {
+        if path.rest().is_empty() {
             return Ok(Some(&field.json));
         }
-        let at = nested::find(&field.json, path.below()).map_err(|blocked| blocked_at(path, blocked))?;
+        let at = nested::find(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
         Ok(at.map(|at| &field.json[at]))
     }
 
@@ -98,7 +98,7 @@ impl<'a> Row<'a> {
         let Some(field) = self.fields.iter_mut().find(|field| field.name == path.first()) else {
             return Ok(());
         };
-        if path.below().is_empty() {
+        if path.rest().is_empty() {
             if kind(&field.json) != Kind::Null
                 && let Some(json) = change(&field.json).map_err(wrong)?
             {
@@ -106,7 +106,7 @@ impl<'a> Row<'a> {
             }
             return Ok(());
         }
-        let at = nested::find(&field.json, path.below()).map_err(|blocked| blocked_at(path, blocked))?;
+        let at = nested::find(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
         let Some(at) = at.filter(|at| kind(&field.json[at.clone()]) != Kind::Null) else { return Ok(()) };
         if let Some(json) = change(&field.json[at.clone()]).map_err(wrong)? {
             field.json.to_mut().replace_range(at, &json);
@@ -116,7 +116,7 @@ impl<'a> Row<'a> {
 
     /// Sets a field, in its place if it is there and at the end if not.
     pub(crate) fn set(&mut self, path: &FieldPath, json: Cow<'a, str>) -> Result<(), Wrong> {
-        let below = path.below();
+        let below = path.rest();
         match self.fields.iter_mut().find(|field| field.name == path.first()) {
             Some(field) if below.is_empty() => field.json = json,
             Some(field) => {
@@ -136,12 +136,12 @@ impl<'a> Row<'a> {
         let Some(n) = self.fields.iter().position(|field| field.name == path.first()) else {
             return Ok(None);
         };
-        if path.below().is_empty() {
+        if path.rest().is_empty() {
             return Ok(Some(self.fields.remove(n).json));
         }
         let taken = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
         let field = &mut self.fields[n];
-        let left = nested::without(&field.json, path.below()).map_err(|blocked| blocked_at(path, blocked))?;
+        let left = nested::without(&field.json, path.rest()).map_err(|blocked| blocked_at(path, blocked))?;
         if let Some(left) = left {
             field.json = Cow::Owned(left);
         }
@@ -152,10 +152,10 @@ impl<'a> Row<'a> {
     pub(crate) fn keep(&mut self, paths: &[FieldPath]) {
         self.fields.retain_mut(|field| {
             let mut below = paths.iter().filter(|path| path.first() == field.name).peekable();
-            if below.peek().is_none_or(|path| path.below().is_empty()) {
+            if below.peek().is_none_or(|path| path.rest().is_empty()) {
                 return below.peek().is_some();
             }
-            let below: Vec<_> = below.map(FieldPath::below).collect();
+            let below: Vec<_> = below.map(FieldPath::rest).collect();
             let left = nested::only(&field.json, &below);
             left.map(|left| field.json = Cow::Owned(left)).is_some()
         });

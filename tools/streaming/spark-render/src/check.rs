@@ -208,7 +208,7 @@ impl Reader {
         let keys = windows.by.iter().map(|path| fields.select(path)).collect::<Result<_, _>>()?;
         let mut value = |aggregate: &Aggregate| match aggregate {
             Aggregate::Count => Ok(None),
-            Aggregate::Quantile { field, .. } | Aggregate::Of(_, field) => {
+            Aggregate::Quantile { field, .. } | Aggregate::Field(_, field) => {
                 Ok(Some((fields.select(field)?, event_windows::Aggregate::from(aggregate).needs_numbers())))
             }
         };
@@ -290,7 +290,7 @@ pub(crate) fn differences(step: &Step, ours: &Answers, sparks: &Answers) -> Vec<
 
 /// Whether it is how many different values there are, and stream-agg is as near as it says.
 fn is_estimate(windows: &Windows, name: &str, before: &str, after: &str) -> bool {
-    let distinct = matches!(windows.aggregates.get(name), Some(Aggregate::Of(Function::Distinct, _)));
+    let distinct = matches!(windows.aggregates.get(name), Some(Aggregate::Field(Function::Distinct, _)));
     match (before.parse::<i128>(), after.parse::<i128>()) {
         (Ok(ours), Ok(exact)) if distinct => exact > EXACT && (ours - exact).abs() * 100 <= exact * 8,
         _ => false,

@@ -211,7 +211,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.document(pipeline::parse)?;
-    for pipeline::Doubt { path, why, hint, steps } in document.doubts() {
+    for pipeline::Warning { path, message: why, hint, steps } in document.warnings() {
         if steps.contains(&args.step) {
             cli::warn_hint(format!("{path}: {why}"), hint);
         }

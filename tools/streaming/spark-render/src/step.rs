@@ -40,7 +40,7 @@ impl Step {
         };
         let mut conflicts = document.change_conflicts().into_iter();
         if let Some(conflict) = conflicts.find(|conflict| conflict.steps.contains(&found.name)) {
-            return Err(Error::invalid(doing, conflict.why).hint(conflict.hint));
+            return Err(Error::invalid(doing, conflict.message).hint(conflict.hint));
         }
         let keys = found.by.iter().map(|path| Ok((last_name(path, doing)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
@@ -105,7 +105,7 @@ fn value(
             Aggregate::Quantile { field, per_mille } => {
                 ("quantile", Some(input(field, true)), Some(per_mille))
             }
-            Aggregate::Of(function, field) => {
+            Aggregate::Field(function, field) => {
                 let (word, number) = word(*function);
                 (word, Some(input(field, number)), None)
             }
@@ -132,7 +132,7 @@ fn value(
     let days = match windows.window {
         Shape::Day { timezone } => Some(json!({"count": 1, "first": 0, "zone": timezone})),
         Shape::Week { timezone, begins } => {
-            Some(json!({"count": 7, "first": begins.since_1970(), "zone": timezone}))
+            Some(json!({"count": 7, "first": begins.days_from_epoch(), "zone": timezone}))
         }
         _ => None,
     };

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use cli::{Context, Error};
 use event_windows::{Plan, Windows};
 use message::change::{NotPlain, PlainFields};
-use pipeline::{Aggregate, NoZone, Span, Weekday, Zone};
+use pipeline::{Aggregate, Span, UnknownZone, Weekday, Zone};
 use values::time::MICROS_PER_DAY;
 
 use crate::read::{Origin, Place, Reading};
@@ -124,7 +124,7 @@ impl Asked {
     fn step(file: &cli::Input, step: &str, args: &Args) -> cli::Result<Self> {
         let pipeline = file.document(pipeline::parse)?;
         let doing = format!("reading {file}");
-        for pipeline::Doubt { path, why, hint, steps } in pipeline.doubts() {
+        for pipeline::Warning { path, message: why, hint, steps } in pipeline.warnings() {
             if steps.iter().any(|counts| *counts == step) {
                 cli::warn_hint(format!("{path}: {why}"), hint);
             }
@@ -199,7 +199,7 @@ impl Asked {
                     inputs.push(Origin::Row);
                     continue;
                 }
-                Aggregate::Of(_, path) | Aggregate::Quantile { field: path, .. } => {
+                Aggregate::Field(_, path) | Aggregate::Quantile { field: path, .. } => {
                     let place = wanted.place(path)?;
                     if function.needs_numbers() { Origin::Number(place) } else { Origin::Any(place) }
                 }
@@ -404,12 +404,12 @@ impl FromStr for Shape {
             let (zone, begins) = lengths.split_once(',').unwrap_or((lengths, "monday"));
             let zone = match zone {
                 "" => Zone::UTC,
-                zone => zone.parse().map_err(|error: NoZone| format!("{error}: {}", error.hint))?,
+                zone => zone.parse().map_err(|error: UnknownZone| format!("{error}: {}", error.hint))?,
             };
             return match (kind, lengths.contains(',')) {
                 ("day", false) => Ok(Self(Windows::Days { count: 1, first: 0, zone })),
                 ("week", _) => {
-                    let first = begins.parse::<Weekday>()?.since_1970();
+                    let first = begins.parse::<Weekday>()?.days_from_epoch();
                     Ok(Self(Windows::Days { count: 7, first, zone }))
                 }
                 _ => Err(wrong(&"")),

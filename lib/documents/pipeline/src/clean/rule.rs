@@ -7,139 +7,139 @@ use std::str::FromStr;
 use serde::{Serialize, Serializer};
 use units::{Span, excerpt};
 
+use crate::expressions::SecretRef;
 use crate::field_path::FieldPath;
-use crate::words::SecretRef;
 
-/// One rule. A field is one at the top of a row, `name`, or one in an object there,
-/// `meta.name` or `/meta/name`.
+/// A cleaning rule. A field is either top-level, `name`, or nested, `meta.name` or `/meta/name`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Rule {
-    /// These fields are there, are not null and not empty text; else the row is rejected.
+    /// Rejects a row in which one of these fields is missing, null or an empty string.
     Require(Vec<FieldPath>),
-    /// Only these fields are kept.
+    /// Keeps only these fields.
     Keep(Vec<FieldPath>),
-    /// These fields are taken out.
+    /// Removes these fields.
     Drop(Vec<FieldPath>),
-    /// Fields get other names: old name to new name.
+    /// Renames fields. Maps each old name to its new name.
     Rename(BTreeMap<FieldPath, FieldPath>),
-    /// A new field is a copy of another: new name to old name.
+    /// Copies fields. Maps each new field to the field that it copies.
     Copy(BTreeMap<FieldPath, FieldPath>),
-    /// A new field is text made of others: `{first} {last}`.
+    /// Builds new text fields from templates such as `{first} {last}`.
     Format(BTreeMap<FieldPath, Template>),
-    /// Fields become of another type: int, decimal, decimal(12,2), bool, text, timestamp,
+    /// Converts fields to a type: int, decimal, decimal(12,2), bool, text, timestamp,
     /// timestamp:FORMAT|FORMAT.
     #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<FieldPath, String>"))]
     Cast(BTreeMap<FieldPath, Cast>),
-    /// Fields that are missing or null get a value.
+    /// Sets fields that are missing or null.
     Default(BTreeMap<FieldPath, Scalar>),
-    /// Text loses blanks at both ends.
+    /// Removes leading and trailing whitespace.
     Trim(Vec<FieldPath>),
-    /// Text goes to lower case.
+    /// Converts text to lower case.
     Lower(Vec<FieldPath>),
-    /// Text goes to upper case.
+    /// Converts text to upper case.
     Upper(Vec<FieldPath>),
-    /// Numbers lie within bounds, both included: `0..100`, `0..`, `..100`.
+    /// Requires numbers to be within inclusive bounds: `0..100`, `0..`, `..100`.
     #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<FieldPath, String>"))]
     Range(BTreeMap<FieldPath, Range>),
-    /// Text matches a regular expression.
+    /// Requires text to match a regular expression.
     Match(BTreeMap<FieldPath, String>),
-    /// Values are among these.
+    /// Requires each field to have one of the listed values.
     OneOf(BTreeMap<FieldPath, Vec<Scalar>>),
-    /// Text is hidden but for so many characters at its end.
+    /// Masks text except for this many trailing characters.
     Mask(BTreeMap<FieldPath, u32>),
-    /// Values become a keyed hash: HMAC-SHA-256 in hexadecimal.
+    /// Replaces values with their HMAC-SHA-256 in hexadecimal.
     Hash(Hash),
-    /// Rows whose field has one of these values are taken out.
+    /// Drops rows in which a field has one of the listed values.
     Discard(BTreeMap<FieldPath, Vec<Scalar>>),
-    /// Rows older than so long are taken out: a field with a time to an age.
+    /// Drops old rows. Maps a time field to the maximum age.
     #[cfg_attr(feature = "schema", schemars(with = "BTreeMap<FieldPath, String>"))]
     Purge(BTreeMap<FieldPath, Span>),
-    /// Rows whose key was there before are taken out.
+    /// Drops rows whose key has been seen before.
     Dedupe(Dedupe),
-    /// The row becomes what a jq expression makes of it; it is taken out if that is nothing.
+    /// Replaces the row with the output of a jq expression, or drops it if there is no output.
     Jq(String),
-    /// The row is valid by the JSON Schema in this file.
+    /// Validates the row against the JSON Schema in this file.
     Schema(String),
 }
 
-/// The names of all rules, as they are written.
-pub(super) const NAMES: [&str; 21] = [
+/// The names of all rules, as written in a document.
+pub(super) const RULE_NAMES: [&str; 21] = [
     "require", "keep", "drop", "rename", "copy", "format", "cast", "default", "trim", "lower", "upper",
     "range", "match", "one_of", "mask", "hash", "discard", "purge", "dedupe", "jq", "schema",
 ];
 
-/// The fields that rules expect of rows as they come, each with the rule that names it: not those an
-/// earlier rule makes, nor those that get a value where they have none.
-pub fn expected(rules: &[Rule]) -> ndjson::FieldNameChecker {
-    let (mut expected, mut made) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
+/// Returns the fields that the rules expect in input rows, each with the rule that names it. Leaves out
+/// fields that an earlier rule creates or gives a default.
+pub fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
+    let (mut expected, mut created) = (ndjson::FieldNameChecker::new(), Vec::<&FieldPath>::new());
     for rule in rules {
         // The fields that come out of an expression are unknown.
         if matches!(rule, Rule::Jq(_)) {
             break;
         }
         let fields = rule.fields();
-        for field in fields.into_iter().filter(|field| !made.iter().any(|made| field.is_within(made))) {
-            // A path of ours makes sense to whoever reads one.
-            let _ = expected.add_field(rule.name(), &field.wanted());
+        for field in fields.into_iter().filter(|field| !created.iter().any(|parent| field.is_within(parent)))
+        {
+            // Cannot fail: a `FieldPath` always formats as a valid path.
+            let _ = expected.add_field(rule.name(), &field.lookup_path());
         }
         match rule {
-            Rule::Rename(names) => made.extend(names.values()),
-            Rule::Copy(names) => made.extend(names.keys()),
-            Rule::Format(templates) => made.extend(templates.keys()),
-            Rule::Default(values) => made.extend(values.keys()),
+            Rule::Rename(names) => created.extend(names.values()),
+            Rule::Copy(names) => created.extend(names.keys()),
+            Rule::Format(templates) => created.extend(templates.keys()),
+            Rule::Default(values) => created.extend(values.keys()),
             _ => {}
         }
     }
     expected
 }
 
-/// Fields that become a keyed hash.
+/// The settings of the `hash` rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Hash {
-    /// The fields.
+    /// The fields to hash.
     pub fields: Vec<FieldPath>,
-    /// Where the key is found: `env:NAME` or `file:PATH`; null if who runs it says so.
+    /// The source of the HMAC key: `env:NAME` or `file:PATH`; null if the key is supplied at run time.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub key: Option<SecretRef>,
 }
 
-/// Rows that were there already.
+/// The settings of the `dedupe` rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Dedupe {
-    /// The fields that make two rows the same.
+    /// The fields that identify duplicate rows.
     pub key: Vec<FieldPath>,
-    /// How many keys are remembered at most.
+    /// The maximum number of keys to remember.
     #[serde(default = "crate::defaults::dedupe_last")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 10_000_000)))]
     pub last: u32,
-    /// How far apart in time two rows are the same; null for however far.
+    /// The maximum time between two rows that count as duplicates; null for no limit.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub within: Option<Span>,
-    /// The field with the time; null if no time matters.
+    /// The field with the row's time; null unless `within` is set.
     pub time: Option<FieldPath>,
 }
 
-/// A value without parts.
+/// An integer, a boolean or a string.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Scalar {
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// Text.
+    /// A string.
     Text(String),
 }
 
 impl Rule {
-    /// Returns the fields that it expects in a row.
+    /// Returns the fields that the rule expects in a row.
     pub fn fields(&self) -> Vec<&FieldPath> {
         match self {
             Self::Require(fields)
@@ -163,36 +163,37 @@ impl Rule {
         }
     }
 
-    /// Returns one rule for each field, if it treats its fields independently; otherwise itself.
+    /// Splits a rule that treats its fields independently into one rule per field. Returns any other rule
+    /// unchanged.
     pub fn split(self) -> Vec<Self> {
-        fn each<T, C: FromIterator<T>>(
+        fn per_item<T, C: FromIterator<T>>(
             items: impl IntoIterator<Item = T>,
             rule: impl Fn(C) -> Rule,
         ) -> Vec<Rule> {
             items.into_iter().map(|item| rule(std::iter::once(item).collect())).collect()
         }
         match self {
-            Self::Require(fields) => each(fields, Self::Require),
-            Self::Drop(fields) => each(fields, Self::Drop),
-            Self::Trim(fields) => each(fields, Self::Trim),
-            Self::Lower(fields) => each(fields, Self::Lower),
-            Self::Upper(fields) => each(fields, Self::Upper),
-            Self::Cast(fields) => each(fields, Self::Cast),
-            Self::Default(fields) => each(fields, Self::Default),
-            Self::Range(fields) => each(fields, Self::Range),
-            Self::Match(fields) => each(fields, Self::Match),
-            Self::OneOf(fields) => each(fields, Self::OneOf),
-            Self::Mask(fields) => each(fields, Self::Mask),
-            Self::Discard(fields) => each(fields, Self::Discard),
-            Self::Purge(fields) => each(fields, Self::Purge),
+            Self::Require(fields) => per_item(fields, Self::Require),
+            Self::Drop(fields) => per_item(fields, Self::Drop),
+            Self::Trim(fields) => per_item(fields, Self::Trim),
+            Self::Lower(fields) => per_item(fields, Self::Lower),
+            Self::Upper(fields) => per_item(fields, Self::Upper),
+            Self::Cast(fields) => per_item(fields, Self::Cast),
+            Self::Default(fields) => per_item(fields, Self::Default),
+            Self::Range(fields) => per_item(fields, Self::Range),
+            Self::Match(fields) => per_item(fields, Self::Match),
+            Self::OneOf(fields) => per_item(fields, Self::OneOf),
+            Self::Mask(fields) => per_item(fields, Self::Mask),
+            Self::Discard(fields) => per_item(fields, Self::Discard),
+            Self::Purge(fields) => per_item(fields, Self::Purge),
             Self::Hash(Hash { fields, key }) => {
-                each(fields, |fields| Self::Hash(Hash { fields, key: key.clone() }))
+                per_item(fields, |fields| Self::Hash(Hash { fields, key: key.clone() }))
             }
-            whole => vec![whole],
+            rule => vec![rule],
         }
     }
 
-    /// Its name, as it is written.
+    /// Returns the rule's name as written in a document.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Require(_) => "require",
@@ -221,25 +222,25 @@ impl Rule {
 }
 
 impl Scalar {
-    /// As JSON writes it.
-    pub fn json(&self) -> String {
+    /// Formats the value as JSON.
+    pub fn to_json(&self) -> String {
         match self {
             Self::Int(number) => number.to_string(),
-            Self::Bool(word) => word.to_string(),
+            Self::Bool(flag) => flag.to_string(),
             Self::Text(text) => serde_json::Value::from(text.as_str()).to_string(),
         }
     }
 }
 
-/// Text with fields in braces; `{{` and `}}` are braces.
+/// Text with field placeholders in braces. `{{` and `}}` are literal braces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct Template(#[cfg_attr(feature = "schema", schemars(with = "String"))] pub Vec<Part>);
+pub struct Template(#[cfg_attr(feature = "schema", schemars(with = "String"))] pub Vec<Segment>);
 
-/// A part of a template.
+/// A segment of a template.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// Text as it is.
+pub enum Segment {
+    /// Literal text.
     Text(String),
     /// A field's value.
     Field(FieldPath),
@@ -248,9 +249,9 @@ pub enum Part {
 impl Template {
     /// Returns the fields in braces.
     pub fn fields(&self) -> impl Iterator<Item = &FieldPath> {
-        self.0.iter().filter_map(|part| match part {
-            Part::Field(path) => Some(path),
-            Part::Text(_) => None,
+        self.0.iter().filter_map(|segment| match segment {
+            Segment::Field(path) => Some(path),
+            Segment::Text(_) => None,
         })
     }
 }
@@ -259,60 +260,61 @@ impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{}`: write a field in braces, and a literal brace twice", excerpt(text));
-        let mut parts = Vec::new();
-        let mut plain = String::new();
+        let syntax_error =
+            || format!("`{}`: write a field in braces, and a literal brace twice", excerpt(text));
+        let mut segments = Vec::new();
+        let mut literal = String::new();
         let mut rest = text;
-        while let Some(at) = rest.find(['{', '}']) {
-            plain.push_str(&rest[..at]);
-            let brace = &rest[at..=at];
-            rest = &rest[at + 1..];
+        while let Some(index) = rest.find(['{', '}']) {
+            literal.push_str(&rest[..index]);
+            let brace = &rest[index..=index];
+            rest = &rest[index + 1..];
             if let Some(after) = rest.strip_prefix(brace) {
-                plain.push_str(brace);
+                literal.push_str(brace);
                 rest = after;
                 continue;
             }
-            let (field, after) = rest.split_once('}').filter(|_| brace == "{").ok_or_else(wrong)?;
+            let (field, after) = rest.split_once('}').filter(|_| brace == "{").ok_or_else(syntax_error)?;
             if field.contains('{') {
-                return Err(wrong());
+                return Err(syntax_error());
             }
             let field = field.parse()?;
-            if !plain.is_empty() {
-                parts.push(Part::Text(std::mem::take(&mut plain)));
+            if !literal.is_empty() {
+                segments.push(Segment::Text(std::mem::take(&mut literal)));
             }
-            parts.push(Part::Field(field));
+            segments.push(Segment::Field(field));
             rest = after;
         }
-        plain.push_str(rest);
-        if !plain.is_empty() {
-            parts.push(Part::Text(plain));
+        literal.push_str(rest);
+        if !literal.is_empty() {
+            segments.push(Segment::Text(literal));
         }
-        Ok(Self(parts))
+        Ok(Self(segments))
     }
 }
 
 impl fmt::Display for Template {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|part| match part {
-            Part::Text(text) => f.write_str(&text.replace('{', "{{").replace('}', "}}")),
-            Part::Field(field) => write!(f, "{{{field}}}"),
+        self.0.iter().try_for_each(|segment| match segment {
+            Segment::Text(text) => f.write_str(&text.replace('{', "{{").replace('}', "}}")),
+            Segment::Field(field) => write!(f, "{{{field}}}"),
         })
     }
 }
 
-/// What a field becomes.
+/// The target type of a cast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cast {
-    /// A whole number.
+    /// An integer.
     Int,
-    /// An exact decimal number; with digits in all and digits after the point, if bounded.
+    /// An exact decimal, optionally with precision and scale.
     Decimal(Option<(u8, u8)>),
-    /// True or false.
+    /// A boolean.
     Bool,
-    /// Text.
+    /// A string.
     Text,
-    /// A time, RFC 3339 in UTC, from the first of these formats that fits; from RFC 3339
-    /// if there are none.
+    /// An RFC 3339 time in UTC. The input is parsed with the first of these formats that matches, or as RFC
+    /// 3339 if there are none.
     Timestamp(Vec<String>),
 }
 
@@ -320,7 +322,7 @@ impl FromStr for Cast {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
+        let syntax_error = || {
             format!(
                 "`{}` is not one of: int, decimal, decimal(12,2), bool, text, timestamp, timestamp:FORMAT|FORMAT",
                 excerpt(text)
@@ -335,20 +337,20 @@ impl FromStr for Cast {
             ("text", ..) => Ok(Self::Text),
             ("timestamp", ..) => Ok(Self::Timestamp(Vec::new())),
             (_, Some(digits), _) => {
-                let (all, after) = digits.split_once(',').ok_or_else(wrong)?;
-                let all: u8 = all.trim().parse().map_err(|_| wrong())?;
-                let after: u8 = after.trim().parse().map_err(|_| wrong())?;
-                if all == 0 || all > 38 || after > all {
+                let (precision, scale) = digits.split_once(',').ok_or_else(syntax_error)?;
+                let precision: u8 = precision.trim().parse().map_err(|_| syntax_error())?;
+                let scale: u8 = scale.trim().parse().map_err(|_| syntax_error())?;
+                if precision == 0 || precision > 38 || scale > precision {
                     return Err(
                         "a decimal has 1 to 38 digits, and not more after the point than in all".to_owned()
                     );
                 }
-                Ok(Self::Decimal(Some((all, after))))
+                Ok(Self::Decimal(Some((precision, scale))))
             }
             (_, _, Some(formats)) if formats.split('|').all(|format| !format.is_empty()) => {
                 Ok(Self::Timestamp(formats.split('|').map(str::to_owned).collect()))
             }
-            _ => Err(wrong()),
+            _ => Err(syntax_error()),
         }
     }
 }
@@ -358,7 +360,7 @@ impl fmt::Display for Cast {
         match self {
             Self::Int => f.write_str("int"),
             Self::Decimal(None) => f.write_str("decimal"),
-            Self::Decimal(Some((all, after))) => write!(f, "decimal({all},{after})"),
+            Self::Decimal(Some((precision, scale))) => write!(f, "decimal({precision},{scale})"),
             Self::Bool => f.write_str("bool"),
             Self::Text => f.write_str("text"),
             Self::Timestamp(formats) if formats.is_empty() => f.write_str("timestamp"),
@@ -367,29 +369,29 @@ impl fmt::Display for Cast {
     }
 }
 
-/// Bounds of a number, both included, as they were written.
+/// Inclusive numeric bounds, with their digits as written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// The least.
-    pub from: Option<Decimal>,
-    /// The greatest.
-    pub to: Option<Decimal>,
+    /// The lower bound, if any.
+    pub min: Option<Decimal>,
+    /// The upper bound, if any.
+    pub max: Option<Decimal>,
 }
 
 impl FromStr for Range {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{}` is not a range such as 0..100, 0.. or ..99.5", excerpt(text));
-        let (from, to) = text.split_once("..").ok_or_else(wrong)?;
+        let syntax_error = || format!("`{}` is not a range such as 0..100, 0.. or ..99.5", excerpt(text));
+        let (min, max) = text.split_once("..").ok_or_else(syntax_error)?;
         let bound = |text: &str| match text {
             "" => Ok(None),
-            text => Decimal::parse(text).map(Some).ok_or_else(wrong),
+            text => Decimal::parse(text).map(Some).ok_or_else(syntax_error),
         };
-        let range = Self { from: bound(from)?, to: bound(to)? };
-        match (&range.from, &range.to) {
-            (None, None) => Err(wrong()),
-            (Some(from), Some(to)) if from > to => Err(format!("the range `{}` is empty", excerpt(text))),
+        let range = Self { min: bound(min)?, max: bound(max)? };
+        match (&range.min, &range.max) {
+            (None, None) => Err(syntax_error()),
+            (Some(min), Some(max)) if min > max => Err(format!("the range `{}` is empty", excerpt(text))),
             _ => Ok(range),
         }
     }
@@ -398,11 +400,11 @@ impl FromStr for Range {
 impl fmt::Display for Range {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bound = |bound: &Option<Decimal>| bound.as_ref().map(ToString::to_string).unwrap_or_default();
-        write!(f, "{}..{}", bound(&self.from), bound(&self.to))
+        write!(f, "{}..{}", bound(&self.min), bound(&self.max))
     }
 }
 
-macro_rules! as_text {
+macro_rules! serialize_as_string {
     ($($kind:ty),*) => {
         $(impl Serialize for $kind {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -411,6 +413,6 @@ macro_rules! as_text {
         })*
     };
 }
-as_text!(Template, Cast, Range);
+serialize_as_string!(Template, Cast, Range);
 
 pub use values::Decimal;

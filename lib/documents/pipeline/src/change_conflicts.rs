@@ -1,24 +1,24 @@
-//! Steps that expect plain rows, but read a topic of change records.
+//! Finds steps that expect plain rows but read a topic of change records.
 
 use crate::clean::Rule;
-use crate::doubts::Doubt;
+use crate::expressions::{Aggregate, PartitionSource};
 use crate::model::{Mode, Pipeline, Sink, Source, Windows};
-use crate::words::{Aggregate, PartitionOf};
+use crate::warnings::Warning;
 
 /// The fields of a `row_change` record.
-const ENVELOPE: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
+const ENVELOPE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
 impl Pipeline {
-    /// Returns the steps that look for a column at the top of the change records of a source.
-    pub fn change_conflicts(&self) -> Vec<Doubt> {
+    /// Returns a warning for each step that expects a column at the top level of a source's change records.
+    pub fn change_conflicts(&self) -> Vec<Warning> {
         let windows = self.windows.iter().map(|step| (&*step.name, &step.from, step.fields()));
         let sinks = self.sinks.iter().filter_map(|sink| match sink {
             Sink::Lake(lake) => {
-                let fields = lake.partition.iter().filter_map(|folder| match &folder.of {
-                    PartitionOf::Topic => None,
-                    PartitionOf::Field(field) | PartitionOf::Day(field) | PartitionOf::Hour(field) => {
-                        Some(field)
-                    }
+                let fields = lake.partition.iter().filter_map(|partition| match &partition.source {
+                    PartitionSource::Topic => None,
+                    PartitionSource::Field(field)
+                    | PartitionSource::Day(field)
+                    | PartitionSource::Hour(field) => Some(field),
                 });
                 Some((&*lake.name, &lake.from, fields.collect()))
             }
@@ -33,9 +33,9 @@ impl Pipeline {
                 |(_, source): &(usize, &Source)| source.writes_changes() && topics.contains(&source.to);
             let (n, source) = self.sources.iter().enumerate().find(is_read)?;
             let field = fields.into_iter().find(|field| !is_in_envelope(field))?;
-            Some(Doubt {
+            Some(Warning {
                 path: format!("sources[{n}].mode"),
-                why: format!("{name} reads {field}, but {} writes change records, which have it inside the row", source.name),
+                message: format!("{name} reads {field}, but {} writes change records, which have it inside the row", source.name),
                 hint: "use mode: incremental, or extract the rows and ignore deletes: clean: [{jq: \".after // empty\"}]".to_owned(),
                 steps: vec![name.to_owned()],
             })
@@ -46,16 +46,17 @@ impl Pipeline {
 
 fn is_in_envelope(path: &str) -> bool {
     ndjson::path_segments(path)
-        .is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE.contains(&name.as_str())))
+        .is_ok_and(|names| names.first().is_some_and(|name| ENVELOPE_FIELDS.contains(&name.as_str())))
 }
 
 impl Source {
-    /// False if a rule may move the columns out of the envelope.
+    /// Whether the source writes change records. False if a cleaning rule may move the columns out of the
+    /// envelope.
     fn writes_changes(&self) -> bool {
         let unwraps = |rule: &Rule| match rule {
             Rule::Jq(text) => text.contains("after"),
             Rule::Rename(_) | Rule::Copy(_) | Rule::Format(_) => {
-                rule.fields().iter().any(|field| ENVELOPE.contains(&field.first()))
+                rule.fields().iter().any(|field| ENVELOPE_FIELDS.contains(&field.first()))
             }
             _ => false,
         };
@@ -64,16 +65,18 @@ impl Source {
 }
 
 impl Windows {
-    /// Returns the fields that it reads from its own topics.
+    /// Returns the fields that the step reads from its input topics, without those of the joined topic.
     fn fields(&self) -> Vec<&String> {
         let aggregated = self.aggregates.values().filter_map(|aggregate| match aggregate {
             Aggregate::Count => None,
-            Aggregate::Of(_, field) | Aggregate::Quantile { field, .. } => Some(field),
+            Aggregate::Field(_, field) | Aggregate::Quantile { field, .. } => Some(field),
         });
-        let is_own = |field: &&String| {
+        let is_not_joined = |field: &&String| {
             self.join.as_ref().is_none_or(|join| !field.trim_start_matches('/').starts_with(&join.topic))
         };
-        std::iter::once(&self.time.field).chain(self.by.iter().chain(aggregated).filter(is_own)).collect()
+        std::iter::once(&self.time.field)
+            .chain(self.by.iter().chain(aggregated).filter(is_not_joined))
+            .collect()
     }
 }
 
@@ -86,8 +89,8 @@ mod tests {
              windows: [{{name: w, from: [V], to: P, time: {{field: {time}, watermark: 1m}}, by: [{by}],\n\
              \x20 window: {{tumbling: 1m}}, aggregates: {{n: count}}}}]\n"
         );
-        let pipeline = crate::parse(&text).unwrap_or_else(|wrong| panic!("{wrong:?}"));
-        pipeline.change_conflicts().into_iter().map(|doubt| doubt.why).collect()
+        let pipeline = crate::parse(&text).unwrap_or_else(|problems| panic!("{problems:?}"));
+        pipeline.change_conflicts().into_iter().map(|warning| warning.message).collect()
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Values that are written as one word.
+//! Aggregates and lake partitions, which the document writes as short expressions such as `sum(amount)`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,18 +7,18 @@ pub use fault::SecretRef;
 use serde::{Serialize, Serializer};
 use units::excerpt;
 
-/// What is made of the rows of a window: `count`, `sum(amount)`, `quantile(amount,0.99)`.
+/// An aggregate over the rows of a window: `count`, `sum(amount)`, `quantile(amount,0.99)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Aggregate {
-    /// How many rows.
+    /// The number of rows.
     Count,
     /// A function of a field.
-    Of(Function, String),
-    /// A field's value below which so many per thousand of the rows lie.
+    Field(Function, String),
+    /// A quantile of a field's values.
     Quantile {
-        /// The field.
+        /// The field to aggregate.
         field: String,
-        /// 1 to 999.
+        /// The quantile in thousandths, from 1 to 999.
         per_mille: u16,
     },
 }
@@ -28,9 +28,9 @@ pub enum Aggregate {
 pub enum Function {
     /// The sum.
     Sum,
-    /// The least.
+    /// The minimum.
     Min,
-    /// The greatest.
+    /// The maximum.
     Max,
     /// The mean.
     Avg,
@@ -38,7 +38,7 @@ pub enum Function {
     First,
     /// The latest by event time.
     Last,
-    /// How many different ones, estimated.
+    /// The estimated number of distinct values.
     Distinct,
 }
 
@@ -56,28 +56,32 @@ impl FromStr for Aggregate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
-            let known = FUNCTIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
-            format!("`{}` is not one of: count, {known}, quantile(FIELD,0.99)", excerpt(text))
+        let syntax_error = || {
+            let functions = FUNCTIONS.map(|(name, _)| format!("{name}(FIELD)")).join(", ");
+            format!("`{}` is not one of: count, {functions}, quantile(FIELD,0.99)", excerpt(text))
         };
         if text == "count" {
             return Ok(Self::Count);
         }
         let inner = text.strip_suffix(')').and_then(|text| text.split_once('('));
-        let (name, inner) = inner.ok_or_else(wrong)?;
+        let (name, inner) = inner.ok_or_else(syntax_error)?;
         if name == "quantile" {
-            let (field, at) = inner.rsplit_once(',').ok_or_else(wrong)?;
-            let digits = at.trim().strip_prefix("0.").filter(|digits| (1..=3).contains(&digits.len()));
+            let (field, quantile) = inner.rsplit_once(',').ok_or_else(syntax_error)?;
+            let digits = quantile.trim().strip_prefix("0.").filter(|digits| (1..=3).contains(&digits.len()));
             let digits = digits.filter(|digits| digits.bytes().all(|b| b.is_ascii_digit()));
             let per_mille = digits.and_then(|digits| format!("{digits:0<3}").parse().ok());
-            let per_mille = per_mille.filter(|n| (1..=999).contains(n)).ok_or_else(wrong)?;
-            let field = crate::rules::is_field(field).then(|| field.to_owned()).ok_or_else(wrong)?;
+            let per_mille = per_mille.filter(|n| (1..=999).contains(n)).ok_or_else(syntax_error)?;
+            let field =
+                crate::validators::is_field_name(field).then(|| field.to_owned()).ok_or_else(syntax_error)?;
             return Ok(Self::Quantile { field, per_mille });
         }
-        let function = FUNCTIONS.iter().find(|(known, _)| *known == name).map(|(_, function)| *function);
+        let function =
+            FUNCTIONS.iter().find(|(candidate, _)| *candidate == name).map(|(_, function)| *function);
         match function {
-            Some(function) if crate::rules::is_field(inner) => Ok(Self::Of(function, inner.to_owned())),
-            _ => Err(wrong()),
+            Some(function) if crate::validators::is_field_name(inner) => {
+                Ok(Self::Field(function, inner.to_owned()))
+            }
+            _ => Err(syntax_error()),
         }
     }
 }
@@ -86,8 +90,11 @@ impl fmt::Display for Aggregate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Count => f.write_str("count"),
-            Self::Of(function, field) => {
-                let name = FUNCTIONS.iter().find(|(_, known)| known == function).map_or("", |(name, _)| name);
+            Self::Field(function, field) => {
+                let name = FUNCTIONS
+                    .iter()
+                    .find(|(_, candidate)| candidate == function)
+                    .map_or("", |(name, _)| name);
                 write!(f, "{name}({field})")
             }
             Self::Quantile { field, per_mille } => {
@@ -104,25 +111,25 @@ impl Serialize for Aggregate {
     }
 }
 
-/// A folder of a lake: `topic`, `country`, `c=country`, `dt=day(ts)`, `h=hour(ts)`.
+/// One level of a lake's partition directories: `topic`, `country`, `c=country`, `dt=day(ts)`, `h=hour(ts)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// What stands before the `=` of the folder's name.
+    /// The part of the directory name before the `=`.
     pub name: String,
-    /// Where the rest comes from.
-    pub of: PartitionOf,
+    /// The source of the value after the `=`.
+    pub source: PartitionSource,
 }
 
-/// What says into which folder a row goes.
+/// The source of a row's partition value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PartitionOf {
-    /// The topic it is of.
+pub enum PartitionSource {
+    /// The row's topic.
     Topic,
-    /// A field.
+    /// The value of a field.
     Field(String),
-    /// The day, in UTC, of a field that is a time.
+    /// The UTC day of a time field.
     Day(String),
-    /// The hour of it, `2026-01-31-23`.
+    /// The UTC hour of a time field, such as `2026-01-31-23`.
     Hour(String),
 }
 
@@ -130,7 +137,7 @@ impl FromStr for Partition {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || {
+        let syntax_error = || {
             format!(
                 "`{}` is not one of: topic, FIELD, NAME=FIELD, NAME=day(FIELD), NAME=hour(FIELD)",
                 excerpt(text)
@@ -140,46 +147,46 @@ impl FromStr for Partition {
             Some((name, rest)) => (Some(name), rest),
             None => (None, text),
         };
-        let of = match rest.strip_suffix(')').and_then(|rest| rest.split_once('(')) {
-            Some(("day", field)) => PartitionOf::Day(field.to_owned()),
-            Some(("hour", field)) => PartitionOf::Hour(field.to_owned()),
-            Some(_) => return Err(wrong()),
-            None if rest == "topic" => PartitionOf::Topic,
-            None if rest.contains(['(', ')']) => return Err(wrong()),
-            None => PartitionOf::Field(rest.to_owned()),
+        let source = match rest.strip_suffix(')').and_then(|rest| rest.split_once('(')) {
+            Some(("day", field)) => PartitionSource::Day(field.to_owned()),
+            Some(("hour", field)) => PartitionSource::Hour(field.to_owned()),
+            Some(_) => return Err(syntax_error()),
+            None if rest == "topic" => PartitionSource::Topic,
+            None if rest.contains(['(', ')']) => return Err(syntax_error()),
+            None => PartitionSource::Field(rest.to_owned()),
         };
-        let field = match &of {
-            PartitionOf::Topic => "topic",
-            PartitionOf::Field(field) => field,
-            PartitionOf::Day(field) | PartitionOf::Hour(field) if name.is_some() => field,
-            PartitionOf::Day(_) | PartitionOf::Hour(_) => return Err(wrong()),
+        let field = match &source {
+            PartitionSource::Topic => "topic",
+            PartitionSource::Field(field) => field,
+            PartitionSource::Day(field) | PartitionSource::Hour(field) if name.is_some() => field,
+            PartitionSource::Day(_) | PartitionSource::Hour(_) => return Err(syntax_error()),
         };
-        if !crate::rules::is_field(field) {
-            return Err(wrong());
+        if !crate::validators::is_field_name(field) {
+            return Err(syntax_error());
         }
         let name = name.unwrap_or(rest);
-        let fine = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        if !(1..=128).contains(&name.len()) || !name.chars().all(fine) {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        if !(1..=128).contains(&name.len()) || !name.chars().all(is_allowed) {
             return Err(format!(
                 "`{}`: a folder's name is 1 to 128 letters, digits and `_`: NAME={}",
                 excerpt(name),
                 excerpt(rest)
             ));
         }
-        Ok(Self { name: name.to_owned(), of })
+        Ok(Self { name: name.to_owned(), source })
     }
 }
 
 impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = &self.name;
-        match &self.of {
-            PartitionOf::Topic if name == "topic" => f.write_str("topic"),
-            PartitionOf::Topic => write!(f, "{name}=topic"),
-            PartitionOf::Field(field) if field == name => f.write_str(field),
-            PartitionOf::Field(field) => write!(f, "{name}={field}"),
-            PartitionOf::Day(field) => write!(f, "{name}=day({field})"),
-            PartitionOf::Hour(field) => write!(f, "{name}=hour({field})"),
+        match &self.source {
+            PartitionSource::Topic if name == "topic" => f.write_str("topic"),
+            PartitionSource::Topic => write!(f, "{name}=topic"),
+            PartitionSource::Field(field) if field == name => f.write_str(field),
+            PartitionSource::Field(field) => write!(f, "{name}={field}"),
+            PartitionSource::Day(field) => write!(f, "{name}=day({field})"),
+            PartitionSource::Hour(field) => write!(f, "{name}=hour({field})"),
         }
     }
 }
@@ -195,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn aggregates_are_written_as_they_are_read() {
+    fn aggregates_round_trip() {
         for text in ["count", "sum(amount)", "distinct(user)", "quantile(amount,0.99)", "quantile(a,0.005)"] {
             assert_eq!(text.parse::<Aggregate>().unwrap().to_string(), text);
         }
@@ -207,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_written_as_it_is_read() {
+    fn partitions_round_trip() {
         for text in ["topic", "t=topic", "country", "c=country", "dt=day(window_start)", "h=hour(ts)"] {
             assert_eq!(text.parse::<Partition>().unwrap().to_string(), text);
         }

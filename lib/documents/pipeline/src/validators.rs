@@ -1,0 +1,204 @@
+//! Decoders that validate single values of the document, such as names, URLs and cron expressions.
+
+use fault::SecretRef;
+use units::Span;
+use yaml::Field;
+
+use crate::zone::Zone;
+
+/// Decodes a pipeline or step name. It must be an RFC 1123 label, because it becomes part of consumer group,
+/// DAG and file names.
+pub(crate) fn label(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let is_valid = (1..=63).contains(&text.len())
+        && text.chars().all(is_allowed)
+        && !text.starts_with('-')
+        && !text.ends_with('-');
+    if !is_valid {
+        field.report("a name is 1 to 63 of a-z, 0-9 and inner hyphens (RFC 1123)");
+    }
+    is_valid.then_some(text)
+}
+
+/// Whether Kafka accepts the text as a topic name.
+pub(crate) fn is_topic_name(text: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    (1..=249).contains(&text.len()) && text.chars().all(is_allowed) && !matches!(text, "." | "..")
+}
+
+/// Decodes a topic name.
+pub(crate) fn topic(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let is_valid = is_topic_name(&text);
+    if !is_valid {
+        field.report("a topic's name is 1 to 249 letters, digits, `.`, `_` and `-`");
+    }
+    is_valid.then_some(text)
+}
+
+/// Whether the text is a valid name for a field of a row.
+pub(crate) fn is_field_name(text: &str) -> bool {
+    (1..=256).contains(&text.len()) && !text.chars().any(char::is_control)
+}
+
+/// Decodes a name, such as that of a field or table: 1 to 256 bytes without control characters.
+pub(crate) fn name(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let is_valid = is_field_name(&text);
+    if !is_valid {
+        field.report("expected a name of 1 to 256 bytes without control characters");
+    }
+    is_valid.then_some(text)
+}
+
+/// Decodes a non-empty list of distinct names.
+pub(crate) fn names(field: &Field) -> Option<Vec<String>> {
+    let names = non_empty_list(field, name)?;
+    for (n, item) in names.iter().enumerate() {
+        if names[..n].contains(item) {
+            field.report(format!("`{item}` occurs twice"));
+        }
+    }
+    Some(names)
+}
+
+/// Decodes a list that must have at least one item.
+pub(crate) fn non_empty_list<'a, T>(
+    field: &Field<'a>,
+    read: impl Fn(&Field<'a>) -> Option<T>,
+) -> Option<Vec<T>> {
+    let items = field.list(read)?;
+    if matches!(field.value(), yaml::Value::List(items) if items.is_empty()) {
+        field.report("at least one is required");
+    }
+    Some(items)
+}
+
+/// Decodes a file path.
+pub(crate) fn file(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let is_valid = (1..=4096).contains(&text.len()) && !text.chars().any(char::is_control);
+    if !is_valid {
+        field.report("expected the path of a file");
+    }
+    is_valid.then_some(text)
+}
+
+/// Decodes a duration that is greater than zero.
+pub(crate) fn positive_span(field: &Field) -> Option<Span> {
+    let span: Span = field.parse()?;
+    if span.ms == 0 {
+        field.report("must be greater than 0");
+        return None;
+    }
+    Some(span)
+}
+
+/// Decodes a URL that has one of these schemes and no password, or an `env:` or `file:` reference to a URL.
+pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
+    let text = field.text()?;
+    let scheme = text.split_once(':').map_or("", |(scheme, _)| scheme);
+    if matches!(scheme, "env" | "file") && !(scheme == "file" && schemes.contains(&"file")) {
+        let is_valid = text.parse::<SecretRef>().is_ok();
+        if !is_valid {
+            field.report("use env:NAME or file:PATH");
+        }
+        return is_valid.then_some(text);
+    }
+    let authority = text.split_once("://").map_or("", |(_, rest)| rest);
+    let authority = authority.split(['/', '?']).next().unwrap_or_default();
+    if authority.rsplit_once('@').is_some_and(|(user, _)| user.contains(':')) {
+        field.report_with_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
+        return None;
+    }
+    let rest = text.get(scheme.len() + 1..).unwrap_or_default();
+    let is_valid = schemes.contains(&scheme)
+        && !rest.trim_matches('/').is_empty()
+        && !text.chars().any(|c| c.is_control() || c.is_whitespace());
+    if !is_valid {
+        field.report(format!("{} is wanted, or env:NAME, file:PATH", describe_schemes(schemes)));
+    }
+    is_valid.then_some(text)
+}
+
+fn describe_schemes(schemes: &[&str]) -> String {
+    let describe = |scheme: &&str| match *scheme {
+        "sqlite" | "file" => format!("{scheme}:PATH"),
+        other => format!("{other}://…"),
+    };
+    schemes.iter().map(describe).collect::<Vec<_>>().join(", ")
+}
+
+/// Decodes `HOST:PORT`.
+pub(crate) fn authority(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
+        let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let is_host_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
+        let host_ok = match bracketed {
+            Some(inner) => inner.parse::<std::net::Ipv6Addr>().is_ok(),
+            None => !host.is_empty() && host.chars().all(is_host_char),
+        };
+        host_ok && port.parse::<u16>().is_ok_and(|port| port > 0) && !port.starts_with('+')
+    });
+    if !is_valid {
+        field.report("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
+    }
+    is_valid.then_some(text)
+}
+
+/// The name, minimum and maximum of each field of a cron expression.
+const CRON_FIELDS: [(&str, u32, u32); 5] = [
+    ("minute", 0, 59),
+    ("hour", 0, 23),
+    ("day of the month", 1, 31),
+    ("month", 1, 12),
+    ("day of the week", 0, 7),
+];
+
+/// Decodes a cron expression of five fields, and normalizes its whitespace.
+pub(crate) fn cron(field: &Field) -> Option<String> {
+    let text = field.text()?;
+    let parts: Vec<_> = text.split_whitespace().collect();
+    if parts.len() != CRON_FIELDS.len() {
+        field.report("expected five fields: minute, hour, day of the month, month, day of the week");
+        return None;
+    }
+    for (part, (field_name, min, max)) in parts.iter().zip(CRON_FIELDS) {
+        if !part.split(',').all(|item| is_cron_item(item, min, max)) {
+            let shown = units::excerpt(part);
+            field.report(format!(
+                "`{shown}` is not a valid {field_name}: use *, {min}-{max}, steps such as */5, lists with commas"
+            ));
+            return None;
+        }
+    }
+    Some(parts.join(" "))
+}
+
+fn is_cron_item(item: &str, min: u32, max: u32) -> bool {
+    let number = |text: &str| {
+        let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
+        is_digits.then(|| text.parse::<u32>().ok()).flatten().filter(|n| (min..=max).contains(n))
+    };
+    let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
+    let range_ok = match range.split_once('-') {
+        _ if range == "*" => true,
+        Some((from, to)) => matches!((number(from), number(to)), (Some(from), Some(to)) if from <= to),
+        // Reject a step after a single number, which only some cron implementations accept.
+        None => number(range).is_some() && step.is_none(),
+    };
+    range_ok && step.is_none_or(|step| step.parse::<u32>().is_ok_and(|step| (1..=max).contains(&step)))
+}
+
+/// Decodes the name of a time zone in the tz database.
+pub(crate) fn timezone(field: &Field) -> Option<Zone> {
+    match field.text()?.parse::<Zone>() {
+        Ok(zone) => Some(zone),
+        Err(error) => {
+            field.report_with_hint(error.to_string(), error.hint);
+            None
+        }
+    }
+}

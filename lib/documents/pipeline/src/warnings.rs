@@ -1,0 +1,112 @@
+//! Finds documents that are valid but would count rows more than once.
+
+use std::collections::BTreeSet;
+
+use crate::expressions::{Aggregate, Function};
+use crate::model::{LoadMode, Mode, Pipeline, Sink, Windows};
+
+/// A valid setting that will probably not give the intended result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Warning {
+    /// The path of the setting in the document.
+    pub path: String,
+    /// A description of the consequence.
+    pub message: String,
+    /// A suggested fix.
+    pub hint: String,
+    /// The names of the affected steps.
+    pub steps: Vec<String>,
+}
+
+impl Pipeline {
+    /// Warns about snapshot sources whose rows are counted downstream. Every run writes the whole table to
+    /// the topic again, so each row is counted once per run.
+    pub fn warnings(&self) -> Vec<Warning> {
+        let snapshots = self.sources.iter().enumerate().filter(|(_, source)| source.mode == Mode::Snapshot);
+        snapshots
+            .filter_map(|(n, source)| {
+                let affected = self.steps_counting_rows(&source.to);
+                (!affected.is_empty()).then(|| Warning {
+                    path: format!("sources[{n}].mode"),
+                    message: format!(
+                        "every run reads all of {}, so {} will have its rows once for each run",
+                        source.name,
+                        affected.join(" and ")
+                    ),
+                    hint: "mode: incremental with a cursor, or mode: cdc, reads each change once".to_owned(),
+                    steps: affected.iter().map(|&step| step.to_owned()).collect(),
+                })
+            })
+            .collect()
+    }
+
+    /// Returns the steps that count a topic's rows, directly or downstream of other steps.
+    fn steps_counting_rows(&self, topic: &str) -> Vec<&str> {
+        let (mut visited, mut steps) = (BTreeSet::from([topic]), Vec::new());
+        let mut pending = vec![topic];
+        while let Some(topic) = pending.pop() {
+            for step in self.windows.iter().filter(|step| step.from.iter().any(|from| from == topic)) {
+                if step.counts_rows() && !steps.contains(&&*step.name) {
+                    steps.push(&step.name);
+                }
+                if visited.insert(&step.to) && !step.counts_rows() {
+                    pending.push(&step.to);
+                }
+            }
+        }
+        let loads_topic = |lake: &str, selected: Option<&String>| {
+            let lake = self.sinks.iter().find(|sink| sink.name() == lake);
+            lake.is_some_and(|lake| selected.or(lake.topics().first()).is_some_and(|name| name == topic))
+        };
+        steps.extend(self.sinks.iter().filter_map(|sink| match sink {
+            Sink::Warehouse(sink)
+                if sink.mode == LoadMode::Append && loads_topic(&sink.from, sink.topic.as_ref()) =>
+            {
+                Some(&*sink.name)
+            }
+            _ => None,
+        }));
+        steps
+    }
+}
+
+impl Windows {
+    /// Whether a duplicate row changes the step's results.
+    fn counts_rows(&self) -> bool {
+        let ignores_duplicates = |aggregate: &Aggregate| {
+            matches!(
+                aggregate,
+                Aggregate::Field(
+                    Function::Min | Function::Max | Function::First | Function::Last | Function::Distinct,
+                    _
+                )
+            )
+        };
+        self.dedupe.is_none() && !self.aggregates.values().all(ignores_duplicates)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    fn warnings(source: &str, window: &str) -> Vec<String> {
+        let text = format!(
+            "version: 1\nname: p\ndatabases: {{d: {{url: \"sqlite:d.db\"}}}}\nkafka: {{brokers: [\"127.0.0.1:9092\"]}}\n\
+             topics: {{V: {{}}, P: {{}}}}\nsources: [{{name: s, from: d, table: t, to: V{source}}}]\n\
+             windows: [{{name: w, from: [V], to: P, time: {{field: at, watermark: 1m}}, window: {{tumbling: 1m}}{window}}}]\n"
+        );
+        let pipeline = crate::parse(&text).unwrap_or_else(|problems| panic!("{problems:?}"));
+        pipeline.warnings().into_iter().map(|warning| warning.message).collect()
+    }
+
+    #[test]
+    fn warns_about_a_snapshot_source_only_if_its_rows_are_counted() {
+        let (sum, max) = (", aggregates: {s: sum(x)}", ", aggregates: {m: max(x)}");
+        assert_eq!(
+            warnings("", sum),
+            ["every run reads all of s, so w will have its rows once for each run"]
+        );
+        assert!(warnings(", mode: incremental, cursor: [id]", sum).is_empty());
+        assert!(warnings("", max).is_empty());
+        assert!(warnings("", &format!("{sum}, dedupe: {{key: [id], within: 1d}}")).is_empty());
+    }
+}
