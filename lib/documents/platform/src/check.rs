@@ -1,4 +1,4 @@
-//! What the fields must be to each other.
+//! Cross-field validation of the platform document.
 
 mod balancing;
 mod hosts;
@@ -11,50 +11,50 @@ use yaml::{Node, Problem, Problems};
 
 use crate::model::Platform;
 
-/// The checks' view of the document: the model, and where its fields stand.
-struct Checks<'a> {
+/// Runs the cross-field checks. It holds the model, and the YAML tree for locating fields.
+struct Validator<'a> {
     platform: &'a Platform,
     tree: &'a Node,
     problems: &'a Problems,
 }
 
-impl Checks<'_> {
-    fn wrong(&self, path: impl Into<String>, message: impl Display) {
-        self.note(path.into(), message.to_string(), None);
+impl Validator<'_> {
+    fn report(&self, path: impl Into<String>, message: impl Display) {
+        self.add_problem(path.into(), message.to_string(), None);
     }
 
-    fn wrong_hint(&self, path: impl Into<String>, message: impl Display, hint: impl Display) {
-        self.note(path.into(), message.to_string(), Some(hint.to_string()));
+    fn report_with_hint(&self, path: impl Into<String>, message: impl Display, hint: impl Display) {
+        self.add_problem(path.into(), message.to_string(), Some(hint.to_string()));
     }
 
-    fn note(&self, path: String, message: String, hint: Option<String>) {
+    fn add_problem(&self, path: String, message: String, hint: Option<String>) {
         let (line, column) = self.tree.locate(&path);
         self.problems.push(Problem { line, column, path, message, hint });
     }
 }
 
-/// Notes what does not fit together. `networks` says whether the networks
-/// are judged too.
+/// Adds a problem for each inconsistency between fields. Overlapping networks are reported only if
+/// `check_overlaps` is set.
 ///
-/// What counts hosts or misses one is only judged if every field could be
-/// read: it would complain about what was merely misspelt.
-pub(crate) fn check(platform: &Platform, tree: &Node, problems: &Problems, networks: bool) {
-    let complete = problems.is_empty();
-    let checks = Checks { platform, tree, problems };
-    checks.unique();
-    checks.named();
-    checks.placed();
-    checks.addressed();
-    checks.priorities();
-    checks.ports();
-    checks.skew();
-    if networks {
-        checks.disjoint();
+/// Checks for missing hosts or fields run only if every field was decoded, because a typo would otherwise
+/// cause misleading errors.
+pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, check_overlaps: bool) {
+    let is_fully_decoded = problems.is_empty();
+    let validator = Validator { platform, tree, problems };
+    validator.check_unique_hosts();
+    validator.check_api_name();
+    validator.check_host_networks();
+    validator.check_vips();
+    validator.check_priorities();
+    validator.check_ports();
+    validator.check_version_skew();
+    if check_overlaps {
+        validator.check_overlaps();
     }
-    if complete {
-        checks.counted();
-        checks.balanced();
-        checks.reachable();
-        checks.families();
+    if is_fully_decoded {
+        validator.check_quorum();
+        validator.check_balancers();
+        validator.check_hosts_have_addresses();
+        validator.check_address_families();
     }
 }

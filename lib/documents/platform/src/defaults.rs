@@ -1,4 +1,4 @@
-//! What holds where the document says nothing; the schema shows the same.
+//! Default values of the document's fields, shared by the decoder and the JSON Schema.
 
 use crate::model::{Check, CheckMode, Ssh};
 

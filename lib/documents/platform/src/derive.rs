@@ -1,51 +1,53 @@
-//! What follows from the rest of the document: members of etcd, interfaces, ports, priorities.
+//! Derives the values that follow from other fields: etcd members, interfaces, ports and priorities.
 
 use crate::model::{Host, Platform, Role};
 
-/// Fills in what the document leaves to be derived.
-pub(crate) fn derive(platform: &mut Platform) {
-    stack(&mut platform.hosts);
-    balance(platform);
+/// Fills in the derived values.
+pub(crate) fn fill_derived(platform: &mut Platform) {
+    add_stacked_etcd_roles(&mut platform.hosts);
+    fill_balancer_settings(platform);
 }
 
-/// Unless etcd has hosts of its own, kubeadm runs a member on every control plane.
-fn stack(hosts: &mut [Host]) {
-    if hosts.iter().any(|host| host.is(Role::Etcd) && !host.is(Role::ControlPlane)) {
+/// Gives every control plane the etcd role unless etcd has dedicated hosts, because kubeadm then runs a
+/// member on each.
+fn add_stacked_etcd_roles(hosts: &mut [Host]) {
+    if hosts.iter().any(|host| host.has_role(Role::Etcd) && !host.has_role(Role::ControlPlane)) {
         return;
     }
-    let said = hosts.iter().any(|host| host.is(Role::Etcd));
-    for host in hosts.iter_mut().filter(|host| host.is(Role::ControlPlane) && !host.is(Role::Etcd)) {
-        host.unsaid_member = said;
+    let has_explicit_members = hosts.iter().any(|host| host.has_role(Role::Etcd));
+    for host in
+        hosts.iter_mut().filter(|host| host.has_role(Role::ControlPlane) && !host.has_role(Role::Etcd))
+    {
+        host.is_implicit_etcd_member = has_explicit_members;
         host.roles.push(Role::Etcd);
         host.roles.sort_unstable();
     }
 }
 
-fn balance(platform: &mut Platform) {
+fn fill_balancer_settings(platform: &mut Platform) {
     let Some(balancing) = &mut platform.load_balancing else { return };
     balancing.port.get_or_insert(platform.network.api_port);
     let interface = balancing.interface.clone();
-    let mut balancers: Vec<_> = platform.hosts.iter_mut().filter(|host| host.is(Role::Lb)).collect();
-    let spacing = spacing(balancers.len());
-    let given = balancers.iter().any(|host| host.priority.is_some());
-    for (place, host) in balancers.iter_mut().enumerate() {
+    let mut balancers: Vec<_> = platform.hosts.iter_mut().filter(|host| host.has_role(Role::Lb)).collect();
+    let spacing = priority_step(balancers.len());
+    let has_priorities = balancers.iter().any(|host| host.priority.is_some());
+    for (index, host) in balancers.iter_mut().enumerate() {
         if host.interface.is_none() {
             host.interface.clone_from(&interface);
         }
-        if !given {
-            let below = u8::try_from(place).unwrap_or(u8::MAX).saturating_mul(spacing);
-            host.priority = Some(254_u8.saturating_sub(below).max(1));
+        if !has_priorities {
+            let offset = u8::try_from(index).unwrap_or(u8::MAX).saturating_mul(spacing);
+            host.priority = Some(254_u8.saturating_sub(offset).max(1));
         }
     }
 }
 
-/// How far apart derived priorities lie.
+/// Returns the step between derived VRRP priorities.
 ///
-/// A backup waits (256 - priority)/256 of the advertisement interval longer
-/// than three of them (RFC 9568, section 6.1): the higher, the sooner it
-/// takes over. Two balancers need no room between them; more keep some, so
-/// that two never wake at the same moment.
-fn spacing(balancers: usize) -> u8 {
+/// A backup takes over after three advertisement intervals plus (256 - priority)/256 of one (RFC 9568,
+/// section 6.1), so a higher priority fails over sooner. Two balancers need only a step of 1. More need a
+/// larger step, so that two backups never take over at the same moment.
+fn priority_step(balancers: usize) -> u8 {
     match balancers {
         0..=2 => 1,
         _ => 10,
@@ -55,44 +57,45 @@ fn spacing(balancers: usize) -> u8 {
 #[cfg(test)]
 mod tests {
     use crate::Role;
-    use crate::tests::{EXAMPLE, edited};
+    use crate::tests::{EXAMPLE, example_with};
 
     fn priorities(text: &str) -> Vec<Option<u8>> {
         crate::parse(text).unwrap().balancers().map(|host| host.priority).collect()
     }
 
     #[test]
-    fn control_planes_are_members_of_etcd_unless_it_has_hosts_of_its_own() {
+    fn control_planes_are_etcd_members_unless_etcd_is_external() {
         let members = |text: &str| {
             let platform = crate::parse(text).unwrap();
             platform.with_role(Role::Etcd).map(|host| host.name.clone()).collect::<Vec<_>>()
         };
-        let silent = EXAMPLE.replace("[control-plane, etcd]", "[control-plane]");
-        assert_eq!(members(&silent), ["cp1", "cp2", "cp3"]);
-        let apart = silent.replace("hosts:\n", "hosts:\n  - {name: e1, roles: [etcd], ip: 10.77.0.41}\n");
-        assert_eq!(members(&apart), ["e1"]);
+        let without_etcd_role = EXAMPLE.replace("[control-plane, etcd]", "[control-plane]");
+        assert_eq!(members(&without_etcd_role), ["cp1", "cp2", "cp3"]);
+        let external =
+            without_etcd_role.replace("hosts:\n", "hosts:\n  - {name: e1, roles: [etcd], ip: 10.77.0.41}\n");
+        assert_eq!(members(&external), ["e1"]);
     }
 
     #[test]
-    fn two_balancers_stand_as_high_as_they_can() {
+    fn two_balancers_get_the_highest_priorities() {
         assert_eq!(priorities(EXAMPLE), [Some(254), Some(253)]);
     }
 
     #[test]
-    fn three_balancers_keep_a_distance() {
-        let three = edited("hosts:\n", "hosts:\n  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n");
+    fn three_balancers_get_priorities_ten_apart() {
+        let three = example_with("hosts:\n", "hosts:\n  - {name: lb3, roles: [lb], ip: 10.77.0.13}\n");
         assert_eq!(priorities(&three), [Some(254), Some(244), Some(234)]);
     }
 
     #[test]
-    fn what_the_writer_chose_is_left_alone() {
-        let chosen = edited("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}");
-        let chosen = chosen.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, priority: 200}");
-        assert_eq!(priorities(&chosen), [Some(100), Some(200)]);
+    fn keeps_explicit_priorities() {
+        let text = example_with("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}");
+        let text = text.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, priority: 200}");
+        assert_eq!(priorities(&text), [Some(100), Some(200)]);
     }
 
     #[test]
-    fn balancers_take_the_common_interface_and_port() {
+    fn balancers_inherit_the_shared_interface_and_port() {
         let platform = crate::parse(EXAMPLE).unwrap();
         assert_eq!(platform.host("lb1").unwrap().interface.as_deref(), Some("eth0"));
         assert_eq!(platform.host("cp1").unwrap().interface, None);

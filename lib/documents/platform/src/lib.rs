@@ -1,8 +1,8 @@
-//! The platform document: one cluster and what it stands on.
+//! Parses and validates the platform document, which describes one cluster and its infrastructure.
 //!
-//! [`parse`] turns `platform.yaml` into a [`Platform`] with every default
-//! filled in, or says all that is wrong with it at once. The format is
-//! described in bareplane-platform(5).
+//! [`parse`] turns `platform.yaml` into a [`Platform`] with its [`Cluster`], [`Network`] and [`Host`]s. Every
+//! default is filled in. An invalid document yields all of its [`Problem`]s at once, each with its position.
+//! A [`Selector`] filters hosts. The format is described in bareplane-platform(5).
 
 mod check;
 mod decode;
@@ -15,7 +15,7 @@ mod schema;
 mod select;
 mod view;
 
-pub use check::networks::named as networks;
+pub use check::networks::list_networks as networks;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, LoadBalancing, Network,
     Platform, Role, Runtime, Ssh, Swap, Zabbix,
@@ -23,36 +23,35 @@ pub use model::{
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use select::Selector;
-pub use view::Named;
+pub use view::HostsLine;
 pub use yaml::{MAX_BYTES, Problem};
 
-/// Reads a platform document.
+/// Parses and validates a platform document.
 ///
 /// # Errors
-/// Everything that is wrong with it, in the order of the document.
+/// Returns all problems, in document order.
 pub fn parse(text: &str) -> Result<Platform, Vec<Problem>> {
-    read(text, true)
+    parse_document(text, true)
 }
 
-/// The same without judging how its networks overlap, for whoever does that
-/// in more detail.
+/// Like [`parse`], but does not check whether networks overlap. For callers that check this in more detail.
 ///
 /// # Errors
-/// Everything else that is wrong with it.
-pub fn parse_unplanned(text: &str) -> Result<Platform, Vec<Problem>> {
-    read(text, false)
+/// Returns all other problems, in document order.
+pub fn parse_allowing_overlaps(text: &str) -> Result<Platform, Vec<Problem>> {
+    parse_document(text, false)
 }
 
-fn read(text: &str, networks: bool) -> Result<Platform, Vec<Problem>> {
+fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = yaml::Problems::default();
-    let platform = decode::platform(&yaml::Field::root(&tree, &problems));
+    let platform = decode::decode_platform(&yaml::Field::root(&tree, &problems));
     if let Some(platform) = &platform {
-        check::check(platform, &tree, &problems, networks);
+        check::validate(platform, &tree, &problems, check_overlaps);
     }
     match platform {
         Some(mut platform) if problems.is_empty() => {
-            derive::derive(&mut platform);
+            derive::fill_derived(&mut platform);
             Ok(platform)
         }
         _ => Err(problems.into_sorted()),
@@ -71,9 +70,9 @@ mod tests {
     pub(crate) const EXAMPLE: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
-    /// The example with one passage replaced.
-    pub(crate) fn edited(passage: &str, by: &str) -> String {
+    /// Returns the example document with one passage replaced.
+    pub(crate) fn example_with(passage: &str, replacement: &str) -> String {
         assert!(EXAMPLE.contains(passage), "the example holds {passage:?}");
-        EXAMPLE.replacen(passage, by, 1)
+        EXAMPLE.replacen(passage, replacement, 1)
     }
 }

@@ -1,4 +1,4 @@
-//! The platform document as a value: what a person wrote, defaults filled in.
+//! The data model of the platform document, with defaults filled in.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use cidr::{Cidr, Family};
 use serde::Serialize;
 
-/// A cluster and what it stands on.
+/// A Kubernetes cluster and its infrastructure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -16,16 +16,16 @@ pub struct Platform {
     pub version: u32,
     /// The Kubernetes cluster.
     pub cluster: Cluster,
-    /// Its networks.
+    /// The cluster's networks.
     pub network: Network,
-    /// How the load balancers share the virtual addresses; null without balancers.
+    /// Failover settings of the load balancers; null without balancers.
     pub load_balancing: Option<LoadBalancing>,
-    /// What holds for every host that does not say otherwise.
+    /// Settings for every host that does not override them.
     #[serde(default)]
     pub defaults: Defaults,
-    /// The machines, in the writer's order.
+    /// The hosts, in document order.
     pub hosts: Vec<Host>,
-    /// Services the platform talks to.
+    /// External services that the platform uses.
     #[serde(default)]
     pub endpoints: Endpoints,
 }
@@ -35,18 +35,18 @@ pub struct Platform {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Cluster {
-    /// Its name: an RFC 1123 label.
+    /// The cluster's name: an RFC 1123 label.
     pub name: String,
     /// The Kubernetes version, such as "1.36.3".
     pub kubernetes: String,
-    /// The container runtime; null if nothing is said about it.
+    /// The container runtime; null if unspecified.
     pub runtime: Option<Runtime>,
-    /// The network plugin; null if nothing is said about it.
+    /// The network plugin; null if unspecified.
     pub cni: Option<Cni>,
-    /// What becomes of swap on the nodes.
+    /// The swap policy of the nodes.
     #[serde(default)]
     pub swap: Swap,
-    /// Most pods a node may run (the kubelet's maxPods).
+    /// Maximum number of pods on a node (the kubelet's maxPods).
     #[serde(default = "crate::defaults::max_pods")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub max_pods: u32,
@@ -59,7 +59,7 @@ pub struct Cluster {
 pub struct Runtime {
     /// containerd's version, such as "2.3".
     pub containerd: String,
-    /// The image of the pause container; null for kubeadm's own.
+    /// The image of the pause container; null for kubeadm's default.
     pub pause: Option<String>,
 }
 
@@ -70,19 +70,19 @@ pub struct Runtime {
 pub struct Cni {
     /// Calico's version, such as "v3.31.7".
     pub calico: String,
-    /// How packets between nodes are wrapped.
+    /// The encapsulation of pod traffic between nodes.
     #[serde(default)]
     pub encap: Encap,
-    /// Prefix length of the block of addresses a node takes from the IPv4 pool.
+    /// Prefix length of the address blocks that nodes get from the IPv4 pool.
     #[serde(default = "crate::defaults::block_size")]
     #[cfg_attr(feature = "schema", schemars(range(min = 20, max = 32)))]
     pub block_size: u8,
-    /// The same for IPv6.
+    /// Prefix length of the address blocks that nodes get from the IPv6 pool.
     #[serde(default = "crate::defaults::block_size6")]
     #[cfg_attr(feature = "schema", schemars(range(min = 116, max = 128)))]
     pub block_size6: u8,
-    /// How Calico finds a node's address: first-found, kubernetes-internal-ip,
-    /// can-reach=, interface=, skip-interface= or cidr=.
+    /// Calico's method for detecting a node's address: first-found, kubernetes-internal-ip, can-reach=,
+    /// interface=, skip-interface= or cidr=.
     #[serde(default = "crate::defaults::autodetect")]
     pub autodetect: String,
     /// Whether traffic between nodes is encrypted (wireguard).
@@ -90,12 +90,12 @@ pub struct Cni {
     pub wireguard: bool,
 }
 
-/// How packets between nodes are wrapped.
+/// The encapsulation of pod traffic between nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Encap {
-    /// Not at all: the network routes pod addresses.
+    /// No encapsulation: the network routes pod addresses.
     None,
     /// IP in IP, always.
     #[default]
@@ -108,17 +108,17 @@ pub enum Encap {
     VxlanCrossSubnet,
 }
 
-/// What becomes of swap on the nodes.
+/// The swap policy of the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Swap {
-    /// None at all.
+    /// Swap is disabled.
     #[default]
     Off,
-    /// The nodes may have it, pods do not use it.
+    /// Nodes may have swap, but pods do not use it.
     NoSwap,
-    /// Pods may use some (needs cgroup v2).
+    /// Pods may use a limited amount of swap (needs cgroup v2).
     LimitedSwap,
 }
 
@@ -127,10 +127,10 @@ pub enum Swap {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Network {
-    /// The networks the hosts' addresses lie in.
+    /// The networks that contain the hosts' addresses.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<String>", length(min = 1)))]
     pub node_cidrs: Vec<Cidr>,
-    /// The networks the management controllers lie in.
+    /// The networks that contain the addresses of the management controllers (BMCs).
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(with = "Vec<String>"))]
     pub bmc_cidrs: Vec<Cidr>,
@@ -146,11 +146,11 @@ pub struct Network {
     /// The services' IPv6 network; null in an IPv4 cluster.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub service_cidr6: Option<Cidr>,
-    /// Prefix length of the IPv4 pod network the controller manager gives a node.
+    /// Prefix length of the IPv4 pod network that the controller manager assigns to a node.
     #[serde(default = "crate::defaults::node_mask")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 32)))]
     pub node_mask: u8,
-    /// The same for IPv6.
+    /// Prefix length of the IPv6 pod network that the controller manager assigns to a node.
     #[serde(default = "crate::defaults::node_mask6")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 128)))]
     pub node_mask6: u8,
@@ -162,35 +162,35 @@ pub struct Network {
     #[serde(default = "crate::defaults::api_port")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub api_port: u16,
-    /// The MTU of the nodes' network, bytes.
+    /// The MTU of the nodes' network, in bytes.
     #[serde(default = "crate::defaults::mtu")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1280, max = 65535)))]
     pub mtu: u32,
-    /// The hosts' own DNS domain; null if they have none.
+    /// The hosts' DNS domain; null if they have none.
     pub domain: Option<String>,
-    /// The name of the API at its virtual addresses; null if it has none.
+    /// The DNS name of the API's virtual addresses; null if there is none.
     pub api_name: Option<String>,
-    /// The domain of the cluster's services.
+    /// The DNS domain of the cluster's services.
     #[serde(default = "crate::defaults::dns_domain")]
     pub dns_domain: String,
 }
 
-/// How the load balancers share the virtual addresses.
+/// Failover settings of the load balancers, which share the virtual addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoadBalancing {
-    /// The VRRP virtual router; no other pair on the same segment may have it.
+    /// The VRRP virtual router ID. It must be unique on the network segment.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 255)))]
     pub vrid: u8,
-    /// How often the holder says it is alive, ms: a multiple of 10.
+    /// Interval between VRRP advertisements, in milliseconds: a multiple of 10.
     #[serde(default = "crate::defaults::advert_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = 10, max = 40950)))]
     pub advert_ms: u32,
     /// Whether a balancer of higher priority takes the address back when it returns.
     #[serde(default)]
     pub preempt: bool,
-    /// How keepalived learns that its haproxy serves.
+    /// The haproxy health check that keepalived tracks.
     #[serde(default)]
     pub check: Check,
     /// The balancers' network interface; null if each host names its own.
@@ -198,140 +198,138 @@ pub struct LoadBalancing {
     /// The port of the API on the balancers; null means `network.api_port`.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub port: Option<u16>,
-    /// The port on 127.0.0.1 where haproxy says whether it serves.
+    /// The port of haproxy's health endpoint on 127.0.0.1.
     #[serde(default = "crate::defaults::health_port")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub health_port: u16,
     /// haproxy's admin socket.
     #[serde(default = "crate::defaults::stats_socket")]
     pub stats_socket: String,
-    /// The certificate authority of the API servers, on the balancers.
+    /// Path of the API servers' CA certificate on the balancers.
     #[serde(default = "crate::defaults::ca_file")]
     pub ca_file: String,
 }
 
-/// How keepalived learns that its haproxy serves.
+/// The haproxy health check that keepalived tracks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Check {
-    /// Who tells it.
+    /// The way in which keepalived gets the check's result.
     #[serde(default)]
     pub mode: CheckMode,
-    /// How often haproxy is asked, ms; in script mode a multiple of 1000.
+    /// Interval between checks, in milliseconds; a multiple of 1000 in script mode.
     #[serde(default = "crate::defaults::interval_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = 10, max = 60000)))]
     pub interval_ms: u32,
-    /// So many good answers make it healthy.
+    /// Number of consecutive successes after which haproxy counts as healthy.
     #[serde(default = "crate::defaults::rise")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub rise: u32,
-    /// So many bad answers make it unhealthy.
+    /// Number of consecutive failures after which haproxy counts as unhealthy.
     #[serde(default = "crate::defaults::fall")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub fall: u32,
 }
 
-/// Who tells keepalived.
+/// The way in which keepalived gets the result of the health check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum CheckMode {
-    /// `ha-vipcheck --watch` writes a file keepalived follows.
+    /// `ha-vipcheck --watch` writes a file that keepalived tracks.
     #[default]
     TrackFile,
     /// keepalived runs `ha-vipcheck` itself.
     Script,
 }
 
-/// What holds for every host that does not say otherwise.
+/// Settings for every host that does not override them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Defaults {
-    /// How to log in.
+    /// SSH login settings.
     #[serde(default)]
     pub ssh: Ssh,
     /// The operating system, such as debian-12; null if unknown.
     pub os: Option<String>,
 }
 
-/// How to log in to a host.
+/// SSH login settings of a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Ssh {
-    /// The user; null for whoever runs the command.
+    /// The login name; null for the user who runs the command.
     pub user: Option<String>,
-    /// The port.
+    /// The SSH port.
     #[serde(default = "crate::defaults::ssh_port")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
     pub port: u16,
-    /// The file of the private key; null for ssh's own choice.
+    /// Path of the private key; null for ssh's default.
     pub key: Option<String>,
 }
 
-/// A machine.
+/// A physical or virtual machine of the platform.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Host {
-    /// Its name: an RFC 1123 label, lower case.
+    /// The host's name: a lower-case RFC 1123 label.
     pub name: String,
-    /// What it does.
+    /// The host's roles.
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub roles: Vec<Role>,
-    /// Its IPv4 address; null if it has none.
+    /// The host's IPv4 address; null if it has none.
     pub ip: Option<Ipv4Addr>,
-    /// Its IPv6 address; null if it has none.
+    /// The host's IPv6 address; null if it has none.
     pub ip6: Option<Ipv6Addr>,
-    /// The network interface that carries its addresses; null if unknown, and
-    /// never null on a balancer.
+    /// The network interface with the host's addresses; null if unknown, and never null on a balancer.
     pub interface: Option<String>,
     /// A balancer's VRRP priority; null on other hosts.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 254)))]
     pub priority: Option<u8>,
-    /// Its management controller; null if it has none.
+    /// The host's management controller (BMC); null if it has none.
     pub bmc: Option<Bmc>,
-    /// Free words to select it by.
+    /// Arbitrary labels for selecting the host.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Its operating system; null if unknown.
+    /// The host's operating system; null if unknown.
     pub os: Option<String>,
-    /// The Kubernetes version it runs while an upgrade is under way; null for
-    /// the cluster's.
+    /// The host's Kubernetes version during an upgrade; null for the cluster's version.
     pub kubernetes: Option<String>,
-    /// Whether kubeadm runs a member of etcd here though the document gives the role to others.
+    /// Whether kubeadm runs an etcd member on this host although the document gives the role only to others.
     #[serde(skip)]
-    pub unsaid_member: bool,
-    /// How to log in; what it leaves out comes from the defaults.
+    pub is_implicit_etcd_member: bool,
+    /// SSH login settings. Omitted fields come from the defaults.
     #[serde(default)]
     pub ssh: Ssh,
 }
 
-/// What a host does.
+/// A function that a host has in the platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// It balances the API's load and may hold the virtual addresses.
+    /// Balances the API's traffic, and may hold the virtual addresses.
     Lb,
-    /// It runs an API server.
+    /// Runs an API server.
     ControlPlane,
-    /// It runs a member of etcd.
+    /// Runs an etcd member.
     Etcd,
-    /// It runs pods.
+    /// Runs pods.
     Worker,
 }
 
-/// A management controller.
+/// A baseboard management controller (BMC).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Bmc {
-    /// Its address.
+    /// The controller's IP address.
     pub address: IpAddr,
-    /// The protocol it speaks.
+    /// The controller's protocol.
     #[serde(default)]
     pub kind: BmcKind,
 }
@@ -348,20 +346,20 @@ pub enum BmcKind {
     Ipmi,
 }
 
-/// Services the platform talks to.
+/// External services that the platform uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Endpoints {
-    /// Zabbix; null if there is none.
+    /// The Zabbix installation; null if there is none.
     pub zabbix: Option<Zabbix>,
-    /// Image registries, HOST or HOST:PORT.
+    /// Image registries, as HOST or HOST:PORT.
     #[serde(default)]
     pub registries: Vec<String>,
-    /// Elasticsearch, base URLs.
+    /// Base URLs of Elasticsearch.
     #[serde(default)]
     pub elasticsearch: Vec<String>,
-    /// Kafka's bootstrap servers, HOST:PORT.
+    /// Kafka's bootstrap servers, as HOST:PORT.
     #[serde(default)]
     pub kafka: Vec<String>,
 }
@@ -371,80 +369,81 @@ pub struct Endpoints {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Zabbix {
-    /// The trapper of a server or proxy, HOST:PORT.
+    /// The trapper address of a server or proxy, as HOST:PORT.
     pub server: String,
-    /// The URL of its API; null if nobody asks it.
+    /// The URL of the Zabbix API; null if it is not used.
     pub api: Option<String>,
 }
 
 impl Platform {
-    /// The hosts with a role, in the writer's order.
+    /// Returns the hosts that have a role, in document order.
     pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Host> {
-        self.hosts.iter().filter(move |host| host.is(role))
+        self.hosts.iter().filter(move |host| host.has_role(role))
     }
 
-    /// The load balancers.
+    /// Returns the load balancers.
     pub fn balancers(&self) -> impl Iterator<Item = &Host> {
         self.with_role(Role::Lb)
     }
 
-    /// The hosts with an API server.
+    /// Returns the hosts that run an API server.
     pub fn control_planes(&self) -> impl Iterator<Item = &Host> {
         self.with_role(Role::ControlPlane)
     }
 
-    /// Whether a node is this host: by its name, or by its name with the hosts' domain, as
-    /// kubeadm registers one whose hostname is the full name. Where the document has no domain,
-    /// any will do.
-    pub fn is_node(&self, host: &Host, node: &str) -> bool {
+    /// Returns whether a Kubernetes node name refers to `host`. The name may include the hosts' domain, as
+    /// when kubeadm registers a fully qualified hostname. If the document has no domain, any domain matches.
+    pub fn matches_node_name(&self, host: &Host, node: &str) -> bool {
         let rest = node.strip_prefix(host.name.as_str());
         let domain = rest.and_then(|rest| rest.strip_prefix('.'));
         rest == Some("")
-            || domain.is_some_and(|of| self.network.domain.as_deref().is_none_or(|own| own == of))
+            || domain.is_some_and(|actual| {
+                self.network.domain.as_deref().is_none_or(|expected| expected == actual)
+            })
     }
 
-    /// The host of a name.
+    /// Looks up a host by name.
     pub fn host(&self, name: &str) -> Option<&Host> {
         self.hosts.iter().find(|host| host.name == name)
     }
 
-    /// The Kubernetes version of a host, as (major, minor).
-    pub fn kubernetes_of(&self, host: &Host) -> (u32, u32) {
+    /// Returns a host's Kubernetes version as (major, minor).
+    pub fn kubernetes_version(&self, host: &Host) -> (u32, u32) {
         let version = host.kubernetes.as_ref().unwrap_or(&self.cluster.kubernetes);
         let mut parts = version.trim_start_matches('v').split('.').map(|part| part.parse().unwrap_or(0));
         (parts.next().unwrap_or(0), parts.next().unwrap_or(0))
     }
 
-    /// The port of the API on the balancers and the virtual addresses.
+    /// Returns the port of the API on the balancers and the virtual addresses.
     pub fn balanced_port(&self) -> u16 {
         self.load_balancing.as_ref().and_then(|lb| lb.port).unwrap_or(self.network.api_port)
     }
 
-    /// The virtual address of a family.
+    /// Returns the virtual address of an address family.
     pub fn vip(&self, family: Family) -> Option<IpAddr> {
         self.network.vips.iter().copied().find(|vip| Family::from_address(*vip) == family)
     }
 }
 
 impl Host {
-    /// Whether it has a role.
-    pub fn is(&self, role: Role) -> bool {
+    /// Returns whether the host has a role.
+    pub fn has_role(&self, role: Role) -> bool {
         self.roles.contains(&role)
     }
 
-    /// Its addresses, IPv4 first.
+    /// Returns the host's addresses, IPv4 first.
     pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
         self.ip.map(IpAddr::V4).into_iter().chain(self.ip6.map(IpAddr::V6))
     }
 
-    /// Its address of a family.
+    /// Returns the host's address of an address family.
     pub fn address(&self, family: Family) -> Option<IpAddr> {
         self.addresses().find(|address| Family::from_address(*address) == family)
     }
 }
 
 impl Role {
-    /// Its name in the document.
+    /// Returns the role's name in the document.
     pub fn name(self) -> &'static str {
         match self {
             Self::Lb => "lb",
@@ -454,6 +453,6 @@ impl Role {
         }
     }
 
-    /// All of them.
+    /// All roles.
     pub const ALL: [Self; 4] = [Self::Lb, Self::ControlPlane, Self::Etcd, Self::Worker];
 }

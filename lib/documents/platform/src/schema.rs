@@ -2,7 +2,7 @@
 
 use schemars::{Schema, schema_for};
 
-/// The JSON Schema of `platform.yaml`, made from the model.
+/// Generates the JSON Schema of `platform.yaml` from the model.
 pub fn schema() -> Schema {
     schema_for!(crate::Platform)
 }

@@ -1,12 +1,12 @@
-//! Which hosts are meant: `role=worker && zone!=b`.
+//! Host selectors, such as `role=worker && zone!=b`.
 //!
 //! ```text
-//! either = both { "||" both }
-//! both   = term { "&&" term }
-//! term   = "!" term | "(" either ")" | KEY ("=" | "!=") PATTERN
+//! or   = and { "||" and }
+//! and  = term { "&&" term }
+//! term = "!" term | "(" or ")" | KEY ("=" | "!=") PATTERN
 //! ```
-//! A KEY is `role`, `name`, `os`, `ip`, `ip6`, `interface`, `kubernetes`, or
-//! a label; `*` in a PATTERN stands for any text.
+//! A KEY is `role`, `name`, `os`, `ip`, `ip6`, `interface`, `kubernetes`, or a label. `*` in a PATTERN
+//! matches any text.
 
 use std::str::FromStr;
 
@@ -14,45 +14,47 @@ use host_records::HostEntry;
 
 use crate::Role;
 
-/// A choice among hosts.
+/// A boolean expression that selects hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Selector {
-    /// A key has a value that matches the pattern.
-    Is(String, String),
-    /// Not that.
+    /// Matches if a value of the key (first) matches the pattern (second).
+    Match(String, String),
+    /// Matches if the operand does not.
     Not(Box<Selector>),
-    /// Both.
+    /// Matches if both operands do.
     And(Box<Selector>, Box<Selector>),
-    /// At least one.
+    /// Matches if at least one operand does.
     Or(Box<Selector>, Box<Selector>),
 }
 
 impl Selector {
-    /// Whether it means this host.
+    /// Returns whether the selector matches a host.
     pub fn matches(&self, host: &HostEntry) -> bool {
         match self {
-            Self::Is(key, pattern) => values(host, key).iter().any(|value| fits(value, pattern)),
+            Self::Match(key, pattern) => {
+                key_values(host, key).iter().any(|value| matches_glob(value, pattern))
+            }
             Self::Not(term) => !term.matches(host),
             Self::And(a, b) => a.matches(host) && b.matches(host),
             Self::Or(a, b) => a.matches(host) || b.matches(host),
         }
     }
 
-    /// The labels it asks for.
+    /// Returns the label keys that the selector refers to.
     pub fn labels(&self) -> Vec<&str> {
         match self {
-            Self::Is(key, _) if KEYS.contains(&key.as_str()) => Vec::new(),
-            Self::Is(key, _) => vec![key],
+            Self::Match(key, _) if BUILTIN_KEYS.contains(&key.as_str()) => Vec::new(),
+            Self::Match(key, _) => vec![key],
             Self::Not(term) => term.labels(),
             Self::And(a, b) | Self::Or(a, b) => [a.labels(), b.labels()].concat(),
         }
     }
 }
 
-/// What every host has; other keys are labels.
-const KEYS: [&str; 7] = ["role", "name", "os", "ip", "ip6", "interface", "kubernetes"];
+/// Keys that every host has. All other keys are labels.
+const BUILTIN_KEYS: [&str; 7] = ["role", "name", "os", "ip", "ip6", "interface", "kubernetes"];
 
-fn values(host: &HostEntry, key: &str) -> Vec<String> {
+fn key_values(host: &HostEntry, key: &str) -> Vec<String> {
     match key {
         "role" => host.roles.clone(),
         "name" => vec![host.name.clone()],
@@ -65,44 +67,44 @@ fn values(host: &HostEntry, key: &str) -> Vec<String> {
     }
 }
 
-/// Whether a value fits a pattern in which `*` stands for any text.
-fn fits(value: &str, pattern: &str) -> bool {
+/// Returns whether a value matches a pattern in which `*` matches any text.
+fn matches_glob(value: &str, pattern: &str) -> bool {
     let Some((head, tail)) = pattern.split_once('*') else { return value == pattern };
     let Some(rest) = value.strip_prefix(head) else { return false };
-    // Each piece is taken where it comes first: what is left over is longest so.
+    // Match each literal at its first occurrence, which leaves the most text for the later ones.
     let mut rest = rest;
-    let mut pieces = tail.split('*').peekable();
-    while let Some(piece) = pieces.next() {
-        if pieces.peek().is_none() {
-            return rest.ends_with(piece);
+    let mut literals = tail.split('*').peekable();
+    while let Some(literal) = literals.next() {
+        if literals.peek().is_none() {
+            return rest.ends_with(literal);
         }
-        let Some(at) = rest.find(piece) else { return false };
-        rest = &rest[at + piece.len()..];
+        let Some(start) = rest.find(literal) else { return false };
+        rest = &rest[start + literal.len()..];
     }
     true
 }
 
-/// How deep an expression may nest.
-const DEPTH: usize = 64;
+/// Maximum nesting depth of an expression.
+const MAX_DEPTH: usize = 64;
 
 impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut words = words(text).into_iter().peekable();
-        let all = either(&mut words, DEPTH)?;
-        match words.next() {
-            None => Ok(all),
-            Some(word) => Err(format!("`&&` or `||` is missing before `{word}`")),
+        let mut tokens = tokenize(text).into_iter().peekable();
+        let selector = parse_or(&mut tokens, MAX_DEPTH)?;
+        match tokens.next() {
+            None => Ok(selector),
+            Some(token) => Err(format!("`&&` or `||` is missing before `{token}`")),
         }
     }
 }
 
-type Words<'a> = std::iter::Peekable<std::vec::IntoIter<&'a str>>;
+type Tokens<'a> = std::iter::Peekable<std::vec::IntoIter<&'a str>>;
 
-/// Operators, and what stands between them and blanks.
-fn words(text: &str) -> Vec<&str> {
-    let mut words = Vec::new();
+/// Splits an expression into operators and operands, skipping whitespace.
+fn tokenize(text: &str) -> Vec<&str> {
+    let mut tokens = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         let operators = ["&&", "||", "!=", "=", "!", "(", ")"];
@@ -110,65 +112,65 @@ fn words(text: &str) -> Vec<&str> {
             Some(operator) => operator.len(),
             None => rest
                 .find(|c: char| c.is_whitespace() || "&|!=()".contains(c))
-                // A single `&` or `|` is a word of its own, and refused as such.
-                .map_or(rest.len(), |at| at.max(1)),
+                // A single `&` or `|` becomes a token of its own, which the parser rejects.
+                .map_or(rest.len(), |end| end.max(1)),
         };
-        words.push(&rest[..length]);
+        tokens.push(&rest[..length]);
         rest = rest[length..].trim_start();
     }
-    words
+    tokens
 }
 
-fn either(words: &mut Words, depth: usize) -> Result<Selector, String> {
-    let mut all = both(words, depth)?;
-    while words.next_if_eq(&"||").is_some() {
-        all = Selector::Or(Box::new(all), Box::new(both(words, depth)?));
+fn parse_or(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
+    let mut selector = parse_and(tokens, depth)?;
+    while tokens.next_if_eq(&"||").is_some() {
+        selector = Selector::Or(Box::new(selector), Box::new(parse_and(tokens, depth)?));
     }
-    Ok(all)
+    Ok(selector)
 }
 
-fn both(words: &mut Words, depth: usize) -> Result<Selector, String> {
-    let mut all = term(words, depth)?;
-    while words.next_if_eq(&"&&").is_some() {
-        all = Selector::And(Box::new(all), Box::new(term(words, depth)?));
+fn parse_and(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
+    let mut selector = parse_term(tokens, depth)?;
+    while tokens.next_if_eq(&"&&").is_some() {
+        selector = Selector::And(Box::new(selector), Box::new(parse_term(tokens, depth)?));
     }
-    Ok(all)
+    Ok(selector)
 }
 
-fn term(words: &mut Words, depth: usize) -> Result<Selector, String> {
+fn parse_term(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
     let depth = depth.checked_sub(1).ok_or("nested too deep")?;
-    match words.next() {
+    match tokens.next() {
         None => Err("expected KEY=VALUE at the end, such as role=worker".into()),
-        Some("!") => Ok(Selector::Not(Box::new(term(words, depth)?))),
+        Some("!") => Ok(Selector::Not(Box::new(parse_term(tokens, depth)?))),
         Some("(") => {
-            let inner = either(words, depth)?;
-            words.next_if_eq(&")").ok_or("a `)` is missing")?;
+            let inner = parse_or(tokens, depth)?;
+            tokens.next_if_eq(&")").ok_or("a `)` is missing")?;
             Ok(inner)
         }
-        Some(key) if is_word(key) => {
-            let operator = words.next();
-            let pattern = words.next().filter(|word| is_word(word));
+        Some(key) if is_operand(key) => {
+            let operator = tokens.next();
+            let pattern = tokens.next().filter(|token| is_operand(token));
             if key == "role"
                 && let Some(pattern) = pattern
-                && !Role::ALL.iter().any(|role| fits(role.name(), pattern))
+                && !Role::ALL.iter().any(|role| matches_glob(role.name(), pattern))
             {
                 let roles = Role::ALL.map(Role::name).join(", ");
                 return Err(format!("no role named `{pattern}`; there are: {roles}"));
             }
             match (operator, pattern) {
-                (Some("="), Some(pattern)) => Ok(Selector::Is(key.into(), pattern.into())),
+                (Some("="), Some(pattern)) => Ok(Selector::Match(key.into(), pattern.into())),
                 (Some("!="), Some(pattern)) => {
-                    Ok(Selector::Not(Box::new(Selector::Is(key.into(), pattern.into()))))
+                    Ok(Selector::Not(Box::new(Selector::Match(key.into(), pattern.into()))))
                 }
                 _ => Err(format!("`{key}` needs `=` or `!=` and a value, such as role=worker")),
             }
         }
-        Some(word) => Err(format!("unexpected `{word}`; expected KEY=VALUE, such as role=worker")),
+        Some(token) => Err(format!("unexpected `{token}`; expected KEY=VALUE, such as role=worker")),
     }
 }
 
-fn is_word(word: &str) -> bool {
-    !word.contains(['&', '|', '!', '=', '(', ')'])
+fn is_operand(token: &str) -> bool {
+    !token.contains(['&', '|', '!', '=', '(', ')'])
 }
 
 #[cfg(test)]
@@ -180,12 +182,12 @@ mod tests {
         let selector: Selector = expression.parse().unwrap();
         let platform = crate::parse(EXAMPLE).unwrap();
         let names: Vec<_> =
-            platform.entries().filter(|host| selector.matches(host)).map(|host| host.name).collect();
+            platform.host_entries().filter(|host| selector.matches(host)).map(|host| host.name).collect();
         names.join(" ")
     }
 
     #[test]
-    fn keys_are_joined_as_in_other_languages() {
+    fn operators_have_the_usual_precedence() {
         assert_eq!(selected("role=worker && zone!=b"), "w1");
         assert_eq!(selected("role=lb||zone=a&&role=etcd"), "lb1 lb2 cp1");
         assert_eq!(selected("(role=lb || zone=a) && !role=etcd"), "lb1 lb2 w1");
@@ -193,31 +195,31 @@ mod tests {
     }
 
     #[test]
-    fn a_label_a_host_lacks_is_not_the_value() {
+    fn missing_label_matches_no_value() {
         assert_eq!(selected("zone!=a && role=lb"), "lb1 lb2");
         assert_eq!(selected("rack=*"), "");
     }
 
     #[test]
-    fn keys_that_are_none_of_a_hosts_own_are_labels() {
+    fn treats_unknown_keys_as_labels() {
         let selector: Selector = "role=lb && (zone=a || !rack!=7)".parse().unwrap();
         assert_eq!(selector.labels(), ["zone", "rack"]);
     }
 
     #[test]
-    fn patterns_hold_to_both_ends() {
+    fn patterns_are_anchored_at_both_ends() {
         for (value, pattern) in [("cp1", "cp*"), ("cp1", "*"), ("abab", "*ab"), ("abc", "a*b*c"), ("", "*")] {
-            assert!(fits(value, pattern), "{value} {pattern}");
+            assert!(matches_glob(value, pattern), "{value} {pattern}");
         }
         for (value, pattern) in
             [("cp1", "cp"), ("cp", "cp*p"), ("abc", "*b"), ("aab", "ab*"), ("ab", "a*b*b")]
         {
-            assert!(!fits(value, pattern), "{value} {pattern}");
+            assert!(!matches_glob(value, pattern), "{value} {pattern}");
         }
     }
 
     #[test]
-    fn what_is_no_expression_is_refused() {
+    fn rejects_invalid_expressions() {
         let deep = format!("{}role=lb{}", "(".repeat(100), ")".repeat(100));
         for text in [
             "",

@@ -1,4 +1,4 @@
-//! Hosts as records and as names.
+//! Converts hosts to inventory records and to lines of /etc/hosts.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -9,55 +9,55 @@ use crate::model::{BmcKind, Host, Platform};
 
 /// A line of /etc/hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
-    /// The address.
+pub struct HostsLine {
+    /// The IP address.
     pub address: IpAddr,
-    /// Its names: with the domain first, where there is one (`hostname -f` answers the first).
+    /// The address's names. The fully qualified name comes first, because `hostname -f` returns the first.
     pub names: Vec<String>,
 }
 
-impl fmt::Display for Named {
+impl fmt::Display for HostsLine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.address, self.names.join(" "))
     }
 }
 
 impl Platform {
-    /// A host's lines of /etc/hosts, one an address.
-    pub fn names_of(&self, host: &Host) -> impl Iterator<Item = Named> {
-        let names = self.names(&host.name);
-        host.addresses().map(move |address| Named { address, names: names.clone() })
+    /// Returns a host's lines of /etc/hosts, one for each address.
+    pub fn hosts_lines(&self, host: &Host) -> impl Iterator<Item = HostsLine> {
+        let names = self.qualified_and_short_names(&host.name);
+        host.addresses().map(move |address| HostsLine { address, names: names.clone() })
     }
 
-    /// The API's lines, one a virtual address; none if it has no name.
-    pub fn names_of_api(&self) -> impl Iterator<Item = Named> {
-        let names = self.network.api_name.as_ref().map(|name| self.names(name));
+    /// Returns the API's lines of /etc/hosts, one for each virtual address; empty if the API has no name.
+    pub fn api_hosts_lines(&self) -> impl Iterator<Item = HostsLine> {
+        let names = self.network.api_name.as_ref().map(|name| self.qualified_and_short_names(name));
         let vips = names
             .into_iter()
             .flat_map(|names| self.network.vips.iter().map(move |vip| (*vip, names.clone())));
-        vips.map(|(address, names)| Named { address, names })
+        vips.map(|(address, names)| HostsLine { address, names })
     }
 
-    /// A name with the hosts' domain and without.
-    fn names(&self, name: &str) -> Vec<String> {
-        let bare = self
+    /// Returns a name with and without the hosts' domain.
+    fn qualified_and_short_names(&self, name: &str) -> Vec<String> {
+        let short = self
             .network
             .domain
             .as_ref()
             .and_then(|domain| name.strip_suffix(domain.as_str())?.strip_suffix('.'));
-        match (bare, &self.network.domain) {
-            (Some(bare), _) => vec![name.to_owned(), bare.to_owned()],
+        match (short, &self.network.domain) {
+            (Some(short), _) => vec![name.to_owned(), short.to_owned()],
             (None, Some(domain)) if !name.contains('.') => vec![format!("{name}.{domain}"), name.to_owned()],
             _ => vec![name.to_owned()],
         }
     }
 
-    /// Its hosts as records, in the writer's order.
-    pub fn entries(&self) -> impl Iterator<Item = HostEntry> {
-        self.hosts.iter().map(|host| self.entry(host))
+    /// Returns the hosts as inventory records, in document order.
+    pub fn host_entries(&self) -> impl Iterator<Item = HostEntry> {
+        self.hosts.iter().map(|host| self.host_entry(host))
     }
 
-    fn entry(&self, host: &Host) -> HostEntry {
+    fn host_entry(&self, host: &Host) -> HostEntry {
         HostEntry {
             cluster: self.cluster.name.clone(),
             name: host.name.clone(),
@@ -79,7 +79,7 @@ impl Platform {
 }
 
 impl BmcKind {
-    /// Its name in the document.
+    /// Returns the protocol's name in the document.
     pub fn name(self) -> &'static str {
         match self {
             Self::Redfish => "redfish",
@@ -90,26 +90,26 @@ impl BmcKind {
 
 #[cfg(test)]
 mod tests {
-    use crate::tests::edited;
+    use crate::tests::example_with;
 
     fn lines(network: &str) -> Vec<String> {
-        let platform = crate::parse(&edited("network:\n", &format!("network:\n{network}"))).unwrap();
+        let platform = crate::parse(&example_with("network:\n", &format!("network:\n{network}"))).unwrap();
         let host = platform.host("lb1").unwrap();
-        platform.names_of(host).chain(platform.names_of_api()).map(|line| line.to_string()).collect()
+        platform.hosts_lines(host).chain(platform.api_hosts_lines()).map(|line| line.to_string()).collect()
     }
 
     #[test]
-    fn the_name_with_the_domain_comes_first() {
+    fn lists_the_fully_qualified_name_first() {
         assert_eq!(lines(""), ["10.77.0.11 lb1"]);
-        let both = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 api.lab.example api"];
-        assert_eq!(lines("  domain: lab.example\n  api_name: api\n"), both);
-        assert_eq!(lines("  domain: lab.example\n  api_name: api.lab.example\n"), both);
+        let expected = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 api.lab.example api"];
+        assert_eq!(lines("  domain: lab.example\n  api_name: api\n"), expected);
+        assert_eq!(lines("  domain: lab.example\n  api_name: api.lab.example\n"), expected);
     }
 
     #[test]
-    fn a_name_of_another_domain_stays_as_it_is() {
-        let other = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 k8s.example.org"];
-        assert_eq!(lines("  domain: lab.example\n  api_name: k8s.example.org\n"), other);
+    fn keeps_a_name_in_another_domain_unchanged() {
+        let expected = ["10.77.0.11 lb1.lab.example lb1", "10.77.0.100 k8s.example.org"];
+        assert_eq!(lines("  domain: lab.example\n  api_name: k8s.example.org\n"), expected);
         assert_eq!(lines("  api_name: api\n"), ["10.77.0.11 lb1", "10.77.0.100 api"]);
     }
 }

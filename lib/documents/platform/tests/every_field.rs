@@ -1,16 +1,16 @@
-//! Every field of platform.yaml wrong in turn: the error names exactly it.
+//! Makes each field of platform.yaml invalid in turn, and checks that the error names exactly that field.
 //!
-//! The fields come from the normalised form of `full.yaml`, in which nothing
-//! may be null or empty, so a new field without a bad case fails here.
+//! The fields come from the normalised form of `full.yaml`, in which nothing may be null or empty, so a new
+//! field without an invalid case fails these tests.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-const FULL: &str = include_str!("full.yaml");
+const FULL_YAML: &str = include_str!("full.yaml");
 
-/// Every field and values it must not have; of a list the last item stands for all.
-fn bad_values() -> Vec<(&'static str, Vec<Value>)> {
+/// Returns invalid values for every field. The last item of a list represents all of its items.
+fn invalid_values() -> Vec<(&'static str, Vec<Value>)> {
     vec![
         ("version", vec![json!(2), json!(0), json!("1"), json!(1.0)]),
         ("cluster.name", vec![json!("Lab"), json!(""), json!("a".repeat(64)), json!(1)]),
@@ -111,37 +111,37 @@ fn bad_values() -> Vec<(&'static str, Vec<Value>)> {
     ]
 }
 
-fn full() -> Value {
-    serde_json::to_value(platform::parse(FULL).expect("full.yaml is valid")).expect("a platform is JSON")
+fn full_document() -> Value {
+    serde_json::to_value(platform::parse(FULL_YAML).expect("full.yaml is valid")).expect("a platform is JSON")
 }
 
-/// The paths of all leaves, lists and list items; of a list the last item stands for all,
-/// because a duplicate is told where it is the second time.
-fn fields(value: &Value, path: &str, found: &mut BTreeSet<String>) {
+/// Collects the paths of all leaves, lists and list items. The last item represents a list, because a
+/// duplicate is reported at its second occurrence.
+fn collect_paths(value: &Value, path: &str, paths: &mut BTreeSet<String>) {
     match value {
         Value::Object(map) => {
             assert!(!map.is_empty(), "{path} is empty in full.yaml");
-            for (key, below) in map {
+            for (key, child) in map {
                 let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
-                fields(below, &path, found);
+                collect_paths(child, &path, paths);
             }
         }
         Value::Array(items) => {
             let last = items.last().unwrap_or_else(|| panic!("{path} is empty in full.yaml"));
             if !last.is_object() {
-                found.insert(path.to_owned());
+                paths.insert(path.to_owned());
             }
-            fields(last, &format!("{path}[{}]", items.len() - 1), found);
+            collect_paths(last, &format!("{path}[{}]", items.len() - 1), paths);
         }
         leaf => {
             assert!(!leaf.is_null(), "{path} is null in full.yaml");
-            found.insert(path.to_owned());
+            paths.insert(path.to_owned());
         }
     }
 }
 
-/// The value at a path, to be changed.
-fn at<'a>(document: &'a mut Value, path: &str) -> &'a mut Value {
+/// Returns a mutable reference to the value at a path.
+fn value_at<'a>(document: &'a mut Value, path: &str) -> &'a mut Value {
     let pointer: String =
         path.split(['.', '[']).map(|step| format!("/{}", step.trim_end_matches(']'))).collect();
     document.pointer_mut(&pointer).unwrap_or_else(|| panic!("{path} is in full.yaml"))
@@ -152,22 +152,23 @@ fn problems(document: &Value) -> Vec<platform::Problem> {
 }
 
 #[test]
-fn every_field_has_a_bad_case_and_every_bad_case_a_field() {
-    let mut known = BTreeSet::new();
-    fields(&full(), "", &mut known);
-    let tried: BTreeSet<String> = bad_values().into_iter().map(|(path, _)| path.to_owned()).collect();
-    assert_eq!(known, tried);
+fn invalid_values_cover_exactly_the_fields() {
+    let mut all_paths = BTreeSet::new();
+    collect_paths(&full_document(), "", &mut all_paths);
+    let tested_paths: BTreeSet<String> =
+        invalid_values().into_iter().map(|(path, _)| path.to_owned()).collect();
+    assert_eq!(all_paths, tested_paths);
 }
 
 #[test]
-fn a_bad_value_is_told_at_exactly_its_field() {
-    for (path, values) in bad_values() {
+fn reports_an_invalid_value_at_its_field() {
+    for (path, values) in invalid_values() {
         for bad in values {
-            let mut document = full();
-            *at(&mut document, path) = bad.clone();
-            let found = problems(&document);
-            assert!(!found.is_empty(), "{path}: {bad} is taken");
-            for problem in found {
+            let mut document = full_document();
+            *value_at(&mut document, path) = bad.clone();
+            let reported = problems(&document);
+            assert!(!reported.is_empty(), "{path}: {bad} was accepted");
+            for problem in reported {
                 assert_eq!(problem.path, path, "{path}: {bad}: {problem}");
                 assert_eq!(problem.line, 1);
                 assert!(problem.column > 1, "{path}: {bad}: {problem}");
@@ -177,19 +178,19 @@ fn a_bad_value_is_told_at_exactly_its_field() {
 }
 
 #[test]
-fn a_value_of_another_shape_is_told_at_exactly_its_field() {
-    for (path, _) in bad_values() {
-        let mut document = full();
-        let value = at(&mut document, path);
+fn reports_a_value_of_the_wrong_type_at_its_field() {
+    for (path, _) in invalid_values() {
+        let mut document = full_document();
+        let value = value_at(&mut document, path);
         *value = if value.is_array() { json!({"a": 1}) } else { json!([[1]]) };
-        let found = problems(&document);
-        assert!(!found.is_empty(), "{path}");
-        found.iter().for_each(|problem| assert_eq!(problem.path, path, "{problem}"));
+        let reported = problems(&document);
+        assert!(!reported.is_empty(), "{path}");
+        reported.iter().for_each(|problem| assert_eq!(problem.path, path, "{problem}"));
     }
 }
 
 #[test]
-fn an_unknown_key_is_told_in_every_mapping() {
+fn reports_an_unknown_key_in_every_mapping() {
     let mappings = [
         "",
         "cluster",
@@ -207,18 +208,18 @@ fn an_unknown_key_is_told_in_every_mapping() {
         "endpoints.zabbix",
     ];
     for path in mappings {
-        let mut document = full();
-        let map = if path.is_empty() { &mut document } else { at(&mut document, path) };
+        let mut document = full_document();
+        let map = if path.is_empty() { &mut document } else { value_at(&mut document, path) };
         map["surprise"] = json!(1);
-        let want = if path.is_empty() { "surprise".to_owned() } else { format!("{path}.surprise") };
-        let found = problems(&document);
-        assert_eq!(found.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [want.as_str()]);
-        assert_eq!(found[0].message, "unknown key");
+        let expected = if path.is_empty() { "surprise".to_owned() } else { format!("{path}.surprise") };
+        let reported = problems(&document);
+        assert_eq!(reported.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [expected.as_str()]);
+        assert_eq!(reported[0].message, "unknown key");
     }
 }
 
 #[test]
-fn what_must_be_there_is_missed() {
+fn reports_each_missing_required_field() {
     let required = [
         "version",
         "cluster",
@@ -243,47 +244,48 @@ fn what_must_be_there_is_missed() {
         "endpoints.zabbix.server",
     ];
     for path in required {
-        let mut document = full();
-        let (above, key) = path.rsplit_once('.').unwrap_or(("", path));
-        let map = if above.is_empty() { &mut document } else { at(&mut document, above) };
+        let mut document = full_document();
+        let (parent, key) = path.rsplit_once('.').unwrap_or(("", path));
+        let map = if parent.is_empty() { &mut document } else { value_at(&mut document, parent) };
         map.as_object_mut().expect("a mapping").remove(key).expect("a key");
-        let found = problems(&document);
-        assert_eq!(found.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [path]);
-        assert!(found[0].message.starts_with("missing"), "{}", found[0]);
+        let reported = problems(&document);
+        assert_eq!(reported.iter().map(|p| p.path.as_str()).collect::<Vec<_>>(), [path]);
+        assert!(reported[0].message.starts_with("missing"), "{}", reported[0]);
     }
 }
 
 #[test]
-fn the_normalised_form_is_a_document_that_says_the_same() {
-    let platform = platform::parse(FULL).expect("full.yaml is valid");
-    assert_eq!(platform::parse(&full().to_string()).expect("its normal form is valid"), platform);
+fn normalised_form_round_trips() {
+    let platform = platform::parse(FULL_YAML).expect("full.yaml is valid");
+    assert_eq!(platform::parse(&full_document().to_string()).expect("its normal form is valid"), platform);
 }
 
 #[test]
-fn all_fields_wrong_at_once_are_all_told() {
-    let mut document = full();
-    let values = bad_values();
+fn reports_all_invalid_fields_at_once() {
+    let mut document = full_document();
+    let values = invalid_values();
     let leaves = values.iter().filter(|(path, _)| !path.ends_with("cidrs") && !path.contains("endpoints."));
-    let mut wrong: BTreeSet<&str> = BTreeSet::new();
-    for (path, _) in leaves.filter(|(path, _)| !at(&mut full(), path).is_array()) {
-        *at(&mut document, path) = json!([[1]]);
-        wrong.insert(path);
+    let mut invalid_paths: BTreeSet<&str> = BTreeSet::new();
+    for (path, _) in leaves.filter(|(path, _)| !value_at(&mut full_document(), path).is_array()) {
+        *value_at(&mut document, path) = json!([[1]]);
+        invalid_paths.insert(path);
     }
-    let found = problems(&document);
-    let told: BTreeSet<&str> = found.iter().map(|p| p.path.as_str()).collect();
-    assert_eq!(told, wrong);
+    let reported = problems(&document);
+    let reported_paths: BTreeSet<&str> = reported.iter().map(|p| p.path.as_str()).collect();
+    assert_eq!(reported_paths, invalid_paths);
 }
 
-/// The schema's entry for a path, references followed.
-fn described<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
-    fn followed<'a>(whole: &'a Value, entry: &'a Value) -> &'a Value {
-        let one_of =
-            entry["anyOf"].as_array().and_then(|all| all.iter().find(|one| one.get("$ref").is_some()));
+/// Returns the schema's entry for a path, following references.
+fn schema_entry<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
+    fn resolve_ref<'a>(root: &'a Value, entry: &'a Value) -> &'a Value {
+        let one_of = entry["anyOf"]
+            .as_array()
+            .and_then(|variants| variants.iter().find(|variant| variant.get("$ref").is_some()));
         let reference = one_of.unwrap_or(entry)["$ref"].as_str();
-        reference.and_then(|name| whole.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
+        reference.and_then(|name| root.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
     }
     path.split(['.', '[']).try_fold(schema, |entry, step| {
-        let entry = followed(schema, entry);
+        let entry = resolve_ref(schema, entry);
         match step.strip_suffix(']') {
             Some(_) => entry.get("items"),
             None => {
@@ -293,32 +295,33 @@ fn described<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
     })
 }
 
-/// A file of the checkout in which cargo runs this test.
-fn of_the_project(path: &str) -> String {
-    let crate_folder = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    std::fs::read_to_string(format!("{crate_folder}/../../../{path}")).expect(path)
+/// Reads a file of the checkout in which cargo runs this test.
+fn read_project_file(path: &str) -> String {
+    let crate_dir = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    std::fs::read_to_string(format!("{crate_dir}/../../../{path}")).expect(path)
 }
 
 #[test]
-fn schema_and_man_page_know_every_field() {
-    let read = of_the_project;
+fn schema_and_man_page_cover_every_field() {
+    let read = read_project_file;
     let schema: Value = serde_json::from_str(&read("schemas/platform.json")).expect("a schema is JSON");
     let page = read("man/bareplane-platform.5");
-    let mut known = BTreeSet::new();
-    fields(&full(), "", &mut known);
-    for path in known {
-        assert!(described(&schema, &path).is_some(), "schemas/platform.json lacks {path}");
+    let mut all_paths = BTreeSet::new();
+    collect_paths(&full_document(), "", &mut all_paths);
+    for path in all_paths {
+        assert!(schema_entry(&schema, &path).is_some(), "schemas/platform.json lacks {path}");
         let name = path.replace("hosts[2]", "hosts[]");
         let name = name.trim_end_matches("[0]").trim_end_matches("[1]");
-        // A host's ssh is described under the defaults, and labels are free.
-        let shown = ["hosts[].ssh", "hosts[].labels"].into_iter().find(|above| name.starts_with(above));
-        assert!(page.contains(shown.unwrap_or(name)), "man/bareplane-platform.5 lacks {path}");
+        // A host's ssh is documented under the defaults, and label keys are arbitrary.
+        let documented_parent =
+            ["hosts[].ssh", "hosts[].labels"].into_iter().find(|parent| name.starts_with(parent));
+        assert!(page.contains(documented_parent.unwrap_or(name)), "man/bareplane-platform.5 lacks {path}");
     }
 }
 
 #[test]
-fn the_example_of_the_man_page_is_valid() {
-    let page = of_the_project("man/bareplane-platform.5");
+fn man_page_example_is_valid() {
+    let page = read_project_file("man/bareplane-platform.5");
     let example = page.split(".SH EXAMPLE\n.nf\n").nth(1).and_then(|rest| rest.split(".fi").next());
     let example = example.expect("the page has an example").replace("\\-", "-");
     assert_eq!(platform::parse(&example).err(), None);

@@ -1,4 +1,4 @@
 //! Tests of the public API, compiled into the same program as the unit tests.
 
+mod cross_field;
 mod every_field;
-mod together;

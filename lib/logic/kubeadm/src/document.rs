@@ -110,7 +110,7 @@ pub(crate) fn registration(platform: &Platform, host: &Host, socket: &str, api: 
         host.addresses().find(|other| dual && Family::from_address(*other) != Family::from_address(first));
     let node_ip =
         [Some(first), second].into_iter().flatten().map(|ip| ip.to_string()).collect::<Vec<_>>().join(",");
-    let is_worker_too = host.is(platform::Role::ControlPlane) && host.is(platform::Role::Worker);
+    let is_worker_too = host.has_role(platform::Role::ControlPlane) && host.has_role(platform::Role::Worker);
     Ok(map([
         ("name", Some(json!(host.name))),
         ("criSocket", Some(json!(socket))),

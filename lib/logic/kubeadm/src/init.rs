@@ -92,7 +92,7 @@ impl Default for Init {
 /// Fails if the host is no control plane, a value is not what kubeadm takes, or
 /// what is added says otherwise than the platform.
 pub fn init(platform: &Platform, host: &Host, what: &Init) -> Result<String> {
-    if !host.is(Role::ControlPlane) {
+    if !host.has_role(Role::ControlPlane) {
         let planes: Vec<_> = platform.control_planes().map(|host| host.name.as_str()).collect();
         return value(format!(
             "{} is not a control plane; the platform has {}",
@@ -206,9 +206,9 @@ pub fn endpoint(platform: &Platform, what: &Init) -> Result<String> {
 fn holders(platform: &Platform, what: &Init) -> Vec<String> {
     let vips = platform.network.vips.iter().map(ToString::to_string);
     // With the domain as well: that is how hosts-render calls them.
-    let planes = platform.control_planes().flat_map(|host| platform.names_of(host));
+    let planes = platform.control_planes().flat_map(|host| platform.hosts_lines(host));
     let planes = planes.flat_map(|line| line.names.into_iter().chain([line.address.to_string()]));
-    let api = platform.names_of_api().flat_map(|line| line.names);
+    let api = platform.api_hosts_lines().flat_map(|line| line.names);
     let given = platform.network.api_name.iter().chain(&what.endpoint).chain(&what.names).cloned();
     let mut seen = BTreeSet::new();
     vips.chain(planes).chain(api).chain(given).filter(|name| seen.insert(name.clone())).collect()
@@ -227,7 +227,7 @@ fn masks(platform: &Platform) -> Vec<(&'static str, String)> {
 /// etcd where it does not run beside the API servers.
 fn external_etcd(platform: &Platform, what: &Init) -> Result<Option<Value>> {
     let members: Vec<_> =
-        platform.with_role(Role::Etcd).filter(|host| !host.is(Role::ControlPlane)).collect();
+        platform.with_role(Role::Etcd).filter(|host| !host.has_role(Role::ControlPlane)).collect();
     if members.is_empty() {
         return Ok(None);
     }

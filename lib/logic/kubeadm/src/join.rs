@@ -31,7 +31,7 @@ pub struct Join<'a> {
 /// not what kubeadm takes.
 pub fn join(platform: &Platform, host: &Host, what: &Join) -> Result<String> {
     let role = if what.control_plane { Role::ControlPlane } else { Role::Worker };
-    if !host.is(role) || (!what.control_plane && host.is(Role::ControlPlane)) {
+    if !host.has_role(role) || (!what.control_plane && host.has_role(Role::ControlPlane)) {
         let roles: Vec<_> = host.roles.iter().map(|role| role.name()).collect();
         return value(format!("{} is {}: it cannot join as {}", host.name, roles.join(", "), role.name()));
     }

@@ -93,12 +93,12 @@ pub struct Want<'a> {
 impl Want<'_> {
     /// Whether a kubelet runs here.
     pub(crate) fn is_node(&self) -> bool {
-        self.host.is(Role::ControlPlane) || self.host.is(Role::Worker)
+        self.host.has_role(Role::ControlPlane) || self.host.has_role(Role::Worker)
     }
 
     /// The Kubernetes version of this host, as (major, minor).
     pub(crate) fn kubernetes(&self) -> (u32, u32) {
-        self.platform.kubernetes_of(self.host)
+        self.platform.kubernetes_version(self.host)
     }
 }
 

@@ -60,7 +60,7 @@ pub fn missing_packages(machine: &Machine, want: &Want) -> Result<Vec<&'static s
 
 fn missing<'a>(machine: &'a Machine, want: &'a Want) -> impl Iterator<Item = Needed> + 'a {
     let node = NODE.into_iter().filter(|_| want.is_node());
-    let balancer = BALANCER.into_iter().filter(|_| want.host.is(Role::Lb));
+    let balancer = BALANCER.into_iter().filter(|_| want.host.has_role(Role::Lb));
     let has = |command: &str| PATH.iter().any(|directory| machine.exists(&format!("{directory}/{command}")));
     node.chain(balancer).filter(move |(command, ..)| !has(command))
 }

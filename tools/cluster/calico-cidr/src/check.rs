@@ -132,7 +132,8 @@ impl Manifest<'_, '_> {
             let finding = self.fail(setting, "autodetect", "not how the platform finds a node's address");
             return differs.then(|| Finding { current, want: wanted, fix: Some(FIXED.into()), ..finding });
         };
-        let on_nodes = platform.balancers().any(|host| host.is(Role::ControlPlane) || host.is(Role::Worker));
+        let on_nodes =
+            platform.balancers().any(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
         let why = format!("the node that holds the virtual address {vip} may use it as its own");
         let finding = match (on_nodes, differs) {
             (true, _) => {

@@ -63,7 +63,7 @@ const fn rule(check: &'static str, severity: Severity, why: &'static str) -> Rul
 
 /// The hosts that should be nodes; a host for etcd alone runs no kubelet the API knows of.
 fn hosts(platform: &Platform) -> impl Iterator<Item = &Host> {
-    platform.hosts.iter().filter(|host| host.is(Role::ControlPlane) || host.is(Role::Worker))
+    platform.hosts.iter().filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
 }
 
 fn joined<T: ToString>(items: impl IntoIterator<Item = T>) -> String {

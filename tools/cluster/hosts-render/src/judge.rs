@@ -7,7 +7,7 @@ use cidr::Family;
 use conf::hosts::{Entry, Hosts, ManagedBlock};
 use file_transaction::{Report, Wanted};
 use node::Machine;
-use platform::{Host, Named, Platform, Role};
+use platform::{Host, HostsLine, Platform, Role};
 use records::{Finding, Status};
 
 pub(crate) const TOOL: &str = "hosts-render";
@@ -23,14 +23,15 @@ pub(crate) fn lines(platform: &Platform) -> Vec<String> {
     named(platform).map(|line| line.to_string()).collect()
 }
 
-fn named(platform: &Platform) -> impl Iterator<Item = Named> {
-    platform.hosts.iter().flat_map(|host| platform.names_of(host)).chain(platform.names_of_api())
+fn named(platform: &Platform) -> impl Iterator<Item = HostsLine> {
+    platform.hosts.iter().flat_map(|host| platform.hosts_lines(host)).chain(platform.api_hosts_lines())
 }
 
 /// The names without which no node joins: not those of the balancers.
-fn nodes(platform: &Platform) -> impl Iterator<Item = Named> {
-    let nodes = platform.hosts.iter().filter(|host| host.is(Role::ControlPlane) || host.is(Role::Worker));
-    nodes.flat_map(|host| platform.names_of(host)).chain(platform.names_of_api())
+fn nodes(platform: &Platform) -> impl Iterator<Item = HostsLine> {
+    let nodes =
+        platform.hosts.iter().filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
+    nodes.flat_map(|host| platform.hosts_lines(host)).chain(platform.api_hosts_lines())
 }
 
 /// Judges the table of a machine.
@@ -121,7 +122,7 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
         |entry: &Entry| ours.is_none_or(|ours| !(ours.first_line..=ours.last_line).contains(&entry.line));
     // Somebody may have written the names down before us.
     let theirs: Vec<_> = now.entries().filter(outside).collect();
-    let is_known = |line: Named| {
+    let is_known = |line: HostsLine| {
         let says = |entry: &Entry| entry.names.iter().any(|name| line.names.contains(&name.to_lowercase()));
         theirs.iter().any(|entry| entry.address == line.address && says(entry))
     };
@@ -145,14 +146,14 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
 
 /// Reports another block that has a control plane node of this cluster: the cluster was renamed.
 fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, report: &mut Report) {
-    let is_listed = |line: Named| {
+    let is_listed = |line: HostsLine| {
         let mut inside =
             entries.iter().filter(|entry| (block.first_line..=block.last_line).contains(&entry.line));
         inside.any(|entry| {
             entry.address == line.address && entry.names.iter().any(|name| line.names.contains(name))
         })
     };
-    if platform.with_role(Role::ControlPlane).flat_map(|host| platform.names_of(host)).any(is_listed) {
+    if platform.with_role(Role::ControlPlane).flat_map(|host| platform.hosts_lines(host)).any(is_listed) {
         let why = "this block lists the cluster's nodes under another cluster name, and is no longer updated";
         let finding = report.fails("hosts-renamed", why).file(FILE).line(block.first_line);
         finding.current(&block.name).want(&platform.cluster.name);
@@ -171,7 +172,7 @@ fn others(entries: impl Iterator<Item = Entry>, platform: &Platform, host: &Host
             known.entry(name).or_default().push(line.address);
         }
     }
-    let own: Vec<String> = platform.names_of(host).flat_map(|line| line.names).collect();
+    let own: Vec<String> = platform.hosts_lines(host).flat_map(|line| line.names).collect();
     let mut seen: HashMap<(String, Family), u32> = HashMap::new();
     for entry in entries {
         let mut told: BTreeMap<Trouble, Vec<&str>> = BTreeMap::new();

@@ -10,7 +10,7 @@ use crate::text::addresses;
 
 /// The whole inventory. With `_meta` Ansible never asks for single hosts.
 pub(crate) fn list(platform: &Platform) -> Value {
-    let hosts: Vec<_> = platform.entries().collect();
+    let hosts: Vec<_> = platform.host_entries().collect();
     let variables: Map<_, _> = hosts.iter().map(|host| (host.name.clone(), variables(host))).collect();
     let groups = groups(&hosts);
     for (name, group) in &groups {
@@ -40,7 +40,7 @@ pub(crate) fn list(platform: &Platform) -> Value {
 
 /// The variables of one host.
 pub(crate) fn host(platform: &Platform, name: &str) -> Option<Value> {
-    platform.entries().find(|host| host.name == name).map(|host| variables(&host))
+    platform.host_entries().find(|host| host.name == name).map(|host| variables(&host))
 }
 
 /// A group of hosts, and the roles and labels it stands for.
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_group_knows_what_it_stands_for() {
         let platform = labelled("a-1", "a.1");
-        let hosts: Vec<_> = platform.entries().collect();
+        let hosts: Vec<_> = platform.host_entries().collect();
         let groups = groups(&hosts);
         assert_eq!(groups["zone_a_1"].hosts, ["w1", "w2"]);
         assert_eq!(groups["zone_a_1"].means.len(), 2);

@@ -172,13 +172,14 @@ impl View {
         warn_of_members(&platform);
         self.select.iter().for_each(|select| warn_of_labels(select, &platform));
         let wanted = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
-        Ok(platform.entries().filter(wanted).collect())
+        Ok(platform.host_entries().filter(wanted).collect())
     }
 }
 
 /// Says where etcd is though the document does not.
 fn warn_of_members(platform: &Platform) {
-    let unsaid = platform.hosts.iter().filter(|host| host.unsaid_member).map(|host| host.name.as_str());
+    let unsaid =
+        platform.hosts.iter().filter(|host| host.is_implicit_etcd_member).map(|host| host.name.as_str());
     let unsaid = unsaid.collect::<Vec<_>>().join(", ");
     if !unsaid.is_empty() {
         let way = "give them the role, or give etcd hosts that are no control planes";
@@ -206,7 +207,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let platform = file.document(platform::parse)?;
             warn_of_members(&platform);
             warn_of_labels(expression, &platform);
-            records(platform.entries().filter(|host| expression.matches(host)), out)
+            records(platform.host_entries().filter(|host| expression.matches(host)), out)
         }
         Verb::Nodes(view) => records(view.hosts()?, out),
         Verb::Hosts(view) => {
@@ -232,7 +233,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
 
 /// Says which labels of an expression no host has: it means none by them.
 fn warn_of_labels(select: &Selector, platform: &Platform) {
-    let known: BTreeSet<_> = platform.entries().flat_map(|host| host.labels.into_keys()).collect();
+    let known: BTreeSet<_> = platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
     for label in select.labels().into_iter().filter(|label| !known.contains(*label)) {
         let known = known.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         cli::warn_hint(format!("no host has a label {label}"), format!("there are: {known}"));

@@ -13,10 +13,10 @@ pub(crate) fn addresses(host: &HostEntry) -> impl Iterator<Item = IpAddr> {
 
 /// Lines of /etc/hosts, one an address; the API's too where nobody asked for some hosts alone.
 pub(crate) fn hosts(platform: &Platform, select: Option<&Selector>) -> String {
-    let wanted = platform.entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
+    let wanted = platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
     let hosts = platform.hosts.iter().zip(wanted).filter(|(_, wanted)| *wanted);
-    let lines = hosts.flat_map(|(host, _)| platform.names_of(host));
-    let api = platform.names_of_api().filter(|_| select.is_none());
+    let lines = hosts.flat_map(|(host, _)| platform.hosts_lines(host));
+    let api = platform.api_hosts_lines().filter(|_| select.is_none());
     lines.chain(api).map(|line| format!("{line}\n")).collect()
 }
 

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use plan_apply::Place;
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
 use kubeadm::{Access, Api, Call, Credentials, Desired, Extra, Init, Join, Judge, Site, Stage, Verb};
+use plan_apply::Place;
 use platform::{Host, Platform, Role};
 
 /// What joining wants to know.
@@ -97,7 +97,7 @@ impl Job {
         let host = place.host_of(&platform)?;
         let control_plane = match self.role {
             Some(role) => role == As::ControlPlane,
-            None => host.is(Role::ControlPlane),
+            None => host.has_role(Role::ControlPlane),
         };
         let name = host.name.clone();
         let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;

@@ -43,7 +43,7 @@ pub(crate) struct Plan {
 impl Plan {
     /// Reads a document; how its networks overlap is judged here, not there.
     pub(crate) fn new(text: &str, file: &str) -> Result<Self, Vec<Problem>> {
-        let platform = platform::parse_unplanned(text)?;
+        let platform = platform::parse_allowing_overlaps(text)?;
         let tree = yaml::parse(text)?;
         let networks = platform::networks(&platform)
             .into_iter()

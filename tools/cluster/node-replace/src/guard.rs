@@ -129,7 +129,7 @@ pub(crate) fn allows(
         quorum(etcd, member.number())?;
     }
     let Some(node) = &look.node else { return Ok(()) };
-    if host.is(Role::ControlPlane) && look.control_planes == 0 {
+    if host.has_role(Role::ControlPlane) && look.control_planes == 0 {
         return Err(guard(format!("no control plane other than {} is ready", host.name)));
     }
     if force {

@@ -16,13 +16,13 @@ pub(crate) fn normalize(name: &str) -> String {
 pub(crate) fn is_host(platform: &Platform, host: &Host, name: &str) -> bool {
     match name.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) => host.addresses().any(|own| own == address),
-        Err(_) => platform.is_node(host, &normalize(name)),
+        Err(_) => platform.matches_node_name(host, &normalize(name)),
     }
 }
 
 /// The hosts that run etcd. kubeadm runs it on every control plane, unless it has hosts of its own.
 pub(crate) fn etcd_hosts(platform: &Platform) -> Vec<&Host> {
-    let is_external = platform.with_role(Role::Etcd).any(|host| !host.is(Role::ControlPlane));
+    let is_external = platform.with_role(Role::Etcd).any(|host| !host.has_role(Role::ControlPlane));
     platform.with_role(if is_external { Role::Etcd } else { Role::ControlPlane }).collect()
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn node<'a>(
     let is_sure = |node: &&Node| {
         name(node) == host.name
             || has_address(node, host)
-            || (platform.network.domain.is_some() && platform.is_node(host, &name(node)))
+            || (platform.network.domain.is_some() && platform.matches_node_name(host, &name(node)))
     };
     if candidates.iter().any(is_sure) {
         candidates.retain(is_sure);

@@ -8,7 +8,7 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
     let name = &host.name;
     // Where it is copied to, on the new machine.
     let copy = document.rsplit('/').next().unwrap_or(document);
-    let control = host.is(Role::ControlPlane);
+    let control = host.has_role(Role::ControlPlane);
     let step =
         |on: &str, command: String, why: &str| NextStep { on: on.to_owned(), command, why: why.to_owned() };
     let certificates = if control { "" } else { "--no-certificates " };
@@ -17,7 +17,7 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
         "kubeadm reset --force".to_owned(),
         "if it ever starts again, it still believes it is part of the cluster",
     )];
-    if !control && !host.is(Role::Worker) {
+    if !control && !host.has_role(Role::Worker) {
         return steps;
     }
     steps.extend([

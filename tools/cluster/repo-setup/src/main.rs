@@ -280,7 +280,7 @@ impl Job {
         }
         let mut report = Report::new(TOOL, &host.name);
         let mut barred = Barred::default();
-        if host.is(Role::ControlPlane) || host.is(Role::Worker) {
+        if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
             self.look_at(inputs, host, &mut report, &mut barred)?;
         } else {
             report.not_applicable("repository", "no kubelet runs here");
@@ -331,7 +331,7 @@ impl Job {
         host: &Host,
         keys: &'a [Option<Given>; 2],
     ) -> cli::Result<Want<'a>> {
-        let (_, planned) = platform.kubernetes_of(host);
+        let (_, planned) = platform.kubernetes_version(host);
         let minor = self.minor.unwrap_or(planned);
         let full = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
         let version = if minor == planned { format!("{full}-*") } else { format!("1.{minor}.*") };

@@ -41,7 +41,7 @@ pub(crate) struct Want {
 impl Want {
     pub(crate) fn new(platform: &Platform, host: &Host, release: Release) -> Self {
         let runtime = platform.cluster.runtime.as_ref();
-        let (_, minor) = platform.kubernetes_of(host);
+        let (_, minor) = platform.kubernetes_version(host);
         let pause = runtime.and_then(|runtime| runtime.pause.clone()).or_else(|| release::pause(minor));
         let planned = runtime.and_then(|runtime| runtime.containerd.parse().ok());
         Self { release, pause, minor, planned }
@@ -110,7 +110,7 @@ pub(crate) struct Judgement {
 pub(crate) fn look(machine: &Machine, host: &Host, want: &Want) -> node::Result<Judgement> {
     let now = machine.text(FILE)?;
     let mut judgement = judge(now.as_deref(), host, want);
-    if host.is(Role::ControlPlane) || host.is(Role::Worker) {
+    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
         imports(machine, want, &mut judgement)?;
     }
     let changed = judgement.text.as_str() != now.as_deref().unwrap_or_default();
@@ -123,7 +123,7 @@ pub(crate) fn look(machine: &Machine, host: &Host, want: &Want) -> node::Result<
 /// Judges a text, or that there is none.
 pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
     let mut report = Report::new(TOOL, &host.name);
-    if !host.is(Role::ControlPlane) && !host.is(Role::Worker) {
+    if !host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker) {
         report.not_applicable("runtime", "no kubelet runs here");
         return Judgement { report, text: empty(), refusals: Vec::new(), files: Vec::new() };
     }

@@ -89,11 +89,11 @@ mod verify;
 
 use std::process::ExitCode;
 
-use file_transaction::Tree;
-use plan_apply::{Keep, Place, Undo};
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
+use file_transaction::Tree;
 use node::Machine;
+use plan_apply::{Keep, Place, Undo};
 use platform::{Platform, Role};
 
 use crate::judge::{Judgement, TOOL, Want};
@@ -220,7 +220,8 @@ impl Job {
         let mut judgement = judge::look(&machine, host, &want).doing("looking at the machine")?;
         let ask = self.verify && judgement.refusals.is_empty();
         let agreed = !ask || verify::verify(&mut judgement, self.place.is_live(), host, &want)?;
-        let has_service = self.place.is_live() && (host.is(Role::ControlPlane) || host.is(Role::Worker));
+        let has_service =
+            self.place.is_live() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
         Ok(Looked { tree, judgement, agreed, has_service })
     }
 }

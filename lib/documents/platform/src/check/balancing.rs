@@ -1,91 +1,99 @@
-//! The balancers and the addresses they share.
+//! Validates the load balancers and their virtual addresses (VIPs).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
 use cidr::Family;
 
-use super::Checks;
+use super::Validator;
 use crate::model::{Host, Role};
 
-/// Derived priorities keep a distance of 10 down from 254.
-const MOST_BALANCERS: usize = 25;
+/// Maximum number of balancers, because derived priorities step down from 254 by 10.
+const MAX_BALANCERS: usize = 25;
 
-impl Checks<'_> {
-    fn numbered_balancers(&self) -> impl Iterator<Item = (usize, &Host)> {
-        self.platform.hosts.iter().enumerate().filter(|(_, host)| host.is(Role::Lb))
+impl Validator<'_> {
+    fn indexed_balancers(&self) -> impl Iterator<Item = (usize, &Host)> {
+        self.platform.hosts.iter().enumerate().filter(|(_, host)| host.has_role(Role::Lb))
     }
 
-    /// The virtual addresses are nobody's own, lie on the nodes' networks,
-    /// and are one a family.
-    pub(super) fn addressed(&self) {
+    /// Checks that each VIP is in a node network, is not the address of a host or BMC, and is the only one of
+    /// its family.
+    pub(super) fn check_vips(&self) {
         let network = &self.platform.network;
         let mut families: Vec<Family> = Vec::new();
         for (n, vip) in network.vips.iter().copied().enumerate() {
             let path = format!("network.vips[{n}]");
             let family = Family::from_address(vip);
             if families.contains(&family) {
-                self.wrong(&path, format!("a second {family} address; only one of each family is supported"));
+                self.report(
+                    &path,
+                    format!("a second {family} address; only one of each family is supported"),
+                );
             }
             families.push(family);
             if let Some(host) = self.platform.hosts.iter().find(|host| host.addresses().any(|ip| ip == vip)) {
                 let message = format!("{vip} is the own address of {}", host.name);
-                self.wrong_hint(&path, message, "choose an address that no machine has");
+                self.report_with_hint(&path, message, "choose an address that no machine has");
             }
-            let bmc = |host: &&Host| host.bmc.as_ref().is_some_and(|bmc| bmc.address == vip);
-            if let Some(host) = self.platform.hosts.iter().find(bmc) {
-                self.wrong(&path, format!("{vip} is the address of the BMC of {}", host.name));
+            let has_bmc_at_vip =
+                |host: &&Host| host.bmc.as_ref().is_some_and(|has_bmc_at_vip| has_bmc_at_vip.address == vip);
+            if let Some(host) = self.platform.hosts.iter().find(has_bmc_at_vip) {
+                self.report(&path, format!("{vip} is the address of the BMC of {}", host.name));
             }
-            self.vip_on_network(&path, vip);
+            self.check_vip_network(&path, vip);
         }
     }
 
-    fn vip_on_network(&self, path: &str, vip: IpAddr) {
+    fn check_vip_network(&self, path: &str, vip: IpAddr) {
         let cidrs = &self.platform.network.node_cidrs;
-        let Some(home) = cidrs.iter().find(|cidr| cidr.contains(vip)) else {
+        let Some(subnet) = cidrs.iter().find(|cidr| cidr.contains(vip)) else {
             if !cidrs.is_empty() && !self.problems.any_under("network.node_cidrs") {
                 let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                self.wrong(path, format!("{vip} is in none of network.node_cidrs: {list}"));
+                self.report(path, format!("{vip} is in none of network.node_cidrs: {list}"));
             }
             return;
         };
         // With 31 or 32 bits there is no network or broadcast address (RFC 3021).
-        let ends = vip == home.address() || (vip == home.last_address() && vip.is_ipv4());
-        if ends && home.host_bits() > 1 {
-            self.wrong(path, format!("{vip} is the first or last address of {home}, which no host can have"));
+        let is_network_or_broadcast =
+            vip == subnet.address() || (vip == subnet.last_address() && vip.is_ipv4());
+        if is_network_or_broadcast && subnet.host_bits() > 1 {
+            self.report(
+                path,
+                format!("{vip} is the first or last address of {subnet}, which no host can have"),
+            );
         }
     }
 
-    /// Balancers have all they need to share the addresses.
-    pub(super) fn balanced(&self) {
+    /// Checks that there are balancers for the VIPs, and that each has an interface and the needed addresses.
+    pub(super) fn check_balancers(&self) {
         let vips = &self.platform.network.vips;
-        let balancers = self.numbered_balancers().count();
+        let balancers = self.indexed_balancers().count();
         match (balancers, vips.is_empty()) {
             (0, true) => return,
-            (0, false) => self.wrong_hint(
+            (0, false) => self.report_with_hint(
                 "hosts",
                 "no host has the role lb, but network.vips is set",
                 "give the role to the hosts that share the address",
             ),
-            (_, true) => self.wrong("network.vips", "missing: the balancers share no address"),
+            (_, true) => self.report("network.vips", "missing: the balancers share no address"),
             _ => {}
         }
-        if balancers > MOST_BALANCERS {
-            self.wrong(
+        if balancers > MAX_BALANCERS {
+            self.report(
                 "hosts",
-                format!("{balancers} hosts have the role lb: at most {MOST_BALANCERS} are supported"),
+                format!("{balancers} hosts have the role lb: at most {MAX_BALANCERS} are supported"),
             );
         }
         let Some(balancing) = &self.platform.load_balancing else {
-            return self.wrong_hint(
+            return self.report_with_hint(
                 "load_balancing",
                 "missing",
                 "add at least `load_balancing: {vrid: 51, interface: eth0}`",
             );
         };
-        for (n, host) in self.numbered_balancers() {
+        for (n, host) in self.indexed_balancers() {
             if host.interface.is_none() && balancing.interface.is_none() {
-                self.wrong_hint(
+                self.report_with_hint(
                     format!("hosts[{n}].interface"),
                     "missing: the interface for the virtual address",
                     "set load_balancing.interface for all balancers",
@@ -93,7 +101,7 @@ impl Checks<'_> {
             }
             for vip in vips.iter().filter(|vip| host.address(Family::from_address(**vip)).is_none()) {
                 let (family, key) = if vip.is_ipv4() { ("IPv4", "ip") } else { ("IPv6", "ip6") };
-                self.wrong(
+                self.report(
                     format!("hosts[{n}].{key}"),
                     format!("missing: {vip} needs an {family} address on every balancer"),
                 );
@@ -101,54 +109,63 @@ impl Checks<'_> {
         }
     }
 
-    /// Priorities are given to all balancers or to none, and decide.
-    pub(super) fn priorities(&self) {
-        let given = self.numbered_balancers().any(|(_, host)| host.priority.is_some());
-        let mut seen: HashMap<u8, &str> = HashMap::new();
+    /// Checks that all balancers or none have a priority, and that priorities are unique.
+    pub(super) fn check_priorities(&self) {
+        let has_priorities = self.indexed_balancers().any(|(_, host)| host.priority.is_some());
+        let mut hosts_by_priority: HashMap<u8, &str> = HashMap::new();
         for (n, host) in self.platform.hosts.iter().enumerate().filter(|(_, host)| !host.roles.is_empty()) {
             let path = format!("hosts[{n}].priority");
             match host.priority {
-                Some(_) if !host.is(Role::Lb) => self.wrong(path, "only a balancer can have a priority"),
-                Some(priority) => match seen.get(&priority) {
-                    Some(other) => {
-                        self.wrong(
+                Some(_) if !host.has_role(Role::Lb) => {
+                    self.report(path, "only a balancer can have a priority");
+                }
+                Some(priority) => match hosts_by_priority.get(&priority) {
+                    Some(other_host) => {
+                        self.report(
                             path,
-                            format!("{other} has priority {priority} too: neither would give way"),
+                            format!("{other_host} has priority {priority} too: neither would give way"),
                         );
                     }
-                    None => drop(seen.insert(priority, &host.name)),
+                    None => drop(hosts_by_priority.insert(priority, &host.name)),
                 },
-                None if given && host.is(Role::Lb) && !self.problems.any_under(&path) => self.wrong_hint(
-                    path,
-                    "missing: another balancer has one",
-                    "give one to each balancer, or to none",
-                ),
+                None if has_priorities && host.has_role(Role::Lb) && !self.problems.any_under(&path) => self
+                    .report_with_hint(
+                        path,
+                        "missing: another balancer has one",
+                        "give one to each balancer, or to none",
+                    ),
                 None => {}
             }
         }
     }
 
-    /// No two listeners of a host share a port.
-    pub(super) fn ports(&self) {
+    /// Checks that no two listeners on a host share a port.
+    pub(super) fn check_ports(&self) {
         let Some(balancing) = &self.platform.load_balancing else { return };
         if ["network.api_port", "load_balancing.port"].iter().any(|path| self.problems.any_under(path)) {
             return;
         }
-        let (api, balanced) = (self.platform.network.api_port, self.platform.balanced_port());
-        let mut stacked = false;
-        for (n, host) in self.numbered_balancers().filter(|(_, host)| host.is(Role::ControlPlane)) {
-            stacked = true;
-            if api == balanced {
-                self.wrong_hint(
+        let (api_port, balanced_port) = (self.platform.network.api_port, self.platform.balanced_port());
+        let mut is_colocated = false;
+        for (n, host) in self.indexed_balancers().filter(|(_, host)| host.has_role(Role::ControlPlane)) {
+            is_colocated = true;
+            if api_port == balanced_port {
+                self.report_with_hint(
                     format!("hosts[{n}].roles"),
-                    format!("haproxy and the API server of {} cannot both listen on port {api}", host.name),
+                    format!(
+                        "haproxy and the API server of {} cannot both listen on port {api_port}",
+                        host.name
+                    ),
                     "set load_balancing.port to another one, such as 8443",
                 );
             }
         }
-        let health = balancing.health_port;
-        if health == balanced || (stacked && health == api) {
-            self.wrong("load_balancing.health_port", format!("port {health} is already used by the API"));
+        let health_port = balancing.health_port;
+        if health_port == balanced_port || (is_colocated && health_port == api_port) {
+            self.report(
+                "load_balancing.health_port",
+                format!("port {health_port} is already used by the API"),
+            );
         }
     }
 }

@@ -1,48 +1,48 @@
-//! Hosts among each other.
+//! Validates the hosts' names, addresses and roles.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use super::Checks;
+use super::Validator;
 use crate::model::Role;
 
-impl Checks<'_> {
-    /// No two hosts share a name or an address.
-    pub(super) fn unique(&self) {
+impl Validator<'_> {
+    /// Checks that no two hosts share a name or an address.
+    pub(super) fn check_unique_hosts(&self) {
         let mut names: HashMap<&str, usize> = HashMap::new();
         for (n, host) in self.platform.hosts.iter().enumerate().filter(|(_, host)| !host.name.is_empty()) {
             match names.get(host.name.as_str()) {
                 Some(first) => {
                     let message = format!("hosts[{first}] is also named {}", host.name);
-                    self.wrong(format!("hosts[{n}].name"), message);
+                    self.report(format!("hosts[{n}].name"), message);
                 }
                 None => drop(names.insert(&host.name, n)),
             }
         }
-        let mut seen: HashMap<IpAddr, String> = HashMap::new();
+        let mut paths_by_address: HashMap<IpAddr, String> = HashMap::new();
         for (address, path) in self.addresses() {
-            match seen.get(&address) {
-                Some(first) => self.wrong(path, format!("{address} is also {first}")),
-                None => drop(seen.insert(address, path)),
+            match paths_by_address.get(&address) {
+                Some(first) => self.report(path, format!("{address} is also {first}")),
+                None => drop(paths_by_address.insert(address, path)),
             }
         }
     }
 
-    /// The API's name is the virtual addresses' alone.
-    pub(super) fn named(&self) {
+    /// Checks that no host has the API's DNS name, which belongs to the VIPs.
+    pub(super) fn check_api_name(&self) {
         let network = &self.platform.network;
         let Some(name) = &network.api_name else { return };
         let label = match (name.split_once('.'), &network.domain) {
             (None, _) => name.as_str(),
-            (Some((label, domain)), Some(own)) if domain == own => label,
+            (Some((label, domain)), Some(hosts_domain)) if domain == hosts_domain => label,
             _ => return,
         };
         if let Some(n) = self.platform.hosts.iter().position(|host| host.name == label) {
-            self.wrong("network.api_name", format!("hosts[{n}] is also named {label}"));
+            self.report("network.api_name", format!("hosts[{n}] is also named {label}"));
         }
     }
 
-    /// Every address of every host with its path.
+    /// Returns every address of every host, with the path of its field.
     fn addresses(&self) -> impl Iterator<Item = (IpAddr, String)> {
         self.platform.hosts.iter().enumerate().flat_map(|(n, host)| {
             let ip = host.ip.map(|ip| (IpAddr::V4(ip), format!("hosts[{n}].ip")));
@@ -52,34 +52,36 @@ impl Checks<'_> {
         })
     }
 
-    /// Every address lies in one of the networks it should.
-    pub(super) fn placed(&self) {
+    /// Checks that each host address is in a node network, and each BMC address in a BMC network.
+    pub(super) fn check_host_networks(&self) {
         let network = &self.platform.network;
         for (address, path) in self.addresses() {
-            let (cidrs, of) = if path.ends_with(".bmc.address") {
+            let (cidrs, key) = if path.ends_with(".bmc.address") {
                 (&network.bmc_cidrs, "bmc_cidrs")
             } else {
                 (&network.node_cidrs, "node_cidrs")
             };
-            // Without networks of its own a BMC may be anywhere.
-            let known = !cidrs.is_empty() && !self.problems.any_under(&format!("network.{of}"));
-            if known && !cidrs.iter().any(|cidr| cidr.contains(address)) {
+            // If no BMC networks are configured, a BMC may have any address.
+            let has_valid_cidrs = !cidrs.is_empty() && !self.problems.any_under(&format!("network.{key}"));
+            if has_valid_cidrs && !cidrs.iter().any(|cidr| cidr.contains(address)) {
                 let list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                self.wrong(path, format!("{address} is in none of network.{of}: {list}"));
+                self.report(path, format!("{address} is in none of network.{key}: {list}"));
             }
         }
     }
 
-    /// Quorums: an even number of members survives no more losses than one fewer.
-    pub(super) fn counted(&self) {
+    /// Checks that there is a control plane, and that the numbers of control planes and etcd members are odd.
+    /// An even number tolerates no more failures than the odd number below it.
+    pub(super) fn check_quorum(&self) {
         for role in [Role::ControlPlane, Role::Etcd] {
             let count = self.platform.with_role(role).count();
             let name = role.name();
             if count == 0 && role == Role::ControlPlane {
-                self.wrong("hosts", "no host has the role control-plane");
+                self.report("hosts", "no host has the role control-plane");
             } else if count > 0 && count.is_multiple_of(2) {
-                let last = self.platform.hosts.iter().rposition(|host| host.is(role)).unwrap_or_default();
-                self.wrong_hint(
+                let last =
+                    self.platform.hosts.iter().rposition(|host| host.has_role(role)).unwrap_or_default();
+                self.report_with_hint(
                     format!("hosts[{last}].roles"),
                     format!(
                         "{count} hosts have the role {name}: an even number adds no fault tolerance over {}",
@@ -91,10 +93,10 @@ impl Checks<'_> {
         }
     }
 
-    /// Every host can be reached.
-    pub(super) fn reachable(&self) {
+    /// Checks that every host has an address.
+    pub(super) fn check_hosts_have_addresses(&self) {
         for (n, _) in self.platform.hosts.iter().enumerate().filter(|(_, h)| h.addresses().next().is_none()) {
-            self.wrong(format!("hosts[{n}].ip"), "missing: a host needs ip, ip6 or both");
+            self.report(format!("hosts[{n}].ip"), "missing: a host needs ip, ip6 or both");
         }
     }
 }

@@ -97,7 +97,7 @@ impl Desired {
             (Source::KubeletConfig, flatten(of_kind("KubeletConfiguration"))),
             (Source::Options, untraceable(node, site)?),
         ]);
-        if host.is(Role::ControlPlane) {
+        if host.has_role(Role::ControlPlane) {
             let (uploaded, others) = settings::cluster_configuration(cluster);
             explicit.extend(static_pods(node, cluster));
             explicit.extend([
@@ -113,11 +113,11 @@ impl Desired {
         };
         let mut sections: BTreeMap<_, _> = explicit.into_iter().map(section).collect();
         if let Some(certificates) = sections.get_mut(&Source::Certificates) {
-            let own = platform.names_of(host).flat_map(|line| line.names);
+            let own = platform.hosts_lines(host).flat_map(|line| line.names);
             certificates.implied.extend(own.map(|name| certificate_name(API_CERTIFICATE, &name)));
         }
         let api_names =
-            platform.names_of_api().flat_map(|line| line.names).filter(|_| options.endpoint.is_none());
+            platform.api_hosts_lines().flat_map(|line| line.names).filter(|_| options.endpoint.is_none());
         Ok(Self {
             verb,
             sections,
@@ -184,7 +184,7 @@ fn static_pods(node: &Value, cluster: &Value) -> Vec<(Source, Settings)> {
 
 /// The names of other control planes are not required: no client reaches this node by them.
 fn certificates(platform: &Platform, cluster: &Value, address: IpAddr) -> Settings {
-    let lines = platform.control_planes().flat_map(|host| platform.names_of(host));
+    let lines = platform.control_planes().flat_map(|host| platform.hosts_lines(host));
     let of_hosts: Vec<_> =
         lines.flat_map(|line| line.names.into_iter().chain([line.address.to_string()])).collect();
     let names =

@@ -50,7 +50,7 @@ impl Observed {
         let mut membership = membership(site)?;
         if let Some(name) = &node_name {
             // A full name is as good as the short one.
-            let is_host = judge.platform.is_node(judge.host, name);
+            let is_host = judge.platform.matches_node_name(judge.host, name);
             membership.insert("node name".into(), if is_host { &judge.host.name } else { name }.clone());
         }
         let mut sections = BTreeMap::from([(Source::Membership, membership)]);

@@ -67,15 +67,15 @@ pub(crate) fn rules(want: &Want) -> Vec<Rule> {
     let cluster = || [nodes(), pods(platform)].concat();
     let one = |name, proto, port, from| Rule { name, proto, ports: Some((port, port)), from };
     let mut rules = vec![one("ssh", Proto::Tcp, host.ssh.port, everywhere())];
-    if host.is(Role::ControlPlane) {
+    if host.has_role(Role::ControlPlane) {
         let balanced = platform.balancers().next().is_some();
         let from = if balanced { cluster() } else { everywhere() };
         rules.push(one("API server", Proto::Tcp, platform.network.api_port, from));
         rules.push(one("controller manager", Proto::Tcp, 10257, cluster()));
         rules.push(one("scheduler", Proto::Tcp, 10259, cluster()));
     }
-    if host.is(Role::Etcd) {
-        let members = |host: &&Host| host.is(Role::Etcd) || host.is(Role::ControlPlane);
+    if host.has_role(Role::Etcd) {
+        let members = |host: &&Host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane);
         let from = alone(platform.hosts.iter().filter(members));
         rules.push(Rule { name: "etcd", proto: Proto::Tcp, ports: Some((2379, 2380)), from });
     }
@@ -87,7 +87,7 @@ pub(crate) fn rules(want: &Want) -> Vec<Rule> {
         rules.push(Rule { name: "NodePort", proto: Proto::Udp, ports, from: everywhere() });
         rules.extend(calico(platform));
     }
-    if host.is(Role::Lb) {
+    if host.has_role(Role::Lb) {
         rules.push(one("balanced API", Proto::Tcp, platform.balanced_port(), everywhere()));
         let mut peers = alone(platform.balancers().filter(|peer| peer.name != host.name));
         // VRRP over IPv6 speaks from link-local addresses (RFC 9568, section 5.1.2.1).

@@ -33,7 +33,7 @@ const OVERLAP: Rule =
 pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
     let mut found = Vec::new();
     for host in hosts(platform) {
-        if let Some(node) = nodes.iter().find(|node| platform.is_node(host, &node.metadata.name)) {
+        if let Some(node) = nodes.iter().find(|node| platform.matches_node_name(host, &node.metadata.name)) {
             found.push(address(platform, host, node));
             found.push(pod_cidr(platform, node));
         }

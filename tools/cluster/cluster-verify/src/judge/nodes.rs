@@ -38,7 +38,7 @@ const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
     let mut found = Vec::new();
     for host in hosts(platform) {
-        match nodes.iter().find(|node| platform.is_node(host, &node.metadata.name)) {
+        match nodes.iter().find(|node| platform.matches_node_name(host, &node.metadata.name)) {
             None => found.push(MISSING.finding(&host.name, Status::Fail)),
             Some(node) => {
                 found.extend(health(node));
@@ -47,7 +47,7 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
         }
     }
     for node in nodes {
-        if !hosts(platform).any(|host| platform.is_node(host, &node.metadata.name)) {
+        if !hosts(platform).any(|host| platform.matches_node_name(host, &node.metadata.name)) {
             found.push(EXTRA.finding(&node.metadata.name, Status::Fail));
             found.extend(health(node));
         }
@@ -81,13 +81,13 @@ fn health(node: &Node) -> Vec<Finding> {
 
 fn role(node: &Node, host: &Host) -> Finding {
     let word = |is: bool| if is { "control-plane" } else { "none" };
-    let (is, should) = (node.is_control_plane(), host.is(Role::ControlPlane));
+    let (is, should) = (node.is_control_plane(), host.has_role(Role::ControlPlane));
     ROLE.pass_if(&host.name, is == should).with_current(word(is)).with_expected(word(should))
 }
 
 fn taint(node: &Node, host: &Host) -> Finding {
     let has = node.spec.taints.iter().any(|taint| taint.key == CONTROL_PLANE && taint.effect == "NoSchedule");
-    let should = host.is(Role::ControlPlane) && !host.is(Role::Worker);
+    let should = host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker);
     let word = |is: bool| if is { "NoSchedule" } else { "none" };
     TAINT.pass_if(&host.name, has == should).with_current(word(has)).with_expected(word(should))
 }

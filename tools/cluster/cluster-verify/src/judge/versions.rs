@@ -24,7 +24,7 @@ const API_SKEW: Rule =
 
 pub(super) fn judge(platform: &Platform, nodes: &[Node], servers: &[Server]) -> Vec<Finding> {
     let wanted = |name: &str| {
-        let host = platform.hosts.iter().find(|host| platform.is_node(host, name))?;
+        let host = platform.hosts.iter().find(|host| platform.matches_node_name(host, name))?;
         Some(format!("v{}", host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes)))
     };
     let mut found = Vec::new();

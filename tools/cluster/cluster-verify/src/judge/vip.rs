@@ -46,7 +46,7 @@ fn holder(platform: &Platform, vip: IpAddr, told: Option<&[(Option<String>, Vip)
     let any = |verdict| about.iter().any(|(_, record)| record.verdict == verdict);
     let strangers: Vec<_> = holders
         .iter()
-        .filter(|name| platform.host(name).is_some_and(|host| !host.is(platform::Role::Lb)))
+        .filter(|name| platform.host(name).is_some_and(|host| !host.has_role(platform::Role::Lb)))
         .collect();
     let fail = || HOLDER.finding(&target, Status::Fail);
     let finding = if about.is_empty() {

@@ -1,24 +1,24 @@
-//! What fields must be to each other: one edit of the example, one answer.
+//! Tests of cross-field validation. Each edits the example document and checks the resulting problems.
 
 const EXAMPLE: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
 
-/// What is wrong after replacing one passage of the example.
-fn wrong(passage: &str, by: &str) -> Vec<String> {
+/// Returns the problems of the example document with one passage replaced.
+fn problems_with(passage: &str, replacement: &str) -> Vec<String> {
     assert!(EXAMPLE.contains(passage), "the example holds {passage:?}");
-    let problems = platform::parse(&EXAMPLE.replacen(passage, by, 1)).err().unwrap_or_default();
+    let problems = platform::parse(&EXAMPLE.replacen(passage, replacement, 1)).err().unwrap_or_default();
     problems.iter().map(ToString::to_string).collect()
 }
 
 #[test]
-fn the_example_is_valid() {
-    assert_eq!(wrong("", ""), [""; 0]);
+fn example_is_valid() {
+    assert_eq!(problems_with("", ""), [""; 0]);
 }
 
 #[test]
-fn a_virtual_address_is_no_machines_own() {
+fn rejects_a_vip_that_is_a_host_address() {
     assert_eq!(
-        wrong("vips: [10.77.0.100]", "vips: [10.77.0.21]"),
+        problems_with("vips: [10.77.0.100]", "vips: [10.77.0.21]"),
         [
             "line 13 column 10: network.vips[0]: 10.77.0.21 is the own address of cp1; choose an address that no machine has"
         ]
@@ -26,43 +26,43 @@ fn a_virtual_address_is_no_machines_own() {
 }
 
 #[test]
-fn a_virtual_address_lies_in_a_node_network() {
+fn rejects_a_vip_outside_the_node_networks() {
     assert_eq!(
-        wrong("vips: [10.77.0.100]", "vips: [10.79.0.100]"),
+        problems_with("vips: [10.77.0.100]", "vips: [10.79.0.100]"),
         ["line 13 column 10: network.vips[0]: 10.79.0.100 is in none of network.node_cidrs: 10.77.0.0/24"]
     );
 }
 
 #[test]
-fn a_virtual_address_needs_its_family_on_every_balancer() {
-    let found = wrong(
+fn requires_the_vip_family_on_every_balancer() {
+    let problems = problems_with(
         "node_cidrs: [10.77.0.0/24]\n  bmc_cidrs: [10.78.0.0/24]",
         "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]\n  bmc_cidrs: [10.78.0.0/24]",
     );
-    assert_eq!(found, [""; 0]);
-    let both = EXAMPLE
+    assert_eq!(problems, [""; 0]);
+    let dual_stack = EXAMPLE
         .replace("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]")
         .replace("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]")
         .replace("ip: 10.77.0.11}", "ip: 10.77.0.11, ip6: \"fd77::11\"}");
-    let found = platform::parse(&both).unwrap_err();
+    let problems = platform::parse(&dual_stack).unwrap_err();
     assert_eq!(
-        found.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        problems.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["line 23 column 5: hosts[1].ip6: missing: fd77::100 needs an IPv6 address on every balancer"]
     );
-    let whole = both.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
-    assert!(platform::parse(&whole).is_ok());
+    let fixed = dual_stack.replace("ip: 10.77.0.12}", "ip: 10.77.0.12, ip6: \"fd77::12\"}");
+    assert!(platform::parse(&fixed).is_ok());
 }
 
 #[test]
-fn two_addresses_of_one_family_are_one_too_many() {
+fn rejects_two_vips_of_one_family() {
     assert_eq!(
-        wrong("vips: [10.77.0.100]", "vips: [10.77.0.100, 10.77.0.101]"),
+        problems_with("vips: [10.77.0.100]", "vips: [10.77.0.100, 10.77.0.101]"),
         ["line 13 column 23: network.vips[1]: a second IPv4 address; only one of each family is supported"]
     );
 }
 
 #[test]
-fn an_even_number_of_control_planes_is_an_error_with_a_fix() {
+fn rejects_an_even_number_of_control_planes_with_a_hint() {
     let problems = platform::parse(
         &EXAMPLE.replace("name: w1, roles: [worker]", "name: w1, roles: [worker, control-plane]"),
     )
@@ -75,7 +75,7 @@ fn an_even_number_of_control_planes_is_an_error_with_a_fix() {
 }
 
 #[test]
-fn a_balancer_on_a_control_plane_needs_another_port() {
+fn balancer_on_a_control_plane_needs_another_port() {
     let stacked = EXAMPLE
         .replace("  - {name: lb1, roles: [lb], ip: 10.77.0.11}\n", "")
         .replace("  - {name: lb2, roles: [lb], ip: 10.77.0.12}\n", "")
@@ -90,20 +90,22 @@ fn a_balancer_on_a_control_plane_needs_another_port() {
 }
 
 #[test]
-fn pods_and_services_overlap_nothing() {
+fn rejects_overlapping_pod_and_service_networks() {
     assert_eq!(
-        wrong("service_cidr: 10.96.0.0/16", "service_cidr: 10.244.8.0/24"),
+        problems_with("service_cidr: 10.96.0.0/16", "service_cidr: 10.244.8.0/24"),
         ["line 12 column 17: network.service_cidr: 10.244.8.0/24 overlaps network.pod_cidr 10.244.0.0/16"]
     );
-    assert!(platform::parse_unplanned(&EXAMPLE.replace("10.96.0.0/16", "10.244.8.0/24")).is_ok());
+    assert!(platform::parse_allowing_overlaps(&EXAMPLE.replace("10.96.0.0/16", "10.244.8.0/24")).is_ok());
 }
 
 #[test]
-fn a_role_nobody_has_is_missed_and_a_misspelt_one_is_not_counted() {
-    let found =
-        wrong("roles: [control-plane, etcd], ip: 10.77.0.21", "roles: [control-plan, etcd], ip: 10.77.0.21");
+fn reports_a_missing_role_unless_it_is_misspelt() {
+    let problems = problems_with(
+        "roles: [control-plane, etcd], ip: 10.77.0.21",
+        "roles: [control-plan, etcd], ip: 10.77.0.21",
+    );
     assert_eq!(
-        found,
+        problems,
         [
             "line 24 column 25: hosts[2].roles[0]: `control-plan` is not one of: lb, control-plane, etcd, worker; did you mean `control-plane`?"
         ]
@@ -116,27 +118,27 @@ fn a_role_nobody_has_is_missed_and_a_misspelt_one_is_not_counted() {
 }
 
 #[test]
-fn priorities_are_for_all_balancers_and_decide() {
+fn requires_priorities_on_all_balancers_and_no_other_hosts() {
     assert_eq!(
-        wrong("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}"),
+        problems_with("ip: 10.77.0.11}", "ip: 10.77.0.11, priority: 100}"),
         [
             "line 23 column 5: hosts[1].priority: missing: another balancer has one; give one to each balancer, or to none"
         ]
     );
     assert_eq!(
-        wrong("ip: 10.77.0.31,", "ip: 10.77.0.31, priority: 100,"),
+        problems_with("ip: 10.77.0.31,", "ip: 10.77.0.31, priority: 100,"),
         ["line 27 column 59: hosts[5].priority: only a balancer can have a priority"]
     );
 }
 
 #[test]
-fn swap_off_is_text_without_quotes() {
+fn parses_unquoted_swap_off_as_a_string() {
     let text = EXAMPLE.replace("  name: lab\n", "  name: lab\n  swap: off\n");
     assert_eq!(platform::parse(&text).unwrap().cluster.swap, platform::Swap::Off);
 }
 
 #[test]
-fn half_a_document_tells_what_is_missing_and_never_panics() {
+fn reports_a_truncated_document_without_panicking() {
     for end in 0..EXAMPLE.len() {
         if let Err(problems) = platform::parse(&EXAMPLE[..end]) {
             assert!(!problems.is_empty(), "{end}");
