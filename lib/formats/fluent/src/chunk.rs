@@ -1,4 +1,4 @@
-//! Events that are sent together.
+//! Batches events into a chunk and encodes it as one message.
 
 use std::io::Write;
 
@@ -6,23 +6,23 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::record::Event;
-use crate::{Error, Result, Time, pack};
+use crate::{Error, EventTime, Result, pack};
 
-/// How events stand in a message.
+/// The event mode of the forward protocol, which determines how a message carries its events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// Many in one piece (`PackedForward`): the receiver need not look into it.
+    /// `PackedForward`: the events are concatenated in one binary value, which the receiver need not decode.
     #[default]
     Packed,
-    /// The same, compressed (`CompressedPackedForward`).
+    /// `CompressedPackedForward`: like `PackedForward`, compressed with gzip.
     Gzip,
-    /// Many in a list (`Forward`).
+    /// `Forward`: the events are an array.
     Forward,
-    /// One alone (`Message`).
+    /// `Message`: a single event.
     Message,
 }
 
-/// Events of one tag that are sent together, and acknowledged together.
+/// Events with the same tag that are sent and acknowledged together.
 #[derive(Clone, Debug)]
 pub struct Chunk {
     mode: Mode,
@@ -31,70 +31,70 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// An empty one.
+    /// Creates an empty chunk.
     pub fn new(mode: Mode) -> Self {
         Self { mode, events: Vec::new(), count: 0 }
     }
 
-    /// Adds an event. One without a time is of `now`.
-    pub fn add(&mut self, event: &Event, now: Time) {
+    /// Appends an event, using `now` if it has no time.
+    pub fn push(&mut self, event: &Event, now: EventTime) {
         self.events.push(0x92);
         event.time.unwrap_or(now).pack(&mut self.events);
         event.pack(&mut self.events);
         self.count += 1;
     }
 
-    /// How many events are in it.
+    /// Returns the number of events.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Whether no other may be added: it has so many bytes, or can hold but one.
-    pub fn is_full(&self, bytes: usize) -> bool {
-        self.events.len() >= bytes || self.mode == Mode::Message && self.count > 0
+    /// Whether the chunk has reached `max_bytes`, or holds its single event in `Message` mode.
+    pub fn is_full(&self, max_bytes: usize) -> bool {
+        self.events.len() >= max_bytes || self.mode == Mode::Message && self.count > 0
     }
 
-    /// The message that brings them, to be acknowledged by the name `id`.
+    /// Encodes the chunk as a message that requests an acknowledgement for the chunk ID `id`.
     ///
     /// # Errors
-    /// Fails if they are too many for any message.
-    pub fn message(&self, tag: &str, id: &str) -> Result<Vec<u8>> {
+    /// Fails if the events exceed the 4 GiB limit of a `MessagePack` value.
+    pub fn encode(&self, tag: &str, id: &str) -> Result<Vec<u8>> {
         if u32::try_from(self.events.len()).is_err() {
-            return Err(Error::Long(u32::MAX as usize));
+            return Err(Error::TooLong(u32::MAX as usize));
         }
-        let mut to = Vec::with_capacity(self.events.len() + tag.len() + id.len() + 64);
-        pack::list(if self.mode == Mode::Message { 4 } else { 3 }, &mut to);
-        pack::text(tag, &mut to);
+        let mut out = Vec::with_capacity(self.events.len() + tag.len() + id.len() + 64);
+        pack::array_header(if self.mode == Mode::Message { 4 } else { 3 }, &mut out);
+        pack::string(tag, &mut out);
         match self.mode {
             Mode::Packed => {
-                pack::bytes(self.events.len(), &mut to);
-                to.extend_from_slice(&self.events);
+                pack::binary_header(self.events.len(), &mut out);
+                out.extend_from_slice(&self.events);
             }
             Mode::Gzip => {
-                let mut packed =
+                let mut encoder =
                     GzEncoder::new(Vec::with_capacity(self.events.len() / 4), Compression::fast());
-                let packed = packed.write_all(&self.events).and_then(|()| packed.finish());
-                let packed = packed.map_err(|why| Error::Packed(why.to_string()))?;
-                pack::bytes(packed.len(), &mut to);
-                to.extend_from_slice(&packed);
+                let compressed = encoder.write_all(&self.events).and_then(|()| encoder.finish());
+                let compressed = compressed.map_err(|error| Error::Compression(error.to_string()))?;
+                pack::binary_header(compressed.len(), &mut out);
+                out.extend_from_slice(&compressed);
             }
             Mode::Forward => {
-                pack::list(self.count, &mut to);
-                to.extend_from_slice(&self.events);
+                pack::array_header(self.count, &mut out);
+                out.extend_from_slice(&self.events);
             }
-            // Without the head of its list.
-            Mode::Message => to.extend_from_slice(self.events.get(1..).unwrap_or_default()),
+            // `Message` mode inlines time and record, so skip the entry's array header.
+            Mode::Message => out.extend_from_slice(self.events.get(1..).unwrap_or_default()),
         }
-        pack::map(if self.mode == Mode::Gzip { 3 } else { 2 }, &mut to);
-        pack::text("size", &mut to);
-        pack::signed(i64::try_from(self.count).unwrap_or(i64::MAX), &mut to);
-        pack::text("chunk", &mut to);
-        pack::text(id, &mut to);
+        pack::map_header(if self.mode == Mode::Gzip { 3 } else { 2 }, &mut out);
+        pack::string("size", &mut out);
+        pack::signed(i64::try_from(self.count).unwrap_or(i64::MAX), &mut out);
+        pack::string("chunk", &mut out);
+        pack::string(id, &mut out);
         if self.mode == Mode::Gzip {
-            pack::text("compressed", &mut to);
-            pack::text("gzip", &mut to);
+            pack::string("compressed", &mut out);
+            pack::string("gzip", &mut out);
         }
-        Ok(to)
+        Ok(out)
     }
 }
 
@@ -104,37 +104,37 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::{Message, Reader, Rows};
+    use crate::{EventParser, Message, NdjsonRows};
 
     const MODES: [Mode; 4] = [Mode::Packed, Mode::Gzip, Mode::Forward, Mode::Message];
 
-    /// What comes out at the other end.
-    fn through(mode: Mode, line: &str) -> String {
-        let (mut chunk, events) = (Chunk::new(mode), Reader::default());
-        chunk.add(&events.read(line.as_bytes()).unwrap(), Time { seconds: 1, nanos: 5 });
-        let sent = chunk.message("t", "c").unwrap();
-        let Ok(Message::Events(events)) = Message::read(&sent, 1 << 20) else { panic!("{sent:x?}") };
-        let mut rows = Rows::new(Time::default());
-        assert_eq!((events.chunk, events.size, events.write(&mut rows)), (Some("c"), Some(1), Ok(1)));
+    /// Encodes a JSON line as a message, decodes it, and returns the resulting row.
+    fn round_trip(mode: Mode, line: &str) -> String {
+        let (mut chunk, parser) = (Chunk::new(mode), EventParser::default());
+        chunk.push(&parser.parse(line.as_bytes()).unwrap(), EventTime { seconds: 1, nanos: 5 });
+        let encoded = chunk.encode("t", "c").unwrap();
+        let Ok(Message::Events(events)) = Message::parse(&encoded, 1 << 20) else { panic!("{encoded:x?}") };
+        let mut rows = NdjsonRows::new(EventTime::default());
+        assert_eq!((events.chunk_id, events.size, events.append_to(&mut rows)), (Some("c"), Some(1), Ok(1)));
         String::from_utf8(rows.bytes).unwrap()
     }
 
     #[test]
-    fn an_event_is_the_same_at_the_other_end_in_every_mode() {
+    fn event_round_trips_in_every_mode() {
         let line = r#"{"@timestamp":"2026-01-31T12:00:00.123456789Z","m":"a\"\u00e9\n","n":[1,-2.5,{"x":null}],"o":{},"big":12345678901234567890123,"fluent.tag":"mine"}"#;
-        let wanted =
+        let expected =
             line.replace("\\u00e9", "é").replace("12345678901234567890123", "\"12345678901234567890123\"");
         for mode in MODES {
-            assert_eq!(through(mode, line), format!("{wanted}\n"));
-            let untimed = through(mode, "{ }");
+            assert_eq!(round_trip(mode, line), format!("{expected}\n"));
+            let untimed = round_trip(mode, "{ }");
             assert_eq!(untimed, "{\"@timestamp\":\"1970-01-01T00:00:01.000000005Z\",\"fluent.tag\":\"t\"}\n");
         }
     }
 
     #[test]
-    fn more_members_than_the_short_form_counts_are_all_there() {
+    fn array_with_more_than_65535_elements_round_trips() {
         let line = format!(r#"{{"@timestamp":"x","a":[{}],"fluent.tag":"t"}}"#, vec!["0"; 70_000].join(","));
-        assert_eq!(through(Mode::Packed, &line), format!("{line}\n"));
+        assert_eq!(round_trip(Mode::Packed, &line), format!("{line}\n"));
     }
 
     fn json() -> impl Strategy<Value = Value> {
@@ -157,10 +157,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_json_is_the_same_at_the_other_end(value in json()) {
+        fn arbitrary_json_round_trips(value in json()) {
             let line = serde_json::json!({"@timestamp": "x", "fluent.tag": "t", "v": value});
-            let back: Value = serde_json::from_str(&through(Mode::Packed, &line.to_string())).unwrap();
-            prop_assert_eq!(back, line);
+            let decoded: Value = serde_json::from_str(&round_trip(Mode::Packed, &line.to_string())).unwrap();
+            prop_assert_eq!(decoded, line);
         }
     }
 }

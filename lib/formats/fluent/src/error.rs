@@ -1,53 +1,55 @@
-//! Why bytes are no message.
+//! Errors of the forward protocol.
 
 use fault::{Fault, FaultKind};
 
-/// Why bytes are no message, or none that we take.
+/// An invalid or unsupported message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It ends in the middle of a value.
+    /// The input ends in the middle of a value.
     #[error("it is cut off")]
-    Cut,
-    /// A byte that begins no value of `MessagePack`.
+    Truncated,
+    /// The input is not valid `MessagePack`.
     #[error("this is not MessagePack")]
-    Foreign,
-    /// The beginning of something else.
+    NotMessagePack,
+    /// The input looks like the named protocol or format, such as TLS or HTTP.
     #[error("this is {0}")]
-    Other(&'static str),
-    /// It is or becomes longer than we take.
+    WrongProtocol(&'static str),
+    /// The message exceeds this many bytes, as received or after expansion.
     #[error("longer than {0} bytes")]
-    Long(usize),
-    /// Values in values.
+    TooLong(usize),
+    /// Values are nested more than 100 levels deep.
     #[error("nested more than 100 levels deep")]
-    Deep,
-    /// Something else than the protocol has there.
+    TooDeep,
+    /// The input is `MessagePack` but does not have the structure that the protocol requires.
     #[error("{0}")]
-    Shape(&'static str),
-    /// Packed in a way we do not know.
+    Malformed(&'static str),
+    /// The message uses the named compression, which is not supported.
     #[error("compressed with {0}; only gzip and zstd are supported")]
-    Packing(String),
-    /// What is packed cannot be unpacked, or the other way round.
+    UnsupportedCompression(String),
+    /// Compression or decompression failed.
     #[error("damaged compression: {0}")]
-    Packed(String),
+    Compression(String),
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
-    /// The same bytes are the same the next time.
+    /// No error is retryable, because the same bytes would fail again.
     fn kind(&self) -> FaultKind {
         FaultKind::Invalid
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Packing(_) => Some("set `compress gzip` at the sender".to_owned()),
-            Self::Other("TLS") => {
+            Self::UnsupportedCompression(_) => Some("set `compress gzip` at the sender".to_owned()),
+            Self::WrongProtocol("TLS") => {
                 Some("use --cert-file for TLS here, or turn TLS off at the sender".to_owned())
             }
-            Self::Other(_) => Some("fluent-out forwards JSON; convert text with log-parse".to_owned()),
-            Self::Long(_) => Some("raise --max-chunk, or lower chunk_limit_size at the sender".to_owned()),
+            Self::WrongProtocol(_) => {
+                Some("fluent-out forwards JSON; convert text with log-parse".to_owned())
+            }
+            Self::TooLong(_) => Some("raise --max-chunk, or lower chunk_limit_size at the sender".to_owned()),
             _ => None,
         }
     }

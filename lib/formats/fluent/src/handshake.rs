@@ -1,46 +1,46 @@
-//! Who we are, proved without saying the key.
+//! The shared-key handshake, in which the key itself is never sent.
 //!
-//! The receiver says a number nobody has heard before (`HELO`). The sender mixes it with the key and
-//! answers with what comes out (`PING`), and the receiver proves the same way that it knows the key
-//! too (`PONG`).
+//! The receiver sends a fresh nonce (`HELO`). The sender replies with a digest of the nonce and the key
+//! (`PING`). The receiver then proves in the same way that it knows the key (`PONG`).
 
 use std::fmt;
 
 use data_encoding::HEXLOWER;
 use sha2::{Digest, Sha512};
 
-use crate::unpack::{Item, Unpack};
+use crate::unpack::{Decoder, Item};
 use crate::{Error, Result, pack};
 
-fn digest(parts: &[&[u8]]) -> String {
+fn sha512_hex(parts: &[&[u8]]) -> String {
     let hash = parts.iter().fold(Sha512::new(), Digest::chain_update);
     HEXLOWER.encode(&hash.finalize())
 }
 
-/// Takes as long however much of it is right.
-fn same(ours: &str, theirs: &str) -> bool {
-    ours.len() == theirs.len() && ours.bytes().zip(theirs.bytes()).fold(0, |odd, (a, b)| odd | (a ^ b)) == 0
+/// Compares two digests in a time that does not depend on where they differ.
+fn constant_time_eq(expected: &str, actual: &str) -> bool {
+    expected.len() == actual.len()
+        && expected.bytes().zip(actual.bytes()).fold(0, |diff, (a, b)| diff | (a ^ b)) == 0
 }
 
-/// Text or bytes that come next.
-fn part<'a>(from: &mut Unpack<'a>) -> Result<&'a [u8]> {
-    match from.next()? {
+/// Reads the next value as a string or binary. Nil counts as empty.
+fn read_bytes<'a>(decoder: &mut Decoder<'a>) -> Result<&'a [u8]> {
+    match decoder.read_item()? {
         Item::Text(bytes) | Item::Bytes(bytes) => Ok(bytes),
         Item::Nil => Ok(b""),
-        _ => Err(Error::Shape("a handshake with something else than text")),
+        _ => Err(Error::Malformed("a handshake with something else than text")),
     }
 }
 
-fn text(from: &mut Unpack) -> Result<String> {
-    part(from).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+fn read_string(decoder: &mut Decoder) -> Result<String> {
+    read_bytes(decoder).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// A name and its password.
+/// A user name and password for the handshake.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Login {
-    /// The name.
+    /// The user name.
     pub user: String,
-    /// The password.
+    /// The password, which `Debug` output omits.
     pub password: String,
 }
 
@@ -50,226 +50,245 @@ impl fmt::Debug for Login {
     }
 }
 
-/// The receiver asks who is there.
+/// The `HELO` message, with which the receiver requests authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// What nobody has heard before.
+    /// A single-use value that goes into the shared-key digests.
     nonce: Vec<u8>,
-    /// The same for passwords; nothing if it wants none.
+    /// The salt for the password digest; empty if the receiver requires no login.
     salt: Vec<u8>,
 }
 
 impl Hello {
-    /// Asks by what nobody has heard before; for a password too, if there is a salt.
+    /// Creates a `HELO` with a fresh `nonce`. If `salt` is given, the sender must also log in with a
+    /// password.
     pub fn new(nonce: &str, salt: Option<&str>) -> Self {
         Self { nonce: nonce.into(), salt: salt.unwrap_or_default().into() }
     }
 
-    /// As it is sent.
-    pub fn message(&self) -> Vec<u8> {
-        let mut to = Vec::new();
-        pack::list(2, &mut to);
-        pack::text("HELO", &mut to);
-        pack::map(if self.wants_login() { 3 } else { 2 }, &mut to);
-        // To Fluent Bit even an empty salt asks for a password.
+    /// Encodes the message as `MessagePack`.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        pack::array_header(2, &mut out);
+        pack::string("HELO", &mut out);
+        pack::map_header(if self.requires_login() { 3 } else { 2 }, &mut out);
+        // Omit an empty salt, because Fluent Bit treats even that as a request for a password.
         for (name, value) in [("nonce", &self.nonce), ("auth", &self.salt)] {
             if !value.is_empty() {
-                pack::text(name, &mut to);
-                pack::text(&String::from_utf8_lossy(value), &mut to);
+                pack::string(name, &mut out);
+                pack::string(&String::from_utf8_lossy(value), &mut out);
             }
         }
-        pack::text("keepalive", &mut to);
-        pack::bool(true, &mut to);
-        to
+        pack::string("keepalive", &mut out);
+        pack::bool(true, &mut out);
+        out
     }
 
-    pub(crate) fn read(from: &mut Unpack) -> Result<Self> {
+    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self> {
         let mut hello = Self { nonce: Vec::new(), salt: Vec::new() };
-        let Item::Map(count) = from.next()? else { return Err(Error::Shape("a HELO without its options")) };
+        let Item::Map(count) = decoder.read_item()? else {
+            return Err(Error::Malformed("a HELO without its options"));
+        };
         for _ in 0..count {
-            match from.next()? {
-                Item::Text(b"nonce") => hello.nonce = part(from)?.to_vec(),
-                Item::Text(b"auth") => hello.salt = part(from)?.to_vec(),
-                _ => drop(from.skip()?),
+            match decoder.read_item()? {
+                Item::Text(b"nonce") => hello.nonce = read_bytes(decoder)?.to_vec(),
+                Item::Text(b"auth") => hello.salt = read_bytes(decoder)?.to_vec(),
+                _ => drop(decoder.skip()?),
             }
         }
         Ok(hello)
     }
 
-    /// Whether it wants a name and a password.
-    pub fn wants_login(&self) -> bool {
+    /// Whether the receiver requires a user name and password.
+    pub fn requires_login(&self) -> bool {
         !self.salt.is_empty()
     }
 }
 
-/// The sender says who it is.
+/// The `PING` message, with which the sender authenticates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ping {
     host: String,
     salt: Vec<u8>,
     digest: String,
     user: String,
-    password: String,
+    password_digest: String,
 }
 
 impl Ping {
-    /// Answers to a [`Hello`]; `salt` is what nobody has heard before.
+    /// Creates the reply to a [`Hello`]. `salt` must be a fresh value.
     pub fn new(hello: &Hello, host: &str, salt: &str, key: &str, login: Option<&Login>) -> Self {
-        let digested = digest(&[salt.as_bytes(), host.as_bytes(), &hello.nonce, key.as_bytes()]);
-        let login = login.filter(|_| hello.wants_login());
+        let key_digest = sha512_hex(&[salt.as_bytes(), host.as_bytes(), &hello.nonce, key.as_bytes()]);
+        let login = login.filter(|_| hello.requires_login());
         let password = login
-            .map(|Login { user, password }| digest(&[&hello.salt, user.as_bytes(), password.as_bytes()]));
+            .map(|Login { user, password }| sha512_hex(&[&hello.salt, user.as_bytes(), password.as_bytes()]));
         Self {
             host: host.to_owned(),
             salt: salt.into(),
-            digest: digested,
+            digest: key_digest,
             user: login.map(|login| login.user.clone()).unwrap_or_default(),
-            password: password.unwrap_or_default(),
+            password_digest: password.unwrap_or_default(),
         }
     }
 
-    /// As it is sent.
-    pub fn message(&self) -> Vec<u8> {
-        let mut to = Vec::new();
-        pack::list(6, &mut to);
+    /// Encodes the message as `MessagePack`.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        pack::array_header(6, &mut out);
         let salt = String::from_utf8_lossy(&self.salt);
-        for part in ["PING", &self.host, &salt, &self.digest, &self.user, &self.password] {
-            pack::text(part, &mut to);
+        for field in ["PING", &self.host, &salt, &self.digest, &self.user, &self.password_digest] {
+            pack::string(field, &mut out);
         }
-        to
+        out
     }
 
-    /// From after its name on.
-    pub(crate) fn read(from: &mut Unpack) -> Result<Self> {
+    /// Decodes the elements after the `PING` type string.
+    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self> {
         Ok(Self {
-            host: text(from)?,
-            salt: part(from)?.to_vec(),
-            digest: text(from)?,
-            user: text(from)?,
-            password: text(from)?,
+            host: read_string(decoder)?,
+            salt: read_bytes(decoder)?.to_vec(),
+            digest: read_string(decoder)?,
+            user: read_string(decoder)?,
+            password_digest: read_string(decoder)?,
         })
     }
 
-    /// What the sender calls itself.
+    /// Returns the host name that the sender reports.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// Looks whether it answers our [`Hello`], by somebody who knows the key and is one of the `users`,
-    /// if passwords are wanted.
+    /// Verifies that the sender knows the shared key and, if `hello` requires a login, is one of `users`.
     ///
     /// # Errors
-    /// Tells what is wrong, in the words of Fluentd.
-    pub fn check(&self, hello: &Hello, key: &str, users: &[Login]) -> std::result::Result<(), &'static str> {
-        let wanted = digest(&[&self.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]);
-        if !same(&wanted, &self.digest) {
+    /// Returns the reason for the rejection, in Fluentd's wording.
+    pub fn verify(&self, hello: &Hello, key: &str, users: &[Login]) -> std::result::Result<(), &'static str> {
+        let expected = sha512_hex(&[&self.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]);
+        if !constant_time_eq(&expected, &self.digest) {
             return Err("shared_key mismatch");
         }
-        let is_known = |login: &Login| {
-            let wanted = digest(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);
-            login.user == self.user && same(&wanted, &self.password)
+        let matches_login = |login: &Login| {
+            let expected = sha512_hex(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);
+            login.user == self.user && constant_time_eq(&expected, &self.password_digest)
         };
-        if hello.wants_login() && !users.iter().any(is_known) {
+        if hello.requires_login() && !users.iter().any(matches_login) {
             return Err("username/password mismatch");
         }
         Ok(())
     }
 }
 
-/// The receiver lets the sender in, or says why not.
+/// The `PONG` message, with which the receiver accepts or rejects the sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pong {
-    /// Why it does not let us in; none if it does.
-    pub refused: Option<String>,
+    /// The reason for the rejection, or `None` if the sender is accepted.
+    pub rejection: Option<String>,
     host: String,
     digest: String,
 }
 
 impl Pong {
-    /// Lets a sender in, proving that we know the key; or tells it why not.
+    /// Creates the reply to a [`Ping`]: a proof of the shared key if `verification` succeeded, and otherwise
+    /// the reason for the rejection.
     pub fn new(
-        checked: std::result::Result<(), &str>,
+        verification: std::result::Result<(), &str>,
         ping: &Ping,
         hello: &Hello,
         host: &str,
         key: &str,
     ) -> Self {
-        let proof = || digest(&[&ping.salt, host.as_bytes(), &hello.nonce, key.as_bytes()]);
+        let proof = || sha512_hex(&[&ping.salt, host.as_bytes(), &hello.nonce, key.as_bytes()]);
         Self {
-            refused: checked.err().map(str::to_owned),
+            rejection: verification.err().map(str::to_owned),
             host: host.to_owned(),
-            digest: if checked.is_ok() { proof() } else { String::new() },
+            digest: if verification.is_ok() { proof() } else { String::new() },
         }
     }
 
-    /// As it is sent.
-    pub fn message(&self) -> Vec<u8> {
-        let mut to = Vec::new();
-        pack::list(5, &mut to);
-        pack::text("PONG", &mut to);
-        pack::bool(self.refused.is_none(), &mut to);
-        for part in [self.refused.as_deref().unwrap_or_default(), &self.host, &self.digest] {
-            pack::text(part, &mut to);
+    /// Encodes the message as `MessagePack`.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        pack::array_header(5, &mut out);
+        pack::string("PONG", &mut out);
+        pack::bool(self.rejection.is_none(), &mut out);
+        for field in [self.rejection.as_deref().unwrap_or_default(), &self.host, &self.digest] {
+            pack::string(field, &mut out);
         }
-        to
+        out
     }
 
-    /// From after its name on.
-    pub(crate) fn read(from: &mut Unpack) -> Result<Self> {
-        let is_fine = from.next()? == Item::Bool(true);
-        let why = text(from)?;
-        Ok(Self { refused: (!is_fine).then_some(why), host: text(from)?, digest: text(from)? })
+    /// Decodes the elements after the `PONG` type string.
+    pub(crate) fn decode(decoder: &mut Decoder) -> Result<Self> {
+        let is_accepted = decoder.read_item()? == Item::Bool(true);
+        let reason = read_string(decoder)?;
+        Ok(Self {
+            rejection: (!is_accepted).then_some(reason),
+            host: read_string(decoder)?,
+            digest: read_string(decoder)?,
+        })
     }
 
-    /// Whether the receiver knows the key as well: anybody could say yes.
-    pub fn proves(&self, ping: &Ping, hello: &Hello, key: &str) -> bool {
-        same(&digest(&[&ping.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]), &self.digest)
+    /// Whether the digest proves that the receiver knows the shared key. Acceptance alone does not
+    /// authenticate the receiver.
+    pub fn proves_key(&self, ping: &Ping, hello: &Hello, key: &str) -> bool {
+        constant_time_eq(
+            &sha512_hex(&[&ping.salt, self.host.as_bytes(), &hello.nonce, key.as_bytes()]),
+            &self.digest,
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Answer, Message};
+    use crate::{Message, Response};
 
-    /// All that is said between two, each with a key; the sender's password is `p`.
-    fn shake(ours: &str, theirs: &str, users: &[(&str, &str)]) -> (Option<String>, bool) {
+    /// Runs a handshake in which the sender logs in as `u` with password `p`. Returns the rejection reason,
+    /// and whether the receiver proved its key.
+    fn handshake(sender_key: &str, receiver_key: &str, users: &[(&str, &str)]) -> (Option<String>, bool) {
         let login = |&(user, password): &(&str, &str)| Login { user: user.into(), password: password.into() };
         let users: Vec<_> = users.iter().map(login).collect();
         let hello = Hello::new("nonce", (!users.is_empty()).then_some("salt"));
-        let Ok(Answer::Hello(heard)) = Answer::read(&hello.message()) else { panic!() };
-        let ping = Ping::new(&heard, "web1", "s", ours, Some(&login(&("u", "p"))));
-        let said = ping.message();
-        let Ok(Message::Ping(came)) = Message::read(&said, 1000) else { panic!() };
-        let answer = Pong::new(came.check(&hello, theirs, &users), &came, &hello, "logs", theirs).message();
-        let Ok(Answer::Pong(answer)) = Answer::read(&answer) else { panic!() };
-        (answer.refused.clone(), answer.proves(&ping, &heard, ours))
+        let Ok(Response::Hello(received_hello)) = Response::parse(&hello.encode()) else { panic!() };
+        let ping = Ping::new(&received_hello, "web1", "s", sender_key, Some(&login(&("u", "p"))));
+        let encoded = ping.encode();
+        let Ok(Message::Ping(received_ping)) = Message::parse(&encoded, 1000) else { panic!() };
+        let response = Pong::new(
+            received_ping.verify(&hello, receiver_key, &users),
+            &received_ping,
+            &hello,
+            "logs",
+            receiver_key,
+        )
+        .encode();
+        let Ok(Response::Pong(response)) = Response::parse(&response) else { panic!() };
+        (response.rejection.clone(), response.proves_key(&ping, &received_hello, sender_key))
     }
 
     #[test]
-    fn who_knows_the_key_and_the_password_is_let_in() {
-        assert_eq!(shake("k", "k", &[]), (None, true));
-        assert_eq!(shake("k", "k", &[("a", "x"), ("u", "p")]), (None, true));
-        assert_eq!(shake("k", "other", &[]).0.as_deref(), Some("shared_key mismatch"));
+    fn accepts_only_the_correct_key_and_password() {
+        assert_eq!(handshake("k", "k", &[]), (None, true));
+        assert_eq!(handshake("k", "k", &[("a", "x"), ("u", "p")]), (None, true));
+        assert_eq!(handshake("k", "other", &[]).0.as_deref(), Some("shared_key mismatch"));
         for users in [&[("u", "x")], &[("a", "p")]] {
-            assert_eq!(shake("k", "k", users).0.as_deref(), Some("username/password mismatch"));
+            assert_eq!(handshake("k", "k", users).0.as_deref(), Some("username/password mismatch"));
         }
     }
 
     #[test]
-    fn a_receiver_that_says_yes_without_the_key_proves_nothing() {
+    fn pong_with_the_wrong_key_does_not_authenticate_the_receiver() {
         let hello = Hello::new("nonce", None);
         let ping = Ping::new(&hello, "web1", "s", "k", None);
-        assert!(!Pong::new(Ok(()), &ping, &hello, "logs", "guess").proves(&ping, &hello, "k"));
+        assert!(!Pong::new(Ok(()), &ping, &hello, "logs", "guess").proves_key(&ping, &hello, "k"));
     }
 
     #[test]
-    fn a_salt_need_not_be_text() {
+    fn accepts_a_salt_that_is_not_utf8() {
         let ping =
             Ping { salt: b"\xff\x00".to_vec(), ..Ping::new(&Hello::new("n", None), "h", "", "k", None) };
-        let said = b"\x96\xa4PING\xa1h\xa2\xff\x00\xa0\xa0\xa0";
-        let Ok(Message::Ping(came)) = Message::read(said, 1000) else { panic!() };
-        assert_eq!(came.salt, ping.salt);
+        let encoded = b"\x96\xa4PING\xa1h\xa2\xff\x00\xa0\xa0\xa0";
+        let Ok(Message::Ping(decoded)) = Message::parse(encoded, 1000) else { panic!() };
+        assert_eq!(decoded.salt, ping.salt);
     }
 
     #[test]

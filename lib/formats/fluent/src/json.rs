@@ -1,95 +1,109 @@
-//! `MessagePack` as JSON.
+//! Converts `MessagePack` to JSON.
 
 use std::io::Write;
 
 use data_encoding::BASE64;
 
-use crate::time::Clock;
-use crate::unpack::{Item, Unpack};
-use crate::{Error, Result, Time};
+use crate::time::TimeFormatter;
+use crate::unpack::{Decoder, Item};
+use crate::{Error, EventTime, Result};
 
-/// As deep as a record may be: what reads our rows takes 127 levels.
-const LEVELS: u32 = 100;
+/// The maximum nesting depth of a record. Downstream JSON parsers accept 127 levels.
+const MAX_DEPTH: u32 = 100;
 
-/// Writes the next value with all that stands in it.
-pub(crate) fn value(from: &mut Unpack, clock: &mut Clock, level: u32, to: &mut Vec<u8>) -> Result<()> {
-    let item = from.next()?;
+/// Writes the next value as JSON, including all nested values.
+pub(crate) fn write_value(
+    decoder: &mut Decoder,
+    formatter: &mut TimeFormatter,
+    depth: u32,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    let item = decoder.read_item()?;
     match item {
-        Item::List(_) | Item::Map(_) if level == LEVELS => return Err(Error::Deep),
-        Item::List(count) => {
-            to.push(b'[');
-            for at in 0..count {
-                if at > 0 {
-                    to.push(b',');
+        Item::Array(_) | Item::Map(_) if depth == MAX_DEPTH => return Err(Error::TooDeep),
+        Item::Array(count) => {
+            out.push(b'[');
+            for index in 0..count {
+                if index > 0 {
+                    out.push(b',');
                 }
-                value(from, clock, level + 1, to)?;
+                write_value(decoder, formatter, depth + 1, out)?;
             }
-            to.push(b']');
+            out.push(b']');
         }
         Item::Map(count) => {
-            to.push(b'{');
-            for at in 0..count {
-                if at > 0 {
-                    to.push(b',');
+            out.push(b'{');
+            for index in 0..count {
+                if index > 0 {
+                    out.push(b',');
                 }
-                name(from, clock, to)?;
-                value(from, clock, level + 1, to)?;
+                write_key(decoder, formatter, out)?;
+                write_value(decoder, formatter, depth + 1, out)?;
             }
-            to.push(b'}');
+            out.push(b'}');
         }
-        Item::Ext(kind, bytes) => match Time::of_ext(kind, bytes) {
+        Item::Ext(kind, bytes) => match EventTime::from_ext(kind, bytes) {
             Some(time) => {
-                to.push(b'"');
-                clock.write(time, to);
-                to.push(b'"');
+                out.push(b'"');
+                formatter.write(time, out);
+                out.push(b'"');
             }
-            None => ndjson::quote(&BASE64.encode(bytes), to),
+            None => ndjson::quote(&BASE64.encode(bytes), out),
         },
-        plain => scalar(plain, to),
+        scalar => write_scalar(scalar, out),
     }
     Ok(())
 }
 
-/// Writes the next value as a field's name, with its colon.
-pub(crate) fn name(from: &mut Unpack, clock: &mut Clock, to: &mut Vec<u8>) -> Result<()> {
-    as_text(from, clock, to)?;
-    to.push(b':');
+/// Writes the next value as an object key, followed by a colon.
+pub(crate) fn write_key(
+    decoder: &mut Decoder,
+    formatter: &mut TimeFormatter,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    write_as_string(decoder, formatter, out)?;
+    out.push(b':');
     Ok(())
 }
 
-/// Writes the next value as text, whatever it is.
-pub(crate) fn as_text(from: &mut Unpack, clock: &mut Clock, to: &mut Vec<u8>) -> Result<()> {
-    let start = to.len();
-    value(from, clock, 0, to)?;
-    if to[start] != b'"' {
-        let written = to.split_off(start);
-        text(&written, to);
+/// Writes the next value as a JSON string. A value of another type is serialized and then quoted.
+pub(crate) fn write_as_string(
+    decoder: &mut Decoder,
+    formatter: &mut TimeFormatter,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    let start = out.len();
+    write_value(decoder, formatter, 0, out)?;
+    if out[start] != b'"' {
+        let serialized = out.split_off(start);
+        write_string(&serialized, out);
     }
     Ok(())
 }
 
-fn scalar(item: Item, to: &mut Vec<u8>) {
-    // Room in memory does not run out by an error.
+fn write_scalar(item: Item, out: &mut Vec<u8>) {
+    // Writing to a `Vec` cannot fail.
     let _ = match item {
-        Item::Bool(yes) => write!(to, "{yes}"),
-        Item::Signed(number) => write!(to, "{number}"),
-        Item::Unsigned(number) => write!(to, "{number}"),
-        Item::Float(number) if number.is_finite() => write!(to, "{number:?}"),
-        Item::Short(number) if number.is_finite() => write!(to, "{number:?}"),
+        Item::Bool(value) => write!(out, "{value}"),
+        Item::Signed(number) => write!(out, "{number}"),
+        Item::Unsigned(number) => write!(out, "{number}"),
+        Item::Float64(number) if number.is_finite() => write!(out, "{number:?}"),
+        Item::Float32(number) if number.is_finite() => write!(out, "{number:?}"),
         Item::Text(bytes) | Item::Bytes(bytes) => {
-            text(bytes, to);
+            write_string(bytes, out);
             Ok(())
         }
-        // JSON has no word for what is no number or without end.
-        _ => write!(to, "null"),
+        // Nil becomes null, as do NaN and infinity, which JSON cannot represent.
+        _ => write!(out, "null"),
     };
 }
 
-/// Ruby calls most of its text bytes. What is no UTF-8 is replaced, as in any line of a log.
-fn text(bytes: &[u8], to: &mut Vec<u8>) {
+/// Writes bytes as a JSON string, since Ruby sends most text as binary. Invalid UTF-8 is replaced, as for
+/// other log lines.
+fn write_string(bytes: &[u8], out: &mut Vec<u8>) {
     match std::str::from_utf8(bytes) {
-        Ok(text) => ndjson::quote(text, to),
-        Err(_) => ndjson::quote(&String::from_utf8_lossy(bytes), to),
+        Ok(text) => ndjson::quote(text, out),
+        Err(_) => ndjson::quote(&String::from_utf8_lossy(bytes), out),
     }
 }
 
@@ -98,14 +112,14 @@ mod tests {
     use super::*;
 
     fn json(bytes: &[u8]) -> Result<String> {
-        let mut to = Vec::new();
-        value(&mut Unpack::new(bytes), &mut Clock::default(), 0, &mut to)?;
-        Ok(String::from_utf8(to).unwrap())
+        let mut out = Vec::new();
+        write_value(&mut Decoder::new(bytes), &mut TimeFormatter::default(), 0, &mut out)?;
+        Ok(String::from_utf8(out).unwrap())
     }
 
     #[test]
-    fn whatever_stands_in_a_record_has_a_form_in_json() {
-        for (bytes, wanted) in [
+    fn converts_every_value_type_to_json() {
+        for (bytes, expected) in [
             (&b"\x83\xa1a\x92\x01\xc0\xa1b\x80\xa1c\xc3"[..], r#"{"a":[1,null],"b":{},"c":true}"#),
             (b"\xcf\xff\xff\xff\xff\xff\xff\xff\xff", "18446744073709551615"),
             (b"\xcb\x7f\xf8\0\0\0\0\0\0", "null"),
@@ -118,14 +132,14 @@ mod tests {
             (b"\xd5\x07\x01\x02", "\"AQI=\""),
             (b"\x82\x07\x01\x92\x01\x02\xc0", r#"{"7":1,"[1,2]":null}"#),
         ] {
-            assert_eq!(json(bytes).as_deref(), Ok(wanted), "{bytes:x?}");
+            assert_eq!(json(bytes).as_deref(), Ok(expected), "{bytes:x?}");
         }
     }
 
     #[test]
-    fn what_is_too_deep_to_be_read_by_anybody_is_refused() {
+    fn rejects_nesting_deeper_than_100_levels() {
         let nested = |levels| [vec![0x91; levels], vec![0xc0]].concat();
         assert!(json(&nested(100)).is_ok());
-        assert_eq!(json(&nested(101)), Err(Error::Deep));
+        assert_eq!(json(&nested(101)), Err(Error::TooDeep));
     }
 }

@@ -1,52 +1,52 @@
-//! JSON as `MessagePack`.
+//! Parses JSON lines into events and encodes their records as `MessagePack`.
 
 use std::borrow::Cow;
 
 use memchr::memchr2;
 use ndjson::{FieldSelector, ScanError, Value};
 
-use crate::{TAG, TIME, Time, number, pack};
+use crate::{EventTime, TAG_FIELD, TIME_FIELD, number, pack};
 
-/// An event as somebody wrote it: a JSON object.
+/// An event to send, backed by a line that holds a JSON object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event<'a> {
     line: &'a [u8],
-    /// What its field `fluent.tag` says.
+    /// The value of the `fluent.tag` field.
     pub tag: Option<Cow<'a, str>>,
-    /// What its field `@timestamp` says, if that is a time.
-    pub time: Option<Time>,
+    /// The value of the `@timestamp` field, if it is a valid time.
+    pub time: Option<EventTime>,
 }
 
-/// Reads events.
+/// Validates JSON lines and extracts their tag and time.
 #[derive(Debug)]
-pub struct Reader {
+pub struct EventParser {
     fields: FieldSelector,
 }
 
-impl Default for Reader {
+impl Default for EventParser {
     fn default() -> Self {
         let mut fields = FieldSelector::new();
-        for name in [TIME, TAG] {
-            // With a slash in front a dot is part of the name.
-            let known = fields.select(&format!("/{name}"));
-            debug_assert!(known.is_ok(), "{name} is a name");
+        for name in [TIME_FIELD, TAG_FIELD] {
+            // A leading slash makes the name a JSON pointer, in which dots are literal.
+            let registered = fields.select(&format!("/{name}"));
+            debug_assert!(registered.is_ok(), "{name} is a name");
         }
         Self { fields }
     }
 }
 
-impl Reader {
-    /// Reads an event.
+impl EventParser {
+    /// Parses a line into an event.
     ///
     /// # Errors
-    /// Fails if the line is no JSON object.
-    pub fn read<'a>(&self, line: &'a [u8]) -> Result<Event<'a>, ScanError> {
-        let mut found = [Value::Missing; 2];
-        self.fields.extract(line, &mut found)?;
-        let [time, tag] = found;
+    /// Fails if the line is not a JSON object.
+    pub fn parse<'a>(&self, line: &'a [u8]) -> Result<Event<'a>, ScanError> {
+        let mut values = [Value::Missing; 2];
+        self.fields.extract(line, &mut values)?;
+        let [time, tag] = values;
         let time = match time {
-            Value::Text(text) => Time::of_text(&text.decode()),
-            Value::Number(number) => Time::of_number(number),
+            Value::Text(text) => EventTime::parse_text(&text.decode()),
+            Value::Number(number) => EventTime::parse_number(number),
             _ => None,
         };
         Ok(Event { line, tag: tag.text(), time })
@@ -54,93 +54,94 @@ impl Reader {
 }
 
 impl Event<'_> {
-    /// Adds all its fields.
-    pub(crate) fn pack(&self, to: &mut Vec<u8>) {
-        Walk { text: self.line, at: 0 }.value(to);
+    /// Encodes all fields of the event as a `MessagePack` map.
+    pub(crate) fn pack(&self, out: &mut Vec<u8>) {
+        Transcoder { text: self.line, offset: 0 }.pack_value(out);
     }
 }
 
-/// Goes through JSON that was checked: what could not be there is not looked for.
-struct Walk<'a> {
+/// Converts JSON to `MessagePack`. The JSON must already be validated, since syntax errors are not detected.
+struct Transcoder<'a> {
     text: &'a [u8],
-    at: usize,
+    offset: usize,
 }
 
-impl Walk<'_> {
-    /// The next byte that is neither space nor a comma or colon.
-    fn next(&mut self) -> u8 {
-        let rest = self.text.get(self.at..).unwrap_or_default();
-        let between = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
-        self.at += rest.iter().take_while(between).count();
-        self.text.get(self.at).copied().unwrap_or(b']')
+impl Transcoder<'_> {
+    /// Skips whitespace, commas and colons, and returns the next byte without consuming it.
+    fn peek_token(&mut self) -> u8 {
+        let rest = self.text.get(self.offset..).unwrap_or_default();
+        let is_separator = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
+        self.offset += rest.iter().take_while(is_separator).count();
+        self.text.get(self.offset).copied().unwrap_or(b']')
     }
 
-    fn value(&mut self, to: &mut Vec<u8>) {
-        match self.next() {
-            b'"' => self.string(to),
-            b'{' => self.members(b'}', 0xde, to),
-            b'[' => self.members(b']', 0xdc, to),
-            b't' => self.word(4, |to| pack::bool(true, to), to),
-            b'f' => self.word(5, |to| pack::bool(false, to), to),
-            b'n' => self.word(4, pack::nil, to),
+    fn pack_value(&mut self, out: &mut Vec<u8>) {
+        match self.peek_token() {
+            b'"' => self.pack_string(out),
+            b'{' => self.pack_container(b'}', 0xde, out),
+            b'[' => self.pack_container(b']', 0xdc, out),
+            b't' => self.pack_literal(4, |out| pack::bool(true, out), out),
+            b'f' => self.pack_literal(5, |out| pack::bool(false, out), out),
+            b'n' => self.pack_literal(4, pack::nil, out),
             _ => {
-                let rest = &self.text[self.at..];
-                let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
-                let length = rest.iter().take_while(is_part).count();
-                number::pack(std::str::from_utf8(&rest[..length]).unwrap_or_default(), to);
-                // Always further, whatever was there.
-                self.at += length.max(1);
+                let rest = &self.text[self.offset..];
+                let is_number_byte =
+                    |byte: &&u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+                let length = rest.iter().take_while(is_number_byte).count();
+                number::pack(std::str::from_utf8(&rest[..length]).unwrap_or_default(), out);
+                // Advance by at least one byte, so that invalid input cannot cause an endless loop.
+                self.offset += length.max(1);
             }
         }
     }
 
-    fn word(&mut self, length: usize, pack: impl FnOnce(&mut Vec<u8>), to: &mut Vec<u8>) {
-        self.at += length;
-        pack(to);
+    fn pack_literal(&mut self, length: usize, pack: impl FnOnce(&mut Vec<u8>), out: &mut Vec<u8>) {
+        self.offset += length;
+        pack(out);
     }
 
-    /// The members of an object or a list. Their number stands before them and is known behind them, so
-    /// there is room for it.
-    fn members(&mut self, end: u8, short: u8, to: &mut Vec<u8>) {
-        self.at += 1;
-        let start = to.len();
-        to.extend_from_slice(&[short, 0, 0]);
+    /// Encodes an object or array. The element count precedes the elements but is known only after them, so a
+    /// 16-bit count is reserved and widened if needed.
+    fn pack_container(&mut self, closing_bracket: u8, marker16: u8, out: &mut Vec<u8>) {
+        self.offset += 1;
+        let start = out.len();
+        out.extend_from_slice(&[marker16, 0, 0]);
         let mut count = 0_u32;
-        while self.next() != end && self.at < self.text.len() {
-            if end == b'}' {
-                self.string(to);
+        while self.peek_token() != closing_bracket && self.offset < self.text.len() {
+            if closing_bracket == b'}' {
+                self.pack_string(out);
             }
-            self.value(to);
+            self.pack_value(out);
             count += 1;
         }
-        self.at += 1;
+        self.offset += 1;
         if let Ok(count) = u16::try_from(count) {
-            to[start + 1..start + 3].copy_from_slice(&count.to_be_bytes());
+            out[start + 1..start + 3].copy_from_slice(&count.to_be_bytes());
         } else {
             let [a, b, c, d] = count.to_be_bytes();
-            to.splice(start..start + 3, [short + 1, a, b, c, d]);
+            out.splice(start..start + 3, [marker16 + 1, a, b, c, d]);
         }
     }
 
-    fn string(&mut self, to: &mut Vec<u8>) {
-        let start = self.at;
-        let (mut at, mut is_escaped) = (start + 1, false);
-        while let Some(found) = self.text.get(at..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
-            at += found;
-            if self.text[at] == b'"' {
+    fn pack_string(&mut self, out: &mut Vec<u8>) {
+        let start = self.offset;
+        let (mut position, mut is_escaped) = (start + 1, false);
+        while let Some(distance) = self.text.get(position..).and_then(|rest| memchr2(b'"', b'\\', rest)) {
+            position += distance;
+            if self.text[position] == b'"' {
                 break;
             }
             is_escaped = true;
-            at += 2;
+            position += 2;
         }
-        let end = (at + 1).min(self.text.len());
-        self.at = end;
+        let end = (position + 1).min(self.text.len());
+        self.offset = end;
         let quoted = &self.text[start..end];
         if is_escaped {
-            pack::text(&serde_json::from_slice::<String>(quoted).unwrap_or_default(), to);
+            pack::string(&serde_json::from_slice::<String>(quoted).unwrap_or_default(), out);
         } else {
-            let plain = std::str::from_utf8(&quoted[1..quoted.len() - 1]).unwrap_or_default();
-            pack::text(plain, to);
+            let content = std::str::from_utf8(&quoted[1..quoted.len() - 1]).unwrap_or_default();
+            pack::string(content, out);
         }
     }
 }

@@ -1,106 +1,107 @@
-//! Events as rows: a JSON object a line.
+//! Writes received events as NDJSON.
 
-use crate::time::Clock;
-use crate::unpack::{Item, Unpack};
-use crate::{Error, Result, TAG, TIME, Time, json};
+use crate::time::TimeFormatter;
+use crate::unpack::{Decoder, Item};
+use crate::{Error, EventTime, Result, TAG_FIELD, TIME_FIELD, json};
 
-/// Rows, and what they are written with.
+/// An output buffer of events, one JSON object per line.
 #[derive(Clone, Debug)]
-pub struct Rows {
-    /// The rows, each with the end of its line.
+pub struct NdjsonRows {
+    /// The rows, each terminated by a newline.
     pub bytes: Vec<u8>,
-    clock: Clock,
-    now: Time,
+    formatter: TimeFormatter,
+    now: EventTime,
 }
 
-impl Rows {
-    /// None yet. Events without a time are of `now`.
-    pub fn new(now: Time) -> Self {
-        Self { bytes: Vec::new(), clock: Clock::default(), now }
+impl NdjsonRows {
+    /// Creates an empty buffer. Events without a time get `now`.
+    pub fn new(now: EventTime) -> Self {
+        Self { bytes: Vec::new(), formatter: TimeFormatter::default(), now }
     }
 
-    /// Events without a time are of this moment from now on.
-    pub fn at(&mut self, now: Time) {
+    /// Sets the time for subsequent events that have none.
+    pub fn set_now(&mut self, now: EventTime) {
         self.now = now;
     }
 
-    /// Adds the event that comes next: a list with its time and its record.
-    pub(crate) fn entry(&mut self, from: &mut Unpack, tag: &[u8]) -> Result<()> {
-        let Item::List(count @ 2..) = from.next()? else {
-            return Err(Error::Shape("an event that is not a list of a time and a record"));
+    /// Decodes and appends a `[time, record]` entry.
+    pub(crate) fn push_entry(&mut self, decoder: &mut Decoder, tag: &[u8]) -> Result<()> {
+        let Item::Array(count @ 2..) = decoder.read_item()? else {
+            return Err(Error::Malformed("an event that is not a list of a time and a record"));
         };
-        self.event(from, tag)?;
-        (2..count).try_for_each(|_| from.skip().map(drop))
+        self.push_event(decoder, tag)?;
+        (2..count).try_for_each(|_| decoder.skip().map(drop))
     }
 
-    /// Adds an event whose time and record come next.
-    pub(crate) fn event(&mut self, from: &mut Unpack, tag: &[u8]) -> Result<()> {
-        let mut ahead = *from;
-        // Fluent Bit may put a list there, of the time and what it knows beside it.
-        if let Item::List(2) = ahead.next()? {
-            let time = Time::of_item(&ahead.next()?);
-            let mut beside = ahead;
-            from.skip()?;
-            let is_empty = matches!(ahead.next()?, Item::Map(0) | Item::Nil);
-            return self.record(from, time, tag, (!is_empty).then_some(&mut beside));
+    /// Decodes a time followed by a record, and appends the event.
+    pub(crate) fn push_event(&mut self, decoder: &mut Decoder, tag: &[u8]) -> Result<()> {
+        let mut lookahead = *decoder;
+        // Fluent Bit may send `[time, metadata]` in place of the time.
+        if let Item::Array(2) = lookahead.read_item()? {
+            let time = EventTime::from_item(&lookahead.read_item()?);
+            let mut metadata = lookahead;
+            decoder.skip()?;
+            let is_empty = matches!(lookahead.read_item()?, Item::Map(0) | Item::Nil);
+            return self.push_record(decoder, time, tag, (!is_empty).then_some(&mut metadata));
         }
-        let time = Time::of_item(&from.next()?);
-        self.record(from, time, tag, None)
+        let time = EventTime::from_item(&decoder.read_item()?);
+        self.push_record(decoder, time, tag, None)
     }
 
-    /// Adds a record: its own fields, and behind them its time and tag, unless it has them itself.
-    pub(crate) fn record(
+    /// Appends a record's fields, followed by the metadata, time and tag. A time or tag field in the record
+    /// takes precedence.
+    pub(crate) fn push_record(
         &mut self,
-        from: &mut Unpack,
-        time: Option<Time>,
+        decoder: &mut Decoder,
+        time: Option<EventTime>,
         tag: &[u8],
-        beside: Option<&mut Unpack>,
+        metadata: Option<&mut Decoder>,
     ) -> Result<()> {
-        let Self { bytes: to, clock, now } = self;
-        let (mut timed, mut tagged) = (false, false);
-        to.push(b'{');
-        let start = to.len();
-        let mut ahead = *from;
-        match ahead.next()? {
+        let Self { bytes: out, formatter, now } = self;
+        let (mut has_time, mut has_tag) = (false, false);
+        out.push(b'{');
+        let start = out.len();
+        let mut lookahead = *decoder;
+        match lookahead.read_item()? {
             Item::Map(count) => {
-                *from = ahead;
+                *decoder = lookahead;
                 for _ in 0..count {
-                    let name = to.len();
-                    json::name(from, clock, to)?;
-                    let written = &to[name + 1..to.len() - 2];
-                    timed |= written == TIME.as_bytes();
-                    tagged |= written == TAG.as_bytes();
-                    json::value(from, clock, 1, to)?;
-                    to.push(b',');
+                    let key_start = out.len();
+                    json::write_key(decoder, formatter, out)?;
+                    let key = &out[key_start + 1..out.len() - 2];
+                    has_time |= key == TIME_FIELD.as_bytes();
+                    has_tag |= key == TAG_FIELD.as_bytes();
+                    json::write_value(decoder, formatter, 1, out)?;
+                    out.push(b',');
                 }
             }
-            Item::Nil => *from = ahead,
-            // What is no map is a message, as if it had been a line.
+            Item::Nil => *decoder = lookahead,
+            // A record that is not a map becomes the `message` field, like a plain log line.
             _ => {
-                to.extend_from_slice(b"\"message\":");
-                json::as_text(from, clock, to)?;
-                to.push(b',');
+                out.extend_from_slice(b"\"message\":");
+                json::write_as_string(decoder, formatter, out)?;
+                out.push(b',');
             }
         }
-        if let Some(beside) = beside {
-            to.extend_from_slice(b"\"fluent.metadata\":");
-            json::value(beside, clock, 1, to)?;
-            to.push(b',');
+        if let Some(metadata) = metadata {
+            out.extend_from_slice(b"\"fluent.metadata\":");
+            json::write_value(metadata, formatter, 1, out)?;
+            out.push(b',');
         }
-        if !timed {
-            to.extend_from_slice(b"\"@timestamp\":\"");
-            clock.write(time.unwrap_or(*now), to);
-            to.extend_from_slice(b"\",");
+        if !has_time {
+            out.extend_from_slice(b"\"@timestamp\":\"");
+            formatter.write(time.unwrap_or(*now), out);
+            out.extend_from_slice(b"\",");
         }
-        if !tagged {
-            to.extend_from_slice(b"\"fluent.tag\":");
-            to.extend_from_slice(tag);
-            to.push(b',');
+        if !has_tag {
+            out.extend_from_slice(b"\"fluent.tag\":");
+            out.extend_from_slice(tag);
+            out.push(b',');
         }
-        if to.len() > start {
-            to.pop();
+        if out.len() > start {
+            out.pop();
         }
-        to.extend_from_slice(b"}\n");
+        out.extend_from_slice(b"}\n");
         Ok(())
     }
 }

@@ -1,31 +1,31 @@
-//! `MessagePack`, value by value, borrowed from its bytes.
+//! A zero-copy pull decoder for `MessagePack`.
 
 use crate::{Error, Result};
 
-/// A value; of a list or a map how many stand in it, which follow.
+/// A decoded value. An array or a map holds only its length; its elements are the next items.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Item<'a> {
     Nil,
     Bool(bool),
     Signed(i64),
     Unsigned(u64),
-    Float(f64),
-    Short(f32),
-    /// Text, which need not be UTF-8.
+    Float64(f64),
+    Float32(f32),
+    /// A string, which need not be valid UTF-8.
     Text(&'a [u8]),
     Bytes(&'a [u8]),
     Ext(i8, &'a [u8]),
-    List(usize),
+    Array(usize),
     Map(usize),
 }
 
-/// What the first bytes of a value say of it.
+/// The header of a value: its type and size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct Header {
     kind: Kind,
-    /// How long they are.
+    /// The length of the header in bytes.
     length: usize,
-    /// How many bytes follow, or members of a list or a map.
+    /// The payload length in bytes, or the number of array elements or map entries.
     size: usize,
 }
 
@@ -33,48 +33,48 @@ pub(crate) struct Head {
 enum Kind {
     Nil,
     Bool(bool),
-    /// A number in the first byte.
-    Small(i8),
+    /// A fixint, whose value is stored in the marker byte.
+    FixInt(i8),
     Signed,
     Unsigned,
     Float,
     Text,
     Bytes,
     Ext(i8),
-    List,
+    Array,
     Map,
 }
 
-impl Head {
-    /// Reads it; none if there are too few bytes yet.
+impl Header {
+    /// Parses a header. Returns `None` if more bytes are needed.
     #[inline]
-    pub(crate) fn of(bytes: &[u8]) -> Result<Option<Self>> {
+    pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Self>> {
         let Some(&first) = bytes.first() else { return Ok(None) };
-        let low = |mask: u8| usize::from(first & mask);
-        let plain = |kind, size| Ok(Some(Self { kind, length: 1, size }));
-        // A size of so many bytes follows.
+        let low_bits = |mask: u8| usize::from(first & mask);
+        let marker_only = |kind, size| Ok(Some(Self { kind, length: 1, size }));
+        // The marker is followed by a big-endian size of `width` bytes.
         let sized = |kind, width: usize| {
             let size = bytes.get(1..=width)?;
             let size = size.iter().fold(0, |size, byte| size << 8 | usize::from(*byte));
             Some(Self { kind, length: 1 + width, size })
         };
         match first {
-            0x00..=0x7f | 0xe0..=0xff => plain(Kind::Small(first.cast_signed()), 0),
-            0x80..=0x8f => plain(Kind::Map, low(15)),
-            0x90..=0x9f => plain(Kind::List, low(15)),
-            0xa0..=0xbf => plain(Kind::Text, low(31)),
-            0xc0 => plain(Kind::Nil, 0),
-            0xc1 => Err(Error::Foreign),
-            0xc2 | 0xc3 => plain(Kind::Bool(first == 0xc3), 0),
+            0x00..=0x7f | 0xe0..=0xff => marker_only(Kind::FixInt(first.cast_signed()), 0),
+            0x80..=0x8f => marker_only(Kind::Map, low_bits(15)),
+            0x90..=0x9f => marker_only(Kind::Array, low_bits(15)),
+            0xa0..=0xbf => marker_only(Kind::Text, low_bits(31)),
+            0xc0 => marker_only(Kind::Nil, 0),
+            0xc1 => Err(Error::NotMessagePack),
+            0xc2 | 0xc3 => marker_only(Kind::Bool(first == 0xc3), 0),
             0xc4..=0xc6 => Ok(sized(Kind::Bytes, 1 << (first - 0xc4))),
             0xc7..=0xc9 => {
                 let width = 1 << (first - 0xc7);
                 let ext = bytes.get(1 + width).and_then(|kind| sized(Kind::Ext(kind.cast_signed()), width));
                 Ok(ext.map(|ext| Self { length: ext.length + 1, ..ext }))
             }
-            0xca | 0xcb => plain(Kind::Float, 4 << (first - 0xca)),
-            0xcc..=0xcf => plain(Kind::Unsigned, 1 << (first - 0xcc)),
-            0xd0..=0xd3 => plain(Kind::Signed, 1 << (first - 0xd0)),
+            0xca | 0xcb => marker_only(Kind::Float, 4 << (first - 0xca)),
+            0xcc..=0xcf => marker_only(Kind::Unsigned, 1 << (first - 0xcc)),
+            0xd0..=0xd3 => marker_only(Kind::Signed, 1 << (first - 0xd0)),
             0xd4..=0xd8 => {
                 let ext = |kind: &u8| Self {
                     kind: Kind::Ext(kind.cast_signed()),
@@ -84,82 +84,85 @@ impl Head {
                 Ok(bytes.get(1).map(ext))
             }
             0xd9..=0xdb => Ok(sized(Kind::Text, 1 << (first - 0xd9))),
-            0xdc | 0xdd => Ok(sized(Kind::List, 2 << (first - 0xdc))),
+            0xdc | 0xdd => Ok(sized(Kind::Array, 2 << (first - 0xdc))),
             0xde | 0xdf => Ok(sized(Kind::Map, 2 << (first - 0xde))),
         }
     }
 
-    /// How long the value is without its members.
-    pub(crate) fn whole(&self) -> usize {
-        if matches!(self.kind, Kind::List | Kind::Map) { self.length } else { self.length + self.size }
+    /// Returns the length of the header and payload, excluding the elements of an array or map.
+    pub(crate) fn encoded_len(&self) -> usize {
+        if matches!(self.kind, Kind::Array | Kind::Map) { self.length } else { self.length + self.size }
     }
 
-    /// How many values stand in it.
-    pub(crate) fn members(&self) -> usize {
+    /// Returns the number of directly nested values. A map entry counts as two.
+    pub(crate) fn child_count(&self) -> usize {
         match self.kind {
-            Kind::List => self.size,
+            Kind::Array => self.size,
             Kind::Map => self.size.saturating_mul(2),
             _ => 0,
         }
     }
 }
 
-/// Reads values one after the other.
+/// Reads `MessagePack` values in sequence from a byte slice.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Unpack<'a> {
+pub(crate) struct Decoder<'a> {
     pub(crate) rest: &'a [u8],
 }
 
-impl<'a> Unpack<'a> {
+impl<'a> Decoder<'a> {
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
     #[inline]
-    pub(crate) fn next(&mut self) -> Result<Item<'a>> {
-        let head = Head::of(self.rest)?.ok_or(Error::Cut)?;
-        let (value, rest) = self.rest.split_at_checked(head.whole()).ok_or(Error::Cut)?;
+    pub(crate) fn read_item(&mut self) -> Result<Item<'a>> {
+        let header = Header::parse(self.rest)?.ok_or(Error::Truncated)?;
+        let (value, rest) = self.rest.split_at_checked(header.encoded_len()).ok_or(Error::Truncated)?;
         self.rest = rest;
-        let body = &value[head.length..];
-        Ok(match head.kind {
+        let body = &value[header.length..];
+        Ok(match header.kind {
             Kind::Nil => Item::Nil,
             Kind::Bool(value) => Item::Bool(value),
-            Kind::Small(value) => Item::Signed(value.into()),
-            Kind::Unsigned => Item::Unsigned(big_endian(body)),
+            Kind::FixInt(value) => Item::Signed(value.into()),
+            Kind::Unsigned => Item::Unsigned(read_big_endian(body)),
             Kind::Signed => {
-                let unused = 64 - 8 * body.len();
-                Item::Signed((big_endian(body) << unused).cast_signed() >> unused)
+                let unused_bits = 64 - 8 * body.len();
+                Item::Signed((read_big_endian(body) << unused_bits).cast_signed() >> unused_bits)
             }
             Kind::Float => match *body {
-                [a, b, c, d] => Item::Short(f32::from_be_bytes([a, b, c, d])),
-                _ => Item::Float(f64::from_bits(big_endian(body))),
+                [a, b, c, d] => Item::Float32(f32::from_be_bytes([a, b, c, d])),
+                _ => Item::Float64(f64::from_bits(read_big_endian(body))),
             },
             Kind::Text => Item::Text(body),
             Kind::Bytes => Item::Bytes(body),
             Kind::Ext(kind) => Item::Ext(kind, body),
-            // Each takes a byte: what cannot be there makes nobody ask for room.
-            Kind::List | Kind::Map if head.members() > self.rest.len() => return Err(Error::Cut),
-            Kind::List => Item::List(head.size),
-            Kind::Map => Item::Map(head.size),
+            // Each element needs at least one byte. Reject an impossible count before a caller allocates for
+            // it.
+            Kind::Array | Kind::Map if header.child_count() > self.rest.len() => {
+                return Err(Error::Truncated);
+            }
+            Kind::Array => Item::Array(header.size),
+            Kind::Map => Item::Map(header.size),
         })
     }
 
-    /// Passes over a value with all that stands in it.
+    /// Skips a value, including nested values, and returns its encoded bytes.
     pub(crate) fn skip(&mut self) -> Result<&'a [u8]> {
-        let (from, mut open) = (self.rest, 1_usize);
-        while open > 0 {
-            let head = Head::of(self.rest)?.ok_or(Error::Cut)?;
-            self.rest = self.rest.get(head.whole()..).ok_or(Error::Cut)?;
-            open = (open - 1).saturating_add(head.members());
-            if open > self.rest.len() {
-                return Err(Error::Cut);
+        let (start, mut pending_values) = (self.rest, 1_usize);
+        while pending_values > 0 {
+            let header = Header::parse(self.rest)?.ok_or(Error::Truncated)?;
+            self.rest = self.rest.get(header.encoded_len()..).ok_or(Error::Truncated)?;
+            pending_values = (pending_values - 1).saturating_add(header.child_count());
+            if pending_values > self.rest.len() {
+                return Err(Error::Truncated);
             }
         }
-        Ok(&from[..from.len() - self.rest.len()])
+        Ok(&start[..start.len() - self.rest.len()])
     }
 }
 
-pub(crate) fn big_endian(bytes: &[u8]) -> u64 {
+pub(crate) fn read_big_endian(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0, |value, byte| value << 8 | u64::from(*byte))
 }
 
@@ -168,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_of_value_is_read_as_the_format_says() {
+    fn decodes_every_value_type() {
         for (bytes, item) in [
             (&[0x07][..], Item::Signed(7)),
             (&[0xff], Item::Signed(-1)),
@@ -180,8 +183,8 @@ mod tests {
             (&[0xd0, 0x80], Item::Signed(-128)),
             (&[0xd2, 255, 255, 255, 254], Item::Signed(-2)),
             (&[0xd3, 0x80, 0, 0, 0, 0, 0, 0, 0], Item::Signed(i64::MIN)),
-            (&[0xca, 0x3f, 0xc0, 0, 0], Item::Short(1.5)),
-            (&[0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0], Item::Float(1.5)),
+            (&[0xca, 0x3f, 0xc0, 0, 0], Item::Float32(1.5)),
+            (&[0xcb, 0x3f, 0xf8, 0, 0, 0, 0, 0, 0], Item::Float64(1.5)),
             (&[0xa2, b'h', b'i'], Item::Text(b"hi")),
             (&[0xd9, 1, b'a'], Item::Text(b"a")),
             (&[0xda, 0, 1, b'a'], Item::Text(b"a")),
@@ -189,28 +192,32 @@ mod tests {
             (&[0xc6, 0, 0, 0, 0], Item::Bytes(&[])),
             (&[0xd4, 5, 9], Item::Ext(5, &[9])),
             (&[0xc7, 1, 0xff, 9], Item::Ext(-1, &[9])),
-            (&[0x91, 0xc0], Item::List(1)),
+            (&[0x91, 0xc0], Item::Array(1)),
             (&[0xde, 0, 0], Item::Map(0)),
         ] {
-            assert_eq!(Unpack::new(bytes).next(), Ok(item), "{bytes:x?}");
-            for cut in 0..bytes.len() {
-                assert_eq!(Unpack::new(&bytes[..cut]).next(), Err(Error::Cut), "{bytes:x?} to {cut}");
+            assert_eq!(Decoder::new(bytes).read_item(), Ok(item), "{bytes:x?}");
+            for prefix_len in 0..bytes.len() {
+                assert_eq!(
+                    Decoder::new(&bytes[..prefix_len]).read_item(),
+                    Err(Error::Truncated),
+                    "{bytes:x?} to {prefix_len}"
+                );
             }
         }
-        assert_eq!(Unpack::new(&[0xc1]).next(), Err(Error::Foreign));
+        assert_eq!(Decoder::new(&[0xc1]).read_item(), Err(Error::NotMessagePack));
     }
 
     #[test]
-    fn a_list_that_says_it_has_millions_is_not_believed() {
-        assert_eq!(Unpack::new(&[0xdd, 255, 255, 255, 255, 1]).next(), Err(Error::Cut));
-        assert_eq!(Unpack::new(&[0xdf, 255, 255, 255, 255, 1]).skip(), Err(Error::Cut));
+    fn rejects_a_length_that_exceeds_the_input() {
+        assert_eq!(Decoder::new(&[0xdd, 255, 255, 255, 255, 1]).read_item(), Err(Error::Truncated));
+        assert_eq!(Decoder::new(&[0xdf, 255, 255, 255, 255, 1]).skip(), Err(Error::Truncated));
     }
 
     #[test]
-    fn a_value_is_passed_over_with_all_that_stands_in_it() {
+    fn skip_consumes_nested_values() {
         let bytes = [0x92, 0x81, 0xa1, b'a', 0x91, 0x07, 0xc0, 0x08];
-        let mut unpack = Unpack::new(&bytes);
-        assert_eq!(unpack.skip().unwrap(), &bytes[..7]);
-        assert_eq!(unpack.next(), Ok(Item::Signed(8)));
+        let mut decoder = Decoder::new(&bytes);
+        assert_eq!(decoder.skip().unwrap(), &bytes[..7]);
+        assert_eq!(decoder.read_item(), Ok(Item::Signed(8)));
     }
 }

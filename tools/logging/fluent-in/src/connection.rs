@@ -7,7 +7,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, SystemTime};
 
 use fault::Fault;
-use fluent::{Error, Extent, Message, Rows, Time};
+use fluent::{Error, EventTime, Framer, Message, NdjsonRows};
 
 use crate::door::Door;
 use crate::known::Print;
@@ -97,8 +97,8 @@ pub(crate) struct Connection<'a> {
     end: usize,
     /// The room beyond everybody's that the buffer takes.
     held: Option<Part>,
-    extent: Extent,
-    rows: Rows,
+    extent: Framer,
+    rows: NdjsonRows,
     chunks: Vec<Chunk>,
     acks: Vec<u8>,
     /// Leave to unpack something large, until its rows are safe.
@@ -117,8 +117,8 @@ impl<'a> Connection<'a> {
             start: 0,
             end: 0,
             held: None,
-            extent: Extent::new(shared.limit_bytes),
-            rows: Rows::new(Time::default()),
+            extent: Framer::new(shared.limit_bytes),
+            rows: NdjsonRows::new(EventTime::default()),
             chunks: Vec::new(),
             acks: Vec::new(),
             hand: None,
@@ -143,7 +143,7 @@ impl<'a> Connection<'a> {
 
     /// Takes the messages that are there whole; false if there may be more of them.
     fn take_whole(&mut self) -> Result<bool> {
-        self.rows.at(now());
+        self.rows.set_now(now());
         while self.rows.bytes.len() < SMALL_BYTES {
             let Some(length) = self.whole()? else { return Ok(true) };
             let message = self.start..self.start + length;
@@ -166,7 +166,7 @@ impl<'a> Connection<'a> {
     /// Asks who it is; false if it left, as a balancer does that looks whether we are there.
     fn greet(&mut self) -> Result<bool> {
         let hello = self.shared.door.hello()?;
-        self.say(&hello.message())?;
+        self.say(&hello.encode())?;
         let length = loop {
             match self.whole()? {
                 Some(length) => break length,
@@ -175,18 +175,18 @@ impl<'a> Connection<'a> {
             }
         };
         let bytes = &self.buffer[self.start..self.start + length];
-        let Message::Ping(ping) = Message::read(bytes, SMALL_BYTES)? else {
+        let Message::Ping(ping) = Message::parse(bytes, SMALL_BYTES)? else {
             return Err("it sends events without proving that it knows the key".into());
         };
         self.start += length;
         let (answer, judged) = self.shared.door.judge(&ping, &hello);
-        self.say(&answer.message())?;
+        self.say(&answer.encode())?;
         judged.map(|()| true).map_err(|why| format!("{why} ({})", ping.host()).into())
     }
 
     /// The length of the next message, if it is there whole.
     fn whole(&mut self) -> Result<Option<usize>> {
-        Ok(self.extent.of(&self.buffer[self.start..self.end])?)
+        Ok(self.extent.message_len(&self.buffer[self.start..self.end])?)
     }
 
     /// Adds the events of a message to those that came with it.
@@ -194,7 +194,7 @@ impl<'a> Connection<'a> {
         if message.len() <= SMALL_BYTES {
             match self.add(message.clone(), SMALL_BYTES.min(self.shared.limit_bytes)) {
                 // It unpacks to more.
-                Err(Error::Long(limit)) if limit < self.shared.limit_bytes => {}
+                Err(Error::TooLong(limit)) if limit < self.shared.limit_bytes => {}
                 added => return Ok(added?),
             }
         }
@@ -205,19 +205,19 @@ impl<'a> Connection<'a> {
     }
 
     fn add(&mut self, message: Range<usize>, limit_bytes: usize) -> fluent::Result<()> {
-        let events = match Message::read(&self.buffer[message], limit_bytes)? {
+        let events = match Message::parse(&self.buffer[message], limit_bytes)? {
             Message::Heartbeat => return Ok(()),
-            Message::Ping(_) => return Err(Error::Shape("it sends a login that was not requested")),
+            Message::Ping(_) => return Err(Error::Malformed("it sends a login that was not requested")),
             Message::Events(events) => events,
         };
-        let count = events.write(&mut self.rows)?;
+        let count = events.append_to(&mut self.rows)?;
         if let Some(size) = events.size.filter(|size| *size != count) {
             self.odd = Some(format!("a chunk of {} declares {size} events, but has {count}", events.tag));
         }
-        if let Some(chunk) = events.chunk {
-            self.acks.extend(fluent::ack(chunk));
+        if let Some(chunk) = events.chunk_id {
+            self.acks.extend(fluent::encode_ack(chunk));
         }
-        let print = events.chunk.map(|chunk| Print::of(chunk, &events));
+        let print = events.chunk_id.map(|chunk| Print::of(chunk, &events));
         self.chunks.push(Chunk { end: self.rows.bytes.len(), count, print });
         Ok(())
     }
@@ -267,7 +267,7 @@ impl<'a> Connection<'a> {
         if self.end == 0 && self.held.take().is_some() {
             self.buffer = Vec::new();
         }
-        let wanted = self.extent.known().max(self.end + 1);
+        let wanted = self.extent.min_len().max(self.end + 1);
         if wanted > self.buffer.len() {
             // Twice as much each time, where nobody knows how much comes.
             let size = wanted.max(2 * self.buffer.len()).max(READ_BYTES);
@@ -287,7 +287,7 @@ impl<'a> Connection<'a> {
     }
 }
 
-fn now() -> Time {
+fn now() -> EventTime {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    Time { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
+    EventTime { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
 }

@@ -45,7 +45,7 @@ impl Door {
 
     /// What a sender hears that said who it is, and why it is not let in, if so.
     pub(crate) fn judge(&self, ping: &Ping, hello: &Hello) -> (Pong, Result<(), &'static str>) {
-        let judged = ping.check(hello, &self.key, &self.users);
+        let judged = ping.verify(hello, &self.key, &self.users);
         (Pong::new(judged, ping, hello, &self.host, &self.key), judged)
     }
 }

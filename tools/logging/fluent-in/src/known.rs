@@ -81,7 +81,7 @@ mod tests {
 
     fn print(chunk: &str, content: &[u8]) -> Print {
         let message = [b"\x92\xa1t\xc4", &[u8::try_from(content.len()).unwrap()][..], content].concat();
-        let Ok(fluent::Message::Events(events)) = fluent::Message::read(&message, 100) else { panic!() };
+        let Ok(fluent::Message::Events(events)) = fluent::Message::parse(&message, 100) else { panic!() };
         Print::of(chunk, &events)
     }
 

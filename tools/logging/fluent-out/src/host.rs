@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cli::{Context, Error, HostPort, secret};
 use data_encoding::HEXLOWER;
-use fluent::{Answer, Extent, Login, Ping};
+use fluent::{Framer, Login, Ping, Response};
 use http_client::{Identity, Trust};
 use process::{InterruptibleSocket, StopSignal};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -73,7 +73,7 @@ pub(crate) struct Host {
     line: Box<dyn Line>,
     doing: String,
     heard: Vec<u8>,
-    extent: Extent,
+    extent: Framer,
 }
 
 impl Host {
@@ -97,7 +97,7 @@ impl Host {
             Some(config) => Box::new(secured(socket, &place.host, config, &doing)?),
             None => Box::new(socket),
         };
-        let mut host = Self { line, doing, heard: Vec::new(), extent: Extent::new(ANSWER_BYTES) };
+        let mut host = Self { line, doing, heard: Vec::new(), extent: Framer::new(ANSWER_BYTES) };
         if asks {
             host.enter(papers)?;
         }
@@ -107,27 +107,27 @@ impl Host {
     /// Proves that we know the key, and wants the same proof.
     fn enter(&mut self, papers: &Papers) -> cli::Result<()> {
         let hello = match self.answer() {
-            Ok(Answer::Hello(hello)) => hello,
+            Ok(Response::Hello(hello)) => hello,
             Ok(_) => return Err(Error::invalid(&self.doing, "it does not start with HELO")),
             Err(error) => {
                 return Err(error.hint("a server without a shared key sends no HELO: leave out --shared-key"));
             }
         };
-        if hello.wants_login() && papers.login.is_none() {
+        if hello.requires_login() && papers.login.is_none() {
             return Err(Error::invalid(&self.doing, "it requires a user and a password")
                 .hint("use --user and --password"));
         }
         let salt = HEXLOWER.encode(&random()?);
         let key = papers.key.as_deref().unwrap_or_default();
         let ping = Ping::new(&hello, &papers.name, &salt, key, papers.login.as_ref());
-        self.say(&ping.message())?;
-        let Answer::Pong(judged) = self.answer()? else {
+        self.say(&ping.encode())?;
+        let Response::Pong(judged) = self.answer()? else {
             return Err(Error::invalid(&self.doing, "it does not answer the login"));
         };
-        if let Some(why) = &judged.refused {
+        if let Some(why) = &judged.rejection {
             return Err(Error::invalid(&self.doing, format!("login refused: {why}")));
         }
-        if !judged.proves(&ping, &hello, key) {
+        if !judged.proves_key(&ping, &hello, key) {
             return Err(Error::invalid(
                 &self.doing,
                 "it accepts the login, but does not know the shared key itself",
@@ -143,10 +143,10 @@ impl Host {
     /// The name of what it acknowledges next.
     pub(crate) fn acknowledged(&mut self) -> cli::Result<String> {
         match self.answer()? {
-            Answer::Ack(chunk) => Ok(chunk),
-            Answer::Hello(hello) => {
+            Response::Ack(chunk) => Ok(chunk),
+            Response::Hello(hello) => {
                 let (what, hint) = match hello {
-                    hello if hello.wants_login() => {
+                    hello if hello.requires_login() => {
                         ("a user and a password", "--user, --password and --shared-key")
                     }
                     _ => ("a key", "--shared-key"),
@@ -154,14 +154,14 @@ impl Host {
                 let hint = format!("use {hint}");
                 Err(Error::invalid(&self.doing, format!("it requires {what}")).hint(hint))
             }
-            Answer::Pong(_) => Err(Error::invalid(&self.doing, "it answers a login that was not sent")),
+            Response::Pong(_) => Err(Error::invalid(&self.doing, "it answers a login that was not sent")),
         }
     }
 
-    fn answer(&mut self) -> cli::Result<Answer> {
+    fn answer(&mut self) -> cli::Result<Response> {
         loop {
-            if let Some(length) = self.extent.of(&self.heard).invalid(&self.doing)? {
-                let answer = Answer::read(&self.heard[..length]).invalid(&self.doing);
+            if let Some(length) = self.extent.message_len(&self.heard).invalid(&self.doing)? {
+                let answer = Response::parse(&self.heard[..length]).invalid(&self.doing);
                 self.heard.drain(..length);
                 return answer;
             }

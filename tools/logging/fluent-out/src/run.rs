@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use cli::{Batch, Context, Error, Rejects};
 use data_encoding::BASE64;
-use fluent::{Chunk, Reader, Time};
+use fluent::{Chunk, EventParser, EventTime};
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
 use records::{Reject, RowError};
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
     let mut run = Run {
         args,
         way: Way::new(args, &stop)?,
-        reader: Reader::default(),
+        reader: EventParser::default(),
         chunks: BTreeMap::new(),
         names,
         sent: 0,
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
 struct Run<'a> {
     args: &'a Args,
     way: Way<'a>,
-    reader: Reader,
+    reader: EventParser,
     /// What is collected, by tag.
     chunks: BTreeMap<String, Chunk>,
     /// What the names of chunks are made of, and how many have one.
@@ -102,7 +102,7 @@ impl Run<'_> {
     }
 
     #[inline]
-    fn line(&mut self, line: &Line, now: Time) -> cli::Result<()> {
+    fn line(&mut self, line: &Line, now: EventTime) -> cli::Result<()> {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
@@ -112,7 +112,7 @@ impl Run<'_> {
         if line.is_too_long() {
             return self.reject(bad("longer than 16 MiB"));
         }
-        let event = match self.reader.read(line.bytes) {
+        let event = match self.reader.parse(line.bytes) {
             Ok(event) => event,
             Err(why) => return self.reject(bad(&format!("not a JSON object: {why}"))),
         };
@@ -121,7 +121,7 @@ impl Run<'_> {
             Some(chunk) => chunk,
             None => self.chunks.entry(tag.to_owned()).or_insert_with(|| Chunk::new(self.args.mode.into())),
         };
-        chunk.add(&event, now);
+        chunk.push(&event, now);
         if chunk.is_full(usize::try_from(self.args.chunk.bytes).unwrap_or(usize::MAX)) {
             let tag = tag.to_owned();
             if let Some(chunk) = self.chunks.remove(&tag) {
@@ -143,7 +143,7 @@ impl Run<'_> {
         self.sent += 1;
         let name = Sha256::new().chain_update(&self.names).chain_update(self.sent.to_be_bytes()).finalize();
         let id = BASE64.encode(&name[..16]);
-        let message = chunk.message(tag, &id).doing(SENDING)?;
+        let message = chunk.encode(tag, &id).doing(SENDING)?;
         self.way.send(Sent { id, message, count: chunk.count() as u64, was_said: false })
     }
 
@@ -181,7 +181,7 @@ impl Run<'_> {
     }
 }
 
-fn now() -> Time {
+fn now() -> EventTime {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    Time { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
+    EventTime { seconds: i64::try_from(since.as_secs()).unwrap_or_default(), nanos: since.subsec_nanos() }
 }
