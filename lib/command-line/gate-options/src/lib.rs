@@ -21,16 +21,16 @@ mod reports;
 use std::path::PathBuf;
 
 use cli::{Answer, Context, Result};
-pub use junit::{Case, Cause, Outcome};
+pub use junit::{Cause, Outcome, TestCase};
 pub use reports::{Read, Reports, Unread};
 
 /// What the case of the gate itself is called.
 const VERDICT: &str = "verdict";
 
 /// The case of the gate itself, where it can say more than no: what speaks against a yes.
-pub fn refusal(gate: &str, why: &[String]) -> Option<Case> {
+pub fn refusal(gate: &str, why: &[String]) -> Option<TestCase> {
     let cause = Cause::new("refused", why.first()?, why.join("\n"));
-    Some(Case::new(gate, VERDICT, Outcome::Failed(cause)))
+    Some(TestCase::new(gate, VERDICT, Outcome::Failed(cause)))
 }
 
 /// The option `--junit`.
@@ -49,7 +49,7 @@ impl Junit {
     ///
     /// # Errors
     /// That of the judge, which is an error in the report too; or the report cannot be written.
-    pub fn report(&self, gate: &str, judge: impl FnOnce(&mut Vec<Case>) -> Result) -> Result {
+    pub fn report(&self, gate: &str, judge: impl FnOnce(&mut Vec<TestCase>) -> Result) -> Result {
         let mut cases = Vec::new();
         let answer = judge(&mut cases);
         let Some(file) = &self.file else { return answer };
@@ -76,7 +76,7 @@ impl Junit {
 }
 
 /// What the gate says, as a case.
-fn verdict(gate: &str, answer: &Result) -> Case {
+fn verdict(gate: &str, answer: &Result) -> TestCase {
     let outcome = match answer {
         Ok(Answer::Yes) => Outcome::Passed(String::new()),
         Ok(_) => Outcome::Failed(Cause::new("refused", format!("{gate} failed"), "")),
@@ -87,10 +87,10 @@ fn verdict(gate: &str, answer: &Result) -> Case {
             Outcome::Error(Cause::new(kind, &messages[0], messages.join("\n") + &hint))
         }
     };
-    Case::new(gate, VERDICT, outcome)
+    TestCase::new(gate, VERDICT, outcome)
 }
 
-fn tolerate(case: &mut Case) {
+fn tolerate(case: &mut TestCase) {
     if let Outcome::Failed(cause) | Outcome::Error(cause) = &mut case.outcome {
         case.outcome = Outcome::Skipped(std::mem::take(cause));
     }
@@ -107,7 +107,7 @@ mod tests {
         let file = folder.path().join("junit.xml");
         let junit = Junit { file: Some(file.clone()) };
         let answer = junit.report("a-gate", |cases| {
-            cases.push(Case::new("a-gate", "x", Outcome::Failed(Cause::new("", "bad", ""))));
+            cases.push(TestCase::new("a-gate", "x", Outcome::Failed(Cause::new("", "bad", ""))));
             answer
         });
         let status = answer.map_or_else(|error| error.status(), Answer::status);

@@ -180,11 +180,11 @@ mod tests {
         put("b.xml", "<testsuite>");
         put("c.xml", "<pmd/>");
         let patterns = vec![folder.path().to_string_lossy().into_owned(), "no/*.xml".to_owned()];
-        let is_foreign = |error: &junit::Error| matches!(error, junit::Error::Foreign(_));
+        let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
         let read = || {
             let mut count = 0;
             let reports = Reports { patterns: patterns.clone() };
-            let unread = reports.read(&["xml"], junit::read, is_foreign, |_| count += 1).unwrap();
+            let unread = reports.read(&["xml"], junit::parse, is_foreign, |_| count += 1).unwrap();
             assert_eq!((count, unread.files.len(), &unread.unmatched[..]), (1, 2, &patterns[1..]));
             unread
         };

@@ -1,72 +1,73 @@
-//! A test, and how it went.
+//! Test cases and their outcomes.
 
 use records::{Finding, Status};
 
-/// One test.
+/// A test case and its outcome.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Case {
-    /// The class it belongs to. Jenkins takes what stands before the last dot for its package.
+pub struct TestCase {
+    /// The class name. Jenkins treats the part before the last dot as the package.
     pub class: String,
-    /// Its name. Whoever shows reports knows a test again by class and name.
+    /// The test name. CI systems identify a test across runs by class and name.
     pub name: String,
-    /// The file it is about.
+    /// The file that the test refers to.
     pub file: Option<String>,
-    /// How long it took; `None` if nobody said so, or nothing that makes sense.
+    /// The duration in seconds, or `None` if it is missing or invalid.
     pub time_s: Option<f64>,
-    /// How it went.
+    /// The result of the test.
     pub outcome: Outcome,
 }
 
-/// How a test went.
+/// The result of a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Well; the text is what there is to say all the same, mostly nothing.
+    /// The test passed. Holds optional output, such as a warning, and is usually empty.
     Passed(String),
-    /// Well, but only at another try.
+    /// The test passed only on a retry.
     Flaky(Cause),
-    /// It was not run, or does not count.
+    /// The test was not run or does not apply.
     Skipped(Cause),
-    /// What was tested is not as it should be.
+    /// An assertion of the test failed.
     Failed(Cause),
-    /// The test itself came to no end.
+    /// The test could not run to completion.
     Error(Cause),
 }
 
-/// Why a test did not simply pass.
+/// The details of a failure, an error or a skip.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cause {
-    /// The kind of it, such as the name of an exception.
+    /// The `type` attribute, such as the name of an exception.
     pub kind: String,
-    /// One sentence.
+    /// A one-sentence summary.
     pub message: String,
-    /// All there is to say.
+    /// The full details, such as a stack trace.
     pub text: String,
 }
 
-impl Case {
-    /// A test about no file, of which nobody took the time.
+impl TestCase {
+    /// Creates a test case without a file or a duration.
     pub fn new(class: impl Into<String>, name: impl Into<String>, outcome: Outcome) -> Self {
         Self { class: class.into(), name: name.into(), file: None, time_s: None, outcome }
     }
 
-    /// The same, about a file.
+    /// Sets the file that the test refers to.
     #[must_use]
-    pub fn file(self, file: Option<impl Into<String>>) -> Self {
+    pub fn with_file(self, file: Option<impl Into<String>>) -> Self {
         Self { file: file.map(Into::into), ..self }
     }
 }
 
 impl Cause {
-    /// A cause with all it has.
+    /// Creates a cause from its type, summary and details.
     pub fn new(kind: impl Into<String>, message: impl Into<String>, text: impl Into<String>) -> Self {
         Self { kind: kind.into(), message: message.into(), text: text.into() }
     }
 }
 
-/// A finding is a test of its command. The line is not part of its name: it moves.
-impl From<&Finding> for Case {
+/// Converts a finding to a test case whose class is the reporting command. The name omits the line number,
+/// which changes as the file is edited.
+impl From<&Finding> for TestCase {
     fn from(finding: &Finding) -> Self {
-        let about = finding.file.as_ref().unwrap_or(&finding.target);
+        let subject = finding.file.as_ref().unwrap_or(&finding.target);
         let line = finding.line.map(|line| format!("line {line}"));
         let parts = [
             ("at", &line),
@@ -75,7 +76,7 @@ impl From<&Finding> for Case {
             ("fix", &finding.fix),
             ("see", &finding.reference),
         ];
-        let text = parts.iter().filter_map(|(what, said)| Some(format!("{what}: {}\n", said.as_ref()?)));
+        let text = parts.iter().filter_map(|(label, value)| Some(format!("{label}: {}\n", value.as_ref()?)));
         let cause = Cause::new(finding.severity.as_str(), &finding.why, text.collect::<String>());
         let outcome = match finding.status {
             Status::Pass => Outcome::Passed(String::new()),
@@ -84,7 +85,8 @@ impl From<&Finding> for Case {
             Status::Unknown => Outcome::Error(cause),
             Status::NotApplicable => Outcome::Skipped(cause),
         };
-        Self::new(&finding.tool, format!("{}: {about}", finding.check), outcome).file(finding.file.as_ref())
+        Self::new(&finding.tool, format!("{}: {subject}", finding.check), outcome)
+            .with_file(finding.file.as_ref())
     }
 }
 
@@ -93,8 +95,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_unknown_is_no_passed_test_and_a_warning_is_one_that_speaks() {
-        let case = |status| Case::from(&Finding { status, why: "it leaks".into(), ..Finding::default() });
+    fn maps_finding_statuses_to_outcomes() {
+        let case = |status| TestCase::from(&Finding { status, why: "it leaks".into(), ..Finding::default() });
         assert!(matches!(case(Status::Unknown).outcome, Outcome::Error(_)));
         assert!(matches!(case(Status::Fail).outcome, Outcome::Failed(_)));
         assert!(matches!(case(Status::NotApplicable).outcome, Outcome::Skipped(_)));
@@ -102,10 +104,10 @@ mod tests {
     }
 
     #[test]
-    fn a_finding_whose_line_moves_stays_the_same_test() {
+    fn test_name_does_not_depend_on_the_line() {
         let mut finding = Finding { check: "tabs".into(), ..Finding::default() };
-        let first = Case::from(&*finding.file("a.yaml").line(3));
-        let second = Case::from(&*finding.line(9));
+        let first = TestCase::from(&*finding.file("a.yaml").line(3));
+        let second = TestCase::from(&*finding.line(9));
         assert_eq!((&first.name, &first.file), (&"tabs: a.yaml".to_owned(), &Some("a.yaml".to_owned())));
         assert_eq!(first.name, second.name);
         assert_ne!(first.outcome, second.outcome);

@@ -1,9 +1,12 @@
-//! JUnit XML, the form in which Jenkins and GitLab take the results of tests.
+//! Reads and writes `JUnit` XML, the test report format of Jenkins and GitLab.
+//!
+//! [`parse`] accepts the variants of many test runners and returns a [`Report`] of [`TestCase`]s, each with
+//! an [`Outcome`]. [`write()`] produces well-formed XML for any text and gives each test a unique name.
 //!
 //! ```
-//! use junit::{Case, Cause, Outcome};
+//! use junit::{TestCase, Cause, Outcome};
 //! let cause = Cause::new("high", "1 < 2 & more", "");
-//! let text = junit::write("scan-gate", &[Case::new("scan-gate", "CVE-1", Outcome::Failed(cause))]);
+//! let text = junit::write("scan-gate", &[TestCase::new("scan-gate", "CVE-1", Outcome::Failed(cause))]);
 //! assert!(text.contains(r#"<failure message="1 &lt; 2 &amp; more" type="high">"#));
 //! ```
 
@@ -11,6 +14,6 @@ mod case;
 mod read;
 mod write;
 
-pub use case::{Case, Cause, Outcome};
-pub use read::{Error, Mismatch, Report, read};
+pub use case::{Cause, Outcome, TestCase};
+pub use read::{CounterMismatch, Error, Report, parse};
 pub use write::write;

@@ -1,46 +1,46 @@
-//! Reports, read.
+//! Parses `JUnit` XML reports.
 //!
-//! Many programs write them, each in its way. What counts are the test cases; the counters of the
-//! suites are only compared with them.
+//! Test runners write many variants of the format. The test cases are authoritative; the counters of each
+//! suite are only checked against them.
 
 use std::collections::HashMap;
 
 use fault::{Fault, FaultKind};
 use xml::{Node, non_empty_attribute};
 
-use crate::{Case, Cause, Outcome};
+use crate::{Cause, Outcome, TestCase};
 
-/// What a report says.
+/// A parsed test report.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
-    /// Its test cases, in order.
-    pub cases: Vec<Case>,
-    /// Counters that say something else.
-    pub mismatches: Vec<Mismatch>,
+    /// The test cases in document order.
+    pub cases: Vec<TestCase>,
+    /// The suite counters that disagree with the test cases.
+    pub mismatches: Vec<CounterMismatch>,
 }
 
-/// A counter of a suite that its test cases do not bear out.
+/// A suite counter that disagrees with the suite's test cases.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mismatch {
-    /// The suite.
+pub struct CounterMismatch {
+    /// The name of the suite.
     pub suite: String,
-    /// What it counts: `tests`, `failures`, `errors` or `skipped`.
+    /// The attribute name: `tests`, `failures`, `errors` or `skipped`.
     pub counter: &'static str,
-    /// What it says.
-    pub said: u64,
-    /// How many there are.
+    /// The value of the attribute.
+    pub declared: u64,
+    /// The actual number of matching test cases.
     pub counted: u64,
 }
 
-/// Why a text is no report.
+/// An error from parsing a report.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is no XML.
+    /// The text is not acceptable XML.
     #[error(transparent)]
     Xml(#[from] xml::Error),
-    /// It is something else.
+    /// The root element, named here, is not a test suite.
     #[error("not a JUnit report: it begins with <{0}>")]
-    Foreign(String),
+    UnexpectedRoot(String),
 }
 
 impl Fault for Error {
@@ -49,133 +49,141 @@ impl Fault for Error {
     }
 }
 
-/// What holds test cases.
-const SUITES: [&str; 3] = ["testsuites", "testsuite", "testrun"];
+/// The elements that can contain test cases.
+const SUITE_ELEMENTS: [&str; 3] = ["testsuites", "testsuite", "testrun"];
 
-/// Reads a report.
+/// Parses a report. If the XML contains invalid characters, they are replaced and parsing is retried.
 ///
 /// # Errors
-/// Fails if it is no XML, has a document type, or is no JUnit report.
-pub fn read(text: &str) -> Result<Report, Error> {
-    let report = of(text);
+/// Fails if the text is not XML, has a document type declaration, or is not a `JUnit` report.
+pub fn parse(text: &str) -> Result<Report, Error> {
+    let report = parse_strict(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(mended) = xml::replace_invalid_chars(text)
+        && let Some(repaired) = xml::replace_invalid_chars(text)
     {
-        return of(&mended);
+        return parse_strict(&repaired);
     }
     report
 }
 
-fn of(text: &str) -> Result<Report, Error> {
+fn parse_strict(text: &str) -> Result<Report, Error> {
     let document = xml::parse_any_depth(text).map_err(|error| match error {
-        xml::Error::DocumentType(root) if !SUITES.contains(&root.as_str()) => Error::Foreign(root),
+        xml::Error::DocumentType(root) if !SUITE_ELEMENTS.contains(&root.as_str()) => {
+            Error::UnexpectedRoot(root)
+        }
         error => error.into(),
     })?;
     let root = document.root_element();
     if !is_suite(root) {
-        return Err(Error::Foreign(root.tag_name().name().to_owned()));
+        return Err(Error::UnexpectedRoot(root.tag_name().name().to_owned()));
     }
     let mut report = Report::default();
     let mut suites: Vec<Suite> = Vec::new();
-    let mut places = HashMap::new();
+    let mut suite_indices = HashMap::new();
     for node in root.descendants().filter(Node::is_element) {
-        let outer = node.parent().and_then(|parent| places.get(&parent.id()).copied());
+        let parent_index = node.parent().and_then(|parent| suite_indices.get(&parent.id()).copied());
         if is_suite(node) {
-            places.insert(node.id(), suites.len());
-            suites.push(Suite { node, outer, own: Counts::default(), all: Counts::default() });
-            let at = suites.len() - 1;
-            // A class that could not even begin, as Ant and Jenkins know it.
-            if let Some(cause) = trouble(node) {
-                note(&mut report, &mut suites[at], self::suite(node).to_owned(), cause);
+            suite_indices.insert(node.id(), suites.len());
+            suites.push(Suite {
+                node,
+                parent: parent_index,
+                direct: Counts::default(),
+                total: Counts::default(),
+            });
+            let index = suites.len() - 1;
+            // Ant and Jenkins put the error of a class that failed to start directly in the suite.
+            if let Some(cause) = parse_failure(node) {
+                add_suite_failure(&mut report, &mut suites[index], self::suite_name(node).to_owned(), cause);
             }
-        } else if let (Some(outer), "testcase") = (outer, node.tag_name().name()) {
-            let (case, runs) = case(node, self::suite(suites[outer].node));
-            suites[outer].own.count(&case.outcome, runs);
+        } else if let (Some(parent_index), "testcase") = (parent_index, node.tag_name().name()) {
+            let (case, runs) = parse_case(node, self::suite_name(suites[parent_index].node));
+            suites[parent_index].direct.record(&case.outcome, runs);
             report.cases.push(case);
         }
     }
-    for at in (0..suites.len()).rev() {
-        let own = suites[at].own;
-        suites[at].all.add(own);
-        let (all, outer) = (suites[at].all, suites[at].outer);
-        if let Some(outer) = outer {
-            suites[outer].all.add(all);
+    for index in (0..suites.len()).rev() {
+        let direct = suites[index].direct;
+        suites[index].total.merge(direct);
+        let (total, parent_index) = (suites[index].total, suites[index].parent);
+        if let Some(parent_index) = parent_index {
+            suites[parent_index].total.merge(total);
         }
     }
     report.mismatches = suites.iter().flat_map(Suite::mismatches).collect();
     Ok(report)
 }
 
-/// Puts what befell a whole suite among the cases.
-fn note(report: &mut Report, suite: &mut Suite, class: String, outcome: Outcome) {
-    suite.own.count(&outcome, [1, 0]);
-    report.cases.push(Case::new(class, "(the suite itself)", outcome));
+/// Records a suite-level failure as a synthetic test case.
+fn add_suite_failure(report: &mut Report, suite: &mut Suite, class: String, outcome: Outcome) {
+    suite.direct.record(&outcome, [1, 0]);
+    report.cases.push(TestCase::new(class, "(the suite itself)", outcome));
 }
 
 fn is_suite(node: Node) -> bool {
-    SUITES.contains(&node.tag_name().name())
+    SUITE_ELEMENTS.contains(&node.tag_name().name())
 }
 
-fn suite<'a>(node: Node<'a, '_>) -> &'a str {
+fn suite_name<'a>(node: Node<'a, '_>) -> &'a str {
     non_empty_attribute(node, "name").unwrap_or_default()
 }
 
-/// A case, and how often it ran and failed at that beyond what its outcome says.
-fn case(node: Node, suite: &str) -> (Case, [u64; 2]) {
-    let flaky = tries(node, &["flakyFailure", "flakyError"]).next().map(cause);
-    let reruns = tries(node, &["flakyFailure", "flakyError", "rerunFailure", "rerunError"]).count() as u64;
-    let outcome = trouble(node).or_else(|| skipped(node)).or_else(|| flaky.map(Outcome::Flaky));
+/// Parses a test case. Also returns its number of runs and of failed reruns.
+fn parse_case(node: Node, suite: &str) -> (TestCase, [u64; 2]) {
+    let flaky = retry_elements(node, &["flakyFailure", "flakyError"]).next().map(parse_cause);
+    let reruns =
+        retry_elements(node, &["flakyFailure", "flakyError", "rerunFailure", "rerunError"]).count() as u64;
+    let outcome = parse_failure(node).or_else(|| parse_skipped(node)).or_else(|| flaky.map(Outcome::Flaky));
     let name = non_empty_attribute(node, "name").unwrap_or_default();
-    // Some write class and name in one.
+    // Some runners put the class into the test name and omit the attribute; use the suite name then.
     let class = non_empty_attribute(node, "classname")
         .or_else(|| non_empty_attribute(node, "class"))
         .unwrap_or(suite);
-    let case = Case {
+    let case = TestCase {
         class: class.to_owned(),
         name: name.to_owned(),
         file: non_empty_attribute(node, "file").map(str::to_owned),
-        time_s: node.attribute("time").and_then(seconds),
+        time_s: node.attribute("time").and_then(parse_seconds),
         outcome: outcome.unwrap_or(Outcome::Passed(String::new())),
     };
     (case, [1 + reruns, reruns])
 }
 
-/// What a case says of its tries beside the one that counts.
-fn tries<'a, 'b>(node: Node<'a, 'b>, names: &'static [&str]) -> impl Iterator<Item = Node<'a, 'b>> {
+/// Returns the child elements with the given names, which record the other attempts of a retried test.
+fn retry_elements<'a, 'b>(node: Node<'a, 'b>, names: &'static [&str]) -> impl Iterator<Item = Node<'a, 'b>> {
     node.children().filter(|child| names.contains(&child.tag_name().name()))
 }
 
-/// What an element says of having failed.
-fn trouble(node: Node) -> Option<Outcome> {
-    let found = |name| xml::children(node, name).next().map(cause);
+/// Returns the error or failure that an element reports, if any.
+fn parse_failure(node: Node) -> Option<Outcome> {
+    let child_cause = |name| xml::children(node, name).next().map(parse_cause);
     if let Some(outcome) =
-        found("error").map(Outcome::Error).or_else(|| found("failure").map(Outcome::Failed))
+        child_cause("error").map(Outcome::Error).or_else(|| child_cause("failure").map(Outcome::Failed))
     {
         return Some(outcome);
     }
-    // Some say it in a word alone.
-    let word = non_empty_attribute(node, "result")
+    // Some runners report the result only in an attribute.
+    let status = non_empty_attribute(node, "result")
         .or_else(|| non_empty_attribute(node, "status"))
         .filter(|_| !is_suite(node))?;
-    match word.to_ascii_lowercase().as_str() {
-        "fail" | "failed" | "failure" => Some(Outcome::Failed(Cause::new("", word, ""))),
-        "error" => Some(Outcome::Error(Cause::new("", word, ""))),
+    match status.to_ascii_lowercase().as_str() {
+        "fail" | "failed" | "failure" => Some(Outcome::Failed(Cause::new("", status, ""))),
+        "error" => Some(Outcome::Error(Cause::new("", status, ""))),
         _ => None,
     }
 }
 
-/// What a case says of not having run. Google's have a word for it instead of an element.
-fn skipped(node: Node) -> Option<Outcome> {
+/// Returns the outcome of a skipped test. Google Test uses an attribute instead of an element.
+fn parse_skipped(node: Node) -> Option<Outcome> {
     let element = xml::children(node, "skipped").chain(xml::children(node, "ignored")).next();
-    let words = ["status", "result"].into_iter().filter_map(|name| non_empty_attribute(node, name));
-    let word = words
+    let statuses = ["status", "result"].into_iter().filter_map(|name| non_empty_attribute(node, name));
+    let status = statuses
         .map(str::to_ascii_lowercase)
-        .find(|word| ["notrun", "skipped", "suppressed", "disabled", "ignored"].contains(&word.as_str()));
-    element.map(cause).or(word.map(|word| Cause::new("", word, ""))).map(Outcome::Skipped)
+        .find(|status| ["notrun", "skipped", "suppressed", "disabled", "ignored"].contains(&status.as_str()));
+    element.map(parse_cause).or(status.map(|status| Cause::new("", status, ""))).map(Outcome::Skipped)
 }
 
-fn cause(node: Node) -> Cause {
-    // What Surefire tried again has its trace in an element.
+fn parse_cause(node: Node) -> Cause {
+    // Surefire puts the trace of a rerun in a `stackTrace` element.
     let text = xml::children(node, "stackTrace").next().map_or_else(|| xml::text(node), xml::text);
     let message = non_empty_attribute(node, "message")
         .map_or_else(|| text.lines().next().unwrap_or_default(), str::trim);
@@ -186,36 +194,36 @@ fn cause(node: Node) -> Cause {
     }
 }
 
-/// `0.063`, `2,503.1`, or `0,063` where commas stand before decimals. No test ends before it began.
-fn seconds(text: &str) -> Option<f64> {
+/// Parses a duration such as `0.063`, `2,503.1`, or `0,063` with a decimal comma. Rejects negative values.
+fn parse_seconds(text: &str) -> Option<f64> {
     let text = text.trim();
-    let plain = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
-    plain.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
+    let normalized = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
+    normalized.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
 }
 
 struct Suite<'a, 'b> {
     node: Node<'a, 'b>,
-    /// The suite it is in.
-    outer: Option<usize>,
-    /// What is in it and in no suite of its own.
-    own: Counts,
-    /// All that is in it.
-    all: Counts,
+    /// The index of the enclosing suite.
+    parent: Option<usize>,
+    /// The counts of this suite's own test cases, excluding nested suites.
+    direct: Counts,
+    /// The counts including nested suites.
+    total: Counts,
 }
 
-/// Tests, failures, errors, skipped.
+/// The numbers of tests, failures, errors and skipped tests, in the order of `COUNTERS`.
 #[derive(Clone, Copy, Default)]
 struct Counts {
     cases: [u64; 4],
-    /// Where a rerun counts like a test.
+    /// The same counts with each rerun counted as a test.
     runs: [u64; 4],
 }
 
 const COUNTERS: [&str; 4] = ["tests", "failures", "errors", "skipped"];
 
 impl Counts {
-    fn count(&mut self, outcome: &Outcome, [runs, failed]: [u64; 2]) {
-        let at = match outcome {
+    fn record(&mut self, outcome: &Outcome, [runs, failed_reruns]: [u64; 2]) {
+        let index = match outcome {
             Outcome::Failed(_) => Some(1),
             Outcome::Error(_) => Some(2),
             Outcome::Skipped(_) => Some(3),
@@ -223,33 +231,34 @@ impl Counts {
         };
         self.cases[0] += 1;
         self.runs[0] += runs;
-        self.runs[1] += failed;
-        if let Some(at) = at {
-            self.cases[at] += 1;
-            self.runs[at] += 1;
+        self.runs[1] += failed_reruns;
+        if let Some(index) = index {
+            self.cases[index] += 1;
+            self.runs[index] += 1;
         }
     }
 
-    fn add(&mut self, other: Self) {
-        for at in 0..4 {
-            self.cases[at] += other.cases[at];
-            self.runs[at] += other.runs[at];
+    fn merge(&mut self, other: Self) {
+        for index in 0..4 {
+            self.cases[index] += other.cases[index];
+            self.runs[index] += other.runs[index];
         }
     }
 }
 
 impl Suite<'_, '_> {
-    /// The counters that fit neither what is in the suite itself nor what is in it in all, each
-    /// counted by tests or by runs.
-    fn mismatches(&self) -> impl Iterator<Item = Mismatch> {
-        (0..4).filter_map(|at| {
-            let said: u64 = self.node.attribute(COUNTERS[at])?.trim().parse().ok()?;
-            let counted = [self.all.cases, self.own.cases, self.all.runs, self.own.runs].map(|all| all[at]);
-            let suite = suite(self.node).to_owned();
-            (!counted.contains(&said)).then_some(Mismatch {
+    /// Returns the counters that match no known way of counting: with or without nested suites, and with or
+    /// without reruns.
+    fn mismatches(&self) -> impl Iterator<Item = CounterMismatch> {
+        (0..4).filter_map(|index| {
+            let declared: u64 = self.node.attribute(COUNTERS[index])?.trim().parse().ok()?;
+            let counted = [self.total.cases, self.direct.cases, self.total.runs, self.direct.runs]
+                .map(|counts| counts[index]);
+            let suite = suite_name(self.node).to_owned();
+            (!counted.contains(&declared)).then_some(CounterMismatch {
                 suite,
-                counter: COUNTERS[at],
-                said,
+                counter: COUNTERS[index],
+                declared,
                 counted: counted[0],
             })
         })
@@ -260,45 +269,53 @@ impl Suite<'_, '_> {
 mod tests {
     use super::*;
 
-    fn cases(inner: &str) -> Vec<Case> {
-        read(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap().cases
+    fn cases(inner: &str) -> Vec<TestCase> {
+        parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap().cases
     }
 
     #[test]
-    fn a_test_that_passed_at_another_try_is_flaky_and_one_that_never_did_has_failed() {
-        let found = cases(
+    fn passing_retry_is_flaky_and_failing_retry_is_failed() {
+        let parsed = cases(
             "<testcase name='a'><flakyFailure message='once'><stackTrace>at A</stackTrace></flakyFailure></testcase>\
              <testcase name='b'><failure message='no'/><rerunFailure message='again'/></testcase>",
         );
-        assert_eq!(found[0].outcome, Outcome::Flaky(Cause::new("", "once", "at A")));
-        assert_eq!(found[1].outcome, Outcome::Failed(Cause::new("", "no", "")));
+        assert_eq!(parsed[0].outcome, Outcome::Flaky(Cause::new("", "once", "at A")));
+        assert_eq!(parsed[1].outcome, Outcome::Failed(Cause::new("", "no", "")));
     }
 
     #[test]
-    fn counters_are_believed_only_where_the_cases_bear_them_out() {
-        let one = "<testcase name='a'><failure/></testcase>";
-        let wrong = |text: &str| read(text).unwrap().mismatches;
-        assert_eq!(wrong(&format!("<testsuite tests='1' failures='1' errors='0'>{one}</testsuite>")), []);
-        let lies = wrong(&format!("<testsuite name='s' tests='4' failures='0'>{one}</testsuite>"));
+    fn reports_counters_that_disagree_with_the_cases() {
+        let failing_case = "<testcase name='a'><failure/></testcase>";
+        let mismatches = |text: &str| parse(text).unwrap().mismatches;
         assert_eq!(
-            lies.iter().map(|lie| (lie.counter, lie.said, lie.counted)).collect::<Vec<_>>(),
+            mismatches(&format!("<testsuite tests='1' failures='1' errors='0'>{failing_case}</testsuite>")),
+            []
+        );
+        let reported =
+            mismatches(&format!("<testsuite name='s' tests='4' failures='0'>{failing_case}</testsuite>"));
+        assert_eq!(
+            reported
+                .iter()
+                .map(|mismatch| (mismatch.counter, mismatch.declared, mismatch.counted))
+                .collect::<Vec<_>>(),
             [("tests", 4, 1), ("failures", 0, 1)]
         );
-        // An outer suite may count what is in the inner ones, or only its own; Surefire counts reruns.
+        // An outer suite may or may not count its nested suites, and Surefire counts reruns.
         for outer in ["1", "2"] {
-            let text =
-                format!("<testsuite tests='{outer}'>{one}<testsuite tests='1'>{one}</testsuite></testsuite>");
-            assert_eq!(wrong(&text), []);
+            let text = format!(
+                "<testsuite tests='{outer}'>{failing_case}<testsuite tests='1'>{failing_case}</testsuite></testsuite>"
+            );
+            assert_eq!(mismatches(&text), []);
         }
-        let again = "<testcase name='a'><flakyFailure/><flakyFailure/></testcase>";
-        assert_eq!(wrong(&format!("<testsuite tests='3' failures='2'>{again}</testsuite>")), []);
+        let retried_case = "<testcase name='a'><flakyFailure/><flakyFailure/></testcase>";
+        assert_eq!(mismatches(&format!("<testsuite tests='3' failures='2'>{retried_case}</testsuite>")), []);
     }
 
     #[test]
-    fn a_suite_that_could_not_begin_is_an_error_and_googles_disabled_test_is_skipped() {
-        let found = cases("<error message='no database'/><testcase name='a' status='notrun'/>");
-        assert!(matches!(&found[0].outcome, Outcome::Error(cause) if cause.message == "no database"));
-        assert!(matches!(found[1].outcome, Outcome::Skipped(_)));
+    fn parses_suite_errors_and_status_attributes() {
+        let parsed = cases("<error message='no database'/><testcase name='a' status='notrun'/>");
+        assert!(matches!(&parsed[0].outcome, Outcome::Error(cause) if cause.message == "no database"));
+        assert!(matches!(parsed[1].outcome, Outcome::Skipped(_)));
         assert!(matches!(
             cases("<testcase name='a' status='run' result='completed'/>")[0].outcome,
             Outcome::Passed(_)
@@ -307,40 +324,44 @@ mod tests {
     }
 
     #[test]
-    fn times_are_read_as_they_were_meant() {
-        assert_eq!(["0.5", "2,503.1", "0,063"].map(seconds), [Some(0.5), Some(2503.1), Some(0.063)]);
-        assert_eq!(["-345345", "", "NaN", "fast"].map(seconds), [None; 4]);
+    fn parses_durations_with_separators() {
+        assert_eq!(["0.5", "2,503.1", "0,063"].map(parse_seconds), [Some(0.5), Some(2503.1), Some(0.063)]);
+        assert_eq!(["-345345", "", "NaN", "fast"].map(parse_seconds), [None; 4]);
     }
 
     #[test]
-    fn what_is_no_report_is_named() {
+    fn rejects_other_documents_with_a_reason() {
         assert_eq!(
-            read("<checkstyle/>").unwrap_err().to_string(),
+            parse("<checkstyle/>").unwrap_err().to_string(),
             "not a JUnit report: it begins with <checkstyle>"
         );
-        assert!(read("<testsuite><testcase name='a'>").unwrap_err().to_string().starts_with("invalid XML: "));
+        assert!(
+            parse("<testsuite><testcase name='a'>").unwrap_err().to_string().starts_with("invalid XML: ")
+        );
         assert!(matches!(
-            read("<!DOCTYPE testsuite><testsuite/>").unwrap_err(),
+            parse("<!DOCTYPE testsuite><testsuite/>").unwrap_err(),
             Error::Xml(xml::Error::DocumentType(_))
         ));
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
-        let why = Cause::new("high", "<b> & \"c\"", "<b> & \"c\"\nline 3");
-        let all = [Outcome::Flaky, Outcome::Skipped, Outcome::Failed, Outcome::Error];
-        let mut wanted: Vec<_> =
-            (0..).zip(all).map(|(n, of)| Case::new("a.b", format!("t{n}"), of(why.clone()))).collect();
-        wanted.push(
-            Case { time_s: Some(0.25), ..Case::new("a.b", "ü", Outcome::Passed(String::new())) }
-                .file(Some("x.c")),
+    fn written_report_round_trips() {
+        let cause = Cause::new("high", "<b> & \"c\"", "<b> & \"c\"\nline 3");
+        let variants = [Outcome::Flaky, Outcome::Skipped, Outcome::Failed, Outcome::Error];
+        let mut expected: Vec<_> = (0..)
+            .zip(variants)
+            .map(|(n, variant)| TestCase::new("a.b", format!("t{n}"), variant(cause.clone())))
+            .collect();
+        expected.push(
+            TestCase { time_s: Some(0.25), ..TestCase::new("a.b", "ü", Outcome::Passed(String::new())) }
+                .with_file(Some("x.c")),
         );
-        let report = read(&crate::write("s", &wanted)).unwrap();
-        assert_eq!((report.cases, report.mismatches), (wanted, vec![]));
+        let report = parse(&crate::write("s", &expected)).unwrap();
+        assert_eq!((report.cases, report.mismatches), (expected, vec![]));
     }
 
     #[test]
-    fn what_a_test_printed_hides_no_result() {
+    fn tolerates_control_characters_in_test_output() {
         let cases = cases(
             "<testcase name='a'><failure message='got &#x0;'/><system-out><![CDATA[\u{1b}[0m\0]]></system-out></testcase>",
         );
@@ -348,8 +369,8 @@ mod tests {
     }
 
     #[test]
-    fn a_deep_report_is_read_like_any_other() {
+    fn parses_deeply_nested_suites() {
         let deep = "<testsuite>".repeat(100_000) + "<testcase name='a'/>" + &"</testsuite>".repeat(100_000);
-        assert_eq!(read(&deep).unwrap().cases.len(), 1);
+        assert_eq!(parse(&deep).unwrap().cases.len(), 1);
     }
 }

@@ -1,15 +1,16 @@
-//! Reports, written.
+//! Writes `JUnit` XML reports.
 
 use std::collections::HashSet;
 use std::fmt::Write;
 
-use crate::{Case, Cause, Outcome};
+use crate::{Cause, Outcome, TestCase};
 
-/// A report with one suite of this name.
+/// Renders a report with a single suite named `suite`.
 ///
-/// GitLab shows only the first of several tests with one name: the others get a number.
-pub fn write(suite: &str, cases: &[Case]) -> String {
-    let count = |of: fn(&Outcome) -> bool| cases.iter().filter(|case| of(&case.outcome)).count();
+/// Duplicate test names get a numeric suffix, because GitLab shows only the first test with a given name.
+pub fn write(suite: &str, cases: &[TestCase]) -> String {
+    let count =
+        |predicate: fn(&Outcome) -> bool| cases.iter().filter(|case| predicate(&case.outcome)).count();
     let counts = format!(
         r#"tests="{}" failures="{}" errors="{}" skipped="{}""#,
         cases.len(),
@@ -17,24 +18,24 @@ pub fn write(suite: &str, cases: &[Case]) -> String {
         count(|outcome| matches!(outcome, Outcome::Error(_))),
         count(|outcome| matches!(outcome, Outcome::Skipped(_))),
     );
-    let suite = escaped(suite, true);
+    let suite = escape(suite, true);
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counts}>\n");
     let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {counts}>");
-    let mut names = Names::default();
-    cases.iter().for_each(|one| case(&mut xml, one, &names.own(one)));
+    let mut names = UniqueNames::default();
+    cases.iter().for_each(|case| write_case(&mut xml, case, &names.assign(case)));
     xml.push_str("  </testsuite>\n</testsuites>\n");
     xml
 }
 
-fn case(xml: &mut String, case: &Case, name: &str) {
+fn write_case(xml: &mut String, case: &TestCase, name: &str) {
     let _ = write!(
         xml,
         r#"    <testcase classname="{}" name="{}""#,
-        escaped(&case.class, true),
-        escaped(name, true)
+        escape(&case.class, true),
+        escape(name, true)
     );
     if let Some(file) = &case.file {
-        let _ = write!(xml, r#" file="{}""#, escaped(file, true));
+        let _ = write!(xml, r#" file="{}""#, escape(file, true));
     }
     if let Some(time) = case.time_s {
         let _ = write!(xml, r#" time="{time}""#);
@@ -42,20 +43,21 @@ fn case(xml: &mut String, case: &Case, name: &str) {
     match &case.outcome {
         Outcome::Passed(text) if text.is_empty() => return xml.push_str("/>\n"),
         Outcome::Passed(text) => {
-            let _ = write!(xml, ">\n      <system-out>{}</system-out>", escaped(text, false));
+            let _ = write!(xml, ">\n      <system-out>{}</system-out>", escape(text, false));
         }
-        Outcome::Flaky(why) => cause(xml, "flakyFailure", why),
-        Outcome::Skipped(why) => cause(xml, "skipped", why),
-        Outcome::Failed(why) => cause(xml, "failure", why),
-        Outcome::Error(why) => cause(xml, "error", why),
+        Outcome::Flaky(cause) => write_cause(xml, "flakyFailure", cause),
+        Outcome::Skipped(cause) => write_cause(xml, "skipped", cause),
+        Outcome::Failed(cause) => write_cause(xml, "failure", cause),
+        Outcome::Error(cause) => write_cause(xml, "error", cause),
     }
     xml.push_str("\n    </testcase>\n");
 }
 
-/// Jenkins shows the message and the text, GitLab the text alone: that begins with the message.
-fn cause(xml: &mut String, element: &str, why: &Cause) {
-    let Cause { kind, message, text } = why;
-    let whole = match (text.starts_with(message.as_str()), text.is_empty()) {
+/// Writes a failure, error or skip element. The body starts with the message, because GitLab shows only the
+/// body while Jenkins shows both.
+fn write_cause(xml: &mut String, element: &str, cause: &Cause) {
+    let Cause { kind, message, text } = cause;
+    let body = match (text.starts_with(message.as_str()), text.is_empty()) {
         (true, _) => text.clone(),
         (_, true) => message.clone(),
         _ => format!("{message}\n{text}"),
@@ -63,15 +65,15 @@ fn cause(xml: &mut String, element: &str, why: &Cause) {
     let _ = write!(
         xml,
         ">\n      <{element} message=\"{}\" type=\"{}\">{}</{element}>",
-        escaped(message, true),
-        escaped(kind, true),
-        escaped(&whole, false),
+        escape(message, true),
+        escape(kind, true),
+        escape(&body, false),
     );
 }
 
-/// Text that stays text. XML has no place for most control characters, not even escaped: their
-/// pictures stand for them, such as ␛.
-fn escaped(text: &str, in_attribute: bool) -> String {
+/// Escapes text for XML. Most control characters are illegal in XML even when escaped, so they become Unicode
+/// control pictures, such as ␛.
+fn escape(text: &str, in_attribute: bool) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -79,7 +81,7 @@ fn escaped(text: &str, in_attribute: bool) -> String {
             '<' => out.push_str("&lt;"),
             '>' => out.push_str("&gt;"),
             '"' if in_attribute => out.push_str("&quot;"),
-            // Else a reader would make blanks or other line ends of them.
+            // XML parsers would normalize these characters to spaces or other line endings.
             '\n' | '\t' if in_attribute => {
                 let _ = write!(out, "&#{};", u32::from(c));
             }
@@ -93,22 +95,22 @@ fn escaped(text: &str, in_attribute: bool) -> String {
     out
 }
 
-/// The names that were given away.
+/// Assigns unique test names within each class.
 #[derive(Default)]
-struct Names {
-    taken: HashSet<(String, String)>,
-    next: std::collections::HashMap<(String, String), u32>,
+struct UniqueNames {
+    used: HashSet<(String, String)>,
+    last_suffix: std::collections::HashMap<(String, String), u32>,
 }
 
-impl Names {
-    /// A name that no case of the class has yet: its own, or one with a number.
-    fn own(&mut self, case: &Case) -> String {
+impl UniqueNames {
+    /// Returns the name of the test case, with a numeric suffix if its class already has a test of that name.
+    fn assign(&mut self, case: &TestCase) -> String {
         let key = (case.class.clone(), case.name.clone());
-        let next = self.next.entry(key.clone()).or_insert(1);
+        let suffix = self.last_suffix.entry(key.clone()).or_insert(1);
         let mut name = key;
-        while !self.taken.insert(name.clone()) {
-            *next += 1;
-            name.1 = format!("{} ({next})", case.name);
+        while !self.used.insert(name.clone()) {
+            *suffix += 1;
+            name.1 = format!("{} ({suffix})", case.name);
         }
         name.1
     }
@@ -118,19 +120,19 @@ impl Names {
 mod tests {
     use super::*;
 
-    fn passed(name: &str) -> Case {
-        Case::new("c", name, Outcome::Passed(String::new()))
+    fn passed(name: &str) -> TestCase {
+        TestCase::new("c", name, Outcome::Passed(String::new()))
     }
 
     #[test]
-    fn text_stays_text_and_a_control_character_is_seen_but_not_obeyed() {
-        assert_eq!(escaped("a<b>&\"c\"\n", false), "a&lt;b&gt;&amp;\"c\"\n");
-        assert_eq!(escaped("\"a\"\n\tb", true), "&quot;a&quot;&#10;&#9;b");
-        assert_eq!(escaped("\u{1b}[31mred\r\0\u{ffff}", false), "␛[31mred&#13;␀\u{fffd}");
+    fn escapes_markup_and_replaces_control_characters() {
+        assert_eq!(escape("a<b>&\"c\"\n", false), "a&lt;b&gt;&amp;\"c\"\n");
+        assert_eq!(escape("\"a\"\n\tb", true), "&quot;a&quot;&#10;&#9;b");
+        assert_eq!(escape("\u{1b}[31mred\r\0\u{ffff}", false), "␛[31mred&#13;␀\u{fffd}");
     }
 
     #[test]
-    fn every_test_has_a_name_of_its_own() {
+    fn numbers_duplicate_test_names() {
         let text = write("s", &["a", "a (2)", "a", "a"].map(passed));
         let names: Vec<_> =
             text.split(" name=\"").skip(2).filter_map(|rest| rest.split('"').next()).collect();
@@ -138,12 +140,12 @@ mod tests {
     }
 
     #[test]
-    fn the_text_tells_the_message_once() {
-        let with = |message: &str, text: &str| {
-            write("s", &[Case::new("c", "n", Outcome::Failed(Cause::new("k", message, text)))])
+    fn body_contains_the_message_once() {
+        let render = |message: &str, text: &str| {
+            write("s", &[TestCase::new("c", "n", Outcome::Failed(Cause::new("k", message, text)))])
         };
-        assert!(with("it leaks", "at: line 3").contains(">it leaks\nat: line 3</failure>"));
-        assert!(with("it leaks", "it leaks at 3").contains(">it leaks at 3</failure>"));
-        assert!(with("it leaks", "").contains(">it leaks</failure>"));
+        assert!(render("it leaks", "at: line 3").contains(">it leaks\nat: line 3</failure>"));
+        assert!(render("it leaks", "it leaks at 3").contains(">it leaks at 3</failure>"));
+        assert!(render("it leaks", "").contains(">it leaks</failure>"));
     }
 }

@@ -69,7 +69,7 @@ use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Input, Out};
-use gate_options::{Case, Junit, Reports, Unread};
+use gate_options::{Junit, Reports, TestCase, Unread};
 use iam::{Policy, PolicyFile, PolicyKind};
 use records::{Finding, Severity, Status};
 
@@ -139,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("iam-lint", |cases| gate(args, cases, out))
 }
 
-fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
+fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let catalogue = Catalogue::read(&args.actions)?;
     let trail = match &args.cloudtrail[..] {
         [] => None,
@@ -164,7 +164,7 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
     findings.extend(unmatched(&unread));
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
-    cases.extend(findings.iter().map(Case::from));
+    cases.extend(findings.iter().map(TestCase::from));
     let answer = out.findings(&findings)?;
     if let Some(trail) = trail.filter(|_| args.minimal) {
         for Source { name, found } in &sources {

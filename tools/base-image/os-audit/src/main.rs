@@ -96,7 +96,7 @@ use std::process::ExitCode;
 use base_image_records::{Audit, AuditFinding};
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Moment, Out};
-use gate_options::{Case, Junit};
+use gate_options::{Junit, TestCase};
 use hardening::Files;
 use oci::Place;
 use records::Status;
@@ -139,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("os-audit", |cases| audit(args, cases, out))
 }
 
-fn audit(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
+fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let mut rules = rules(args)?;
     let (target, system) = system(args)?;
     let mut facts = Facts::new(&system, args.moment.time());
@@ -152,7 +152,7 @@ fn audit(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
         (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
     });
     let found: Vec<_> = rules.iter().flat_map(|rule| judge::judge(rule, &target, &facts)).collect();
-    cases.extend(found.iter().map(|found| Case::from(&found.finding)));
+    cases.extend(found.iter().map(|found| TestCase::from(&found.finding)));
     found.iter().try_for_each(|found| out.emit(found))?;
     let counts = counts(args, target, &facts, &found);
     out.emit(&counts)?;

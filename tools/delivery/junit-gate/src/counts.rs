@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use delivery_records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
-use gate_options::{Case, Cause, Outcome, Unread};
+use gate_options::{Cause, Outcome, TestCase, Unread};
 use junit::Report;
 
 /// Tests that failed before, by class and name.
@@ -21,7 +21,7 @@ pub(crate) struct Limits {
 #[derive(Default)]
 pub(crate) struct Seen {
     pub(crate) counts: TestCounts,
-    failures: Vec<(TestFailure, Case)>,
+    failures: Vec<(TestFailure, TestCase)>,
 }
 
 impl Seen {
@@ -33,17 +33,17 @@ impl Seen {
         }
         for wrong in report.mismatches {
             // A failure that only a counter tells of is one all the same.
-            if wrong.said > wrong.counted && matches!(wrong.counter, "failures" | "errors") {
+            if wrong.declared > wrong.counted && matches!(wrong.counter, "failures" | "errors") {
                 counts.why.push(format!(
                     "{file} claims {} {}, but contains {}",
-                    wrong.said, wrong.counter, wrong.counted
+                    wrong.declared, wrong.counter, wrong.counted
                 ));
             }
             counts.mismatches.push(CounterMismatch {
                 file: file.to_owned(),
                 suite: wrong.suite,
                 counter: wrong.counter.to_owned(),
-                said: wrong.said,
+                said: wrong.declared,
                 counted: wrong.counted,
             });
         }
@@ -74,7 +74,7 @@ impl Seen {
         mut self,
         limits: &Limits,
         unread: &Unread,
-    ) -> (TestCounts, Vec<(TestFailure, Case)>) {
+    ) -> (TestCounts, Vec<(TestFailure, TestCase)>) {
         let TestCounts { tests, failed, errors, skipped, flaky, known, .. } = self.counts;
         let why = &mut self.counts.why;
         let bad = failed + errors - known;
@@ -105,7 +105,7 @@ impl Seen {
     }
 }
 
-fn failure(case: &Case, outcome: TestOutcome, why: &Cause, file: &str, known: bool) -> TestFailure {
+fn failure(case: &TestCase, outcome: TestOutcome, why: &Cause, file: &str, known: bool) -> TestFailure {
     TestFailure {
         class: case.class.clone(),
         name: case.name.clone(),
@@ -118,7 +118,7 @@ fn failure(case: &Case, outcome: TestOutcome, why: &Cause, file: &str, known: bo
 }
 
 /// What is known to fail is no failure of this build.
-fn tell(failure: &TestFailure, case: &mut Case) {
+fn tell(failure: &TestFailure, case: &mut TestCase) {
     if let (true, Outcome::Failed(cause) | Outcome::Error(cause)) = (failure.known, &mut case.outcome) {
         case.outcome = Outcome::Skipped(std::mem::take(cause));
     }
@@ -141,7 +141,7 @@ mod tests {
         let known = known.iter().map(|(class, name)| ((*class).to_owned(), (*name).to_owned())).collect();
         seen.add(
             "a.xml",
-            junit::read(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
+            junit::parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
             false,
             &known,
         );
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn a_failure_that_only_a_counter_tells_of_is_no_pass() {
         let mut seen = Seen::default();
-        let report = junit::read("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
+        let report = junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
         seen.add("a.xml", report, false, &Known::new());
         assert_eq!(seen.judged(&LIMITS, &Unread::default()).0.why, ["a.xml claims 1 errors, but contains 0"]);
     }

@@ -49,7 +49,7 @@ use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
 use cli::{Context, Error, Input, Out};
-use gate_options::{Case, Junit, Reports};
+use gate_options::{Junit, Reports, TestCase};
 use serde_json::Value;
 
 use counts::{Known, Limits, Seen};
@@ -96,12 +96,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("junit-gate", |cases| gate(args, cases, out))
 }
 
-fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
+fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let since = args.newer_than.as_deref().map(written).transpose()?;
     let known = args.baseline.as_ref().map(baseline).transpose()?.unwrap_or_default();
     let mut seen = Seen::default();
-    let is_foreign = |error: &junit::Error| matches!(error, junit::Error::Foreign(_));
-    let unread = args.reports.read(&["xml"], junit::read, is_foreign, |read| {
+    let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
+    let unread = args.reports.read(&["xml"], junit::parse, is_foreign, |read| {
         let then = read.file.as_deref().and_then(|file| written(file).ok());
         let is_stale = since.zip(then).is_some_and(|(since, then)| then < since);
         seen.add(&read.name, read.report, is_stale, &known);

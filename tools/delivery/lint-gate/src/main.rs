@@ -59,7 +59,7 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use cli::{Input, Out};
 use delivery_records::LintLevel;
-use gate_options::{Case, Junit, Reports};
+use gate_options::{Junit, Reports, TestCase};
 
 use judge::{Baseline, Seen};
 use source::Sources;
@@ -110,7 +110,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("lint-gate", |cases| gate(args, cases, out))
 }
 
-fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
+fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let baseline = args.new_only.as_ref().map(Baseline::read).transpose()?;
     let mut seen = Seen::new(Sources::new(&args.source), baseline);
     let is_foreign = |error: &lint::Error| matches!(error, lint::Error::Foreign(_));
@@ -144,6 +144,6 @@ fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
         }
     }
     cases.extend(gate_options::refusal("lint-gate", &counts.why));
-    cases.extend(findings.iter().map(|finding| Case::from(&finding.finding)));
+    cases.extend(findings.iter().map(|finding| TestCase::from(&finding.finding)));
     unread.answer(counts.pass)
 }

@@ -42,7 +42,7 @@ use std::time::{Duration, Instant};
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Error, Input, Look, Out};
 use delivery_records::{GateCondition, QualityGate};
-use gate_options::{Case, Cause, Junit, Outcome};
+use gate_options::{Cause, Junit, Outcome, TestCase};
 use http_options::{Server, Site, percent_encode};
 
 use server::{ProjectStatus, Status, Submitted, Task, TaskAnswer};
@@ -190,7 +190,7 @@ fn ended(site: &Site, id: &str, look: &Look) -> cli::Result<Task> {
     }
 }
 
-fn case(condition: &GateCondition) -> Case {
+fn case(condition: &GateCondition) -> TestCase {
     let word = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
     let than = match condition.comparator.as_deref() {
         Some("LT") => "less than ",
@@ -203,7 +203,7 @@ fn case(condition: &GateCondition) -> Case {
         "error" => Outcome::Failed(Cause::new("error", message, "")),
         _ => Outcome::Passed(String::new()),
     };
-    Case::new("sonar-gate", &condition.metric, outcome)
+    TestCase::new("sonar-gate", &condition.metric, outcome)
 }
 
 #[cfg(test)]

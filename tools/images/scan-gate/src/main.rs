@@ -72,7 +72,7 @@ use std::time::SystemTime;
 use clap::Parser;
 use cli::{Answer, Error, Input, Out};
 use fault::FaultKind;
-use gate_options::{Case, Junit};
+use gate_options::{Junit, TestCase};
 use image_records::{Coverage, Verdict, Vulnerability};
 use serde::Deserialize;
 
@@ -106,7 +106,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.junit.report("scan-gate", |cases| gate(args, cases, out))
 }
 
-fn gate(args: &Args, cases: &mut Vec<Case>, out: &mut Out) -> cli::Result {
+fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let policy = args.policy.document(policy::parse)?;
     if args.policy == Input::Stdin && args.scan == Input::Stdin {
         return Err(Error::invalid("reading arguments", "only one of policy and scan can be standard input"));
