@@ -1,32 +1,35 @@
-//! `<checkstyle><file name><error line severity message source/></file></checkstyle>`.
+//! Parses Checkstyle reports: `<checkstyle><file name><error line severity message
+//! source/></file></checkstyle>`.
 
 use xml::{Node, children, non_empty_attribute};
 
-use crate::{Found, Level, Place, Report, line};
+use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
-pub(crate) fn read(root: Node) -> Report {
+pub(crate) fn parse(root: Node) -> Report {
     let mut report = Report::default();
     for file in children(root, "file") {
-        let place = Place {
+        let location = FileLocation {
             path: non_empty_attribute(file, "name").unwrap_or_default().to_owned(),
             roots: Vec::new(),
         };
-        report.findings.extend(children(file, "error").map(|error| found(error, &place)));
-        let broken = children(file, "exception").map(|_| format!("{}: Checkstyle stopped there", place.path));
-        report.missed.extend(broken);
+        report.findings.extend(children(file, "error").map(|error| parse_finding(error, &location)));
+        let exceptions =
+            children(file, "exception").map(|_| format!("{}: Checkstyle stopped there", location.path));
+        report.analysis_errors.extend(exceptions);
     }
-    let broken = children(root, "exception").map(|_| "Checkstyle stopped early".to_owned());
-    report.missed.extend(broken);
+    let exceptions = children(root, "exception").map(|_| "Checkstyle stopped early".to_owned());
+    report.analysis_errors.extend(exceptions);
     report
 }
 
-fn found(error: Node, place: &Place) -> Found {
+fn parse_finding(error: Node, location: &FileLocation) -> Diagnostic {
     let source = non_empty_attribute(error, "source").unwrap_or("unnamed");
-    // Checkstyle's own are classes: `…checks.blocks.NeedBracesCheck` is the module `NeedBraces`.
+    // Checkstyle's built-in rules are class names: `…checks.blocks.NeedBracesCheck` is the module
+    // `NeedBraces`.
     let class = source.rsplit('.').next().and_then(|class| class.strip_suffix("Check"));
     let rule = class.unwrap_or(source);
     let severity = non_empty_attribute(error, "severity").unwrap_or("error").to_ascii_lowercase();
-    Found {
+    Diagnostic {
         tool: "checkstyle".to_owned(),
         rule: rule.to_owned(),
         level: match severity.as_str() {
@@ -35,38 +38,39 @@ fn found(error: Node, place: &Place) -> Found {
             _ => Level::Error,
         },
         message: non_empty_attribute(error, "message").unwrap_or_default().to_owned(),
-        place: place.clone(),
-        line: line(non_empty_attribute(error, "line")),
-        help: None,
+        location: location.clone(),
+        line: parse_line_number(non_empty_attribute(error, "line")),
+        help_url: None,
         suppressed: (severity == "ignore").then(|| "its severity is `ignore`".to_owned()),
-        known: None,
+        is_in_baseline: None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::{Level, read};
+    use crate::{Level, parse};
 
     #[test]
-    fn a_rule_has_the_name_that_its_users_know() {
+    fn shortens_check_class_names_to_module_names() {
         let rule = |source: &str| {
             let text = format!("<checkstyle><file name='a'><error source='{source}'/></file></checkstyle>");
-            read(&text).unwrap().findings.remove(0).rule
+            parse(&text).unwrap().findings.remove(0).rule
         };
         assert_eq!(rule("com.puppycrawl.tools.checkstyle.checks.blocks.NeedBracesCheck"), "NeedBraces");
         assert_eq!(rule("eslint.rules.semi"), "eslint.rules.semi");
     }
 
     #[test]
-    fn a_file_it_broke_off_at_is_missed() {
+    fn reports_exceptions_as_analysis_errors() {
         let report =
-            read("<checkstyle><file name='A.java'><exception>trace</exception></file></checkstyle>").unwrap();
-        assert_eq!(report.missed, ["A.java: Checkstyle stopped there"]);
+            parse("<checkstyle><file name='A.java'><exception>trace</exception></file></checkstyle>")
+                .unwrap();
+        assert_eq!(report.analysis_errors, ["A.java: Checkstyle stopped there"]);
     }
 
     #[test]
-    fn what_has_no_severity_is_serious() {
-        let report = read("<checkstyle><file name='a'><error line='0'/></file></checkstyle>").unwrap();
+    fn missing_severity_defaults_to_error() {
+        let report = parse("<checkstyle><file name='a'><error line='0'/></file></checkstyle>").unwrap();
         assert_eq!((report.findings[0].level, report.findings[0].line), (Level::Error, None));
     }
 }

@@ -1,10 +1,12 @@
-//! Reports of linters, each known by its content: Checkstyle's XML, which dozens of linters write,
-//! that of SpotBugs and PMD, and SARIF 2.1.0.
+//! Parses linter reports: Checkstyle XML (which many linters write), `SpotBugs` XML, PMD XML and SARIF 2.1.0.
+//!
+//! [`parse`] detects the format from the content and returns a [`Report`] of [`Diagnostic`]s. The report also
+//! lists the linter's own errors, so that an incomplete analysis is not mistaken for a clean one.
 //!
 //! ```
 //! let text = r#"<checkstyle><file name="src/A.java">
 //!   <error line="3" severity="error" message="no braces" source="x.NeedBracesCheck"/></file></checkstyle>"#;
-//! let found = &lint::read(text)?.findings[0];
+//! let found = &lint::parse(text)?.findings[0];
 //! assert_eq!((found.rule.as_str(), found.line), ("NeedBraces", Some(3)));
 //! # Ok::<(), lint::Error>(())
 //! ```
@@ -17,59 +19,60 @@ mod spotbugs;
 pub use delivery_records::LintLevel as Level;
 use fault::{Fault, FaultKind};
 
-/// What a report says.
+/// A parsed linter report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// What was found, in order.
-    pub findings: Vec<Found>,
-    /// What the linter itself could not look at: the report does not tell all.
-    pub missed: Vec<String>,
+    /// The findings in report order.
+    pub findings: Vec<Diagnostic>,
+    /// Errors of the linter itself, such as files that it could not analyze. If there are any, the findings
+    /// are incomplete.
+    pub analysis_errors: Vec<String>,
 }
 
-/// Something a linter found.
+/// A rule violation that a linter reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
-    /// The linter.
+pub struct Diagnostic {
+    /// The name of the linter.
     pub tool: String,
-    /// Its rule.
+    /// The ID of the violated rule.
     pub rule: String,
-    /// How serious it takes that.
+    /// The severity that the linter assigned.
     pub level: Level,
-    /// What it says.
+    /// The linter's message.
     pub message: String,
-    /// Where it is.
-    pub place: Place,
-    /// The line, from 1.
+    /// The file that contains the violation.
+    pub location: FileLocation,
+    /// The 1-based line number.
     pub line: Option<u32>,
-    /// Where to read more of the rule.
-    pub help: Option<String>,
-    /// Why it does not count, if somebody has said so.
+    /// The URL of the rule's documentation.
+    pub help_url: Option<String>,
+    /// The reason for suppression, if the finding is suppressed.
     pub suppressed: Option<String>,
-    /// Whether it was there before, where the report itself was compared with an earlier one.
-    pub known: Option<bool>,
+    /// Whether the finding is in the baseline. `None` if the linter did not compare with a baseline.
+    pub is_in_baseline: Option<bool>,
 }
 
-/// A file as a report names it.
+/// The location of a file, as given in a report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
-    /// Its path; empty if the finding is about no file.
+pub struct FileLocation {
+    /// The path, which is empty if the finding does not refer to a file.
     pub path: String,
-    /// The folders it may be in.
+    /// The source directories that a relative path may be based on.
     pub roots: Vec<String>,
 }
 
-/// Why a text is no report.
+/// An error from parsing a report.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It begins like XML, but is none.
+    /// The text starts like XML but is not acceptable XML.
     #[error(transparent)]
     Xml(#[from] xml::Error),
-    /// It begins like JSON, but is none.
+    /// The text starts like JSON but is not valid JSON.
     #[error("invalid JSON: {0}")]
     Json(#[from] serde_json::Error),
-    /// It is something else.
+    /// The text is not in a supported report format.
     #[error("not a report of Checkstyle, SpotBugs or PMD, nor SARIF: {0}")]
-    Foreign(String),
+    UnknownFormat(String),
 }
 
 impl Fault for Error {
@@ -78,48 +81,51 @@ impl Fault for Error {
     }
 }
 
-/// How reports in XML begin.
-const ROOTS: [&str; 3] = ["checkstyle", "BugCollection", "pmd"];
+/// The root elements of the supported XML formats.
+const ROOT_ELEMENTS: [&str; 3] = ["checkstyle", "BugCollection", "pmd"];
 
-/// Reads a report, whichever it is.
+/// Parses a report in any supported format.
 ///
 /// # Errors
-/// Fails if it is none of those, or cut off.
-pub fn read(text: &str) -> Result<Report, Error> {
-    let report = of(text);
+/// Fails if the format is not supported, or if the text is malformed or truncated.
+pub fn parse(text: &str) -> Result<Report, Error> {
+    let report = parse_strict(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
-        && let Some(mended) = xml::replace_invalid_chars(text)
+        && let Some(repaired) = xml::replace_invalid_chars(text)
     {
-        return of(&mended);
+        return parse_strict(&repaired);
     }
     report
 }
 
-fn of(text: &str) -> Result<Report, Error> {
+fn parse_strict(text: &str) -> Result<Report, Error> {
     let text = text.trim_start();
     if text.starts_with('<') {
-        let foreign = |root: &str| Error::Foreign(format!("it begins with <{root}>"));
-        // Beside a report Checkstyle's plugin leaves its configuration, which has one.
+        let unknown_format = |root: &str| Error::UnknownFormat(format!("it begins with <{root}>"));
+        // The Checkstyle plugin writes its configuration next to the report. That file has a document type,
+        // so report it as an unknown format.
         let document = xml::parse(text).map_err(|error| match error {
-            xml::Error::DocumentType(root) if !ROOTS.contains(&root.as_str()) => foreign(&root),
+            xml::Error::DocumentType(root) if !ROOT_ELEMENTS.contains(&root.as_str()) => {
+                unknown_format(&root)
+            }
             error => error.into(),
         })?;
         let root = document.root_element();
         return match root.tag_name().name() {
-            "checkstyle" => Ok(checkstyle::read(root)),
-            "BugCollection" => Ok(spotbugs::read(root)),
-            "pmd" => Ok(pmd::read(root)),
-            other => Err(foreign(other)),
+            "checkstyle" => Ok(checkstyle::parse(root)),
+            "BugCollection" => Ok(spotbugs::parse(root)),
+            "pmd" => Ok(pmd::parse(root)),
+            other => Err(unknown_format(other)),
         };
     }
     if text.starts_with(['{', '[']) {
-        return sarif::read(&serde_json::from_str(text)?);
+        return sarif::parse(&serde_json::from_str(text)?);
     }
-    let what = if text.is_empty() { "it is empty" } else { "neither XML nor JSON" };
-    Err(Error::Foreign(what.to_owned()))
+    let reason = if text.is_empty() { "it is empty" } else { "neither XML nor JSON" };
+    Err(Error::UnknownFormat(reason.to_owned()))
 }
 
-/// A line as reports write it; 0 stands for none.
-fn line(text: Option<&str>) -> Option<u32> {
+/// Parses a line number attribute, in which 0 means no line.
+fn parse_line_number(text: Option<&str>) -> Option<u32> {
     text?.trim().parse().ok().filter(|line| *line > 0)
 }

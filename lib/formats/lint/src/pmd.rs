@@ -1,83 +1,89 @@
-//! `<pmd><file name><violation beginline rule priority>text</violation></file></pmd>`.
+//! Parses PMD reports: `<pmd><file name><violation beginline rule priority>text</violation></file></pmd>`.
 
 use xml::{Node, children, non_empty_attribute};
 
-use crate::{Found, Level, Place, Report, line};
+use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
-pub(crate) fn read(root: Node) -> Report {
+pub(crate) fn parse(root: Node) -> Report {
     let mut report = Report::default();
     for file in children(root, "file") {
-        let place = place(file, "name");
-        report.findings.extend(children(file, "violation").map(|violation| Found {
+        let location = parse_location(file, "name");
+        report.findings.extend(children(file, "violation").map(|violation| Diagnostic {
             rule: non_empty_attribute(violation, "rule").unwrap_or("unnamed").to_owned(),
-            // As PMD itself does when it writes SARIF.
+            // PMD uses the same mapping when it writes SARIF.
             level: match non_empty_attribute(violation, "priority").unwrap_or_default() {
                 "4" | "5" => Level::Note,
                 "3" => Level::Warning,
                 _ => Level::Error,
             },
-            line: line(non_empty_attribute(violation, "beginline")),
-            help: non_empty_attribute(violation, "externalInfoUrl").map(str::to_owned),
-            ..found(xml::text(violation), place.clone())
+            line: parse_line_number(non_empty_attribute(violation, "beginline")),
+            help_url: non_empty_attribute(violation, "externalInfoUrl").map(str::to_owned),
+            ..base_finding(xml::text(violation), location.clone())
         }));
     }
     report.findings.extend(children(root, "suppressedviolation").map(|suppressed| {
-        let why = non_empty_attribute(suppressed, "usermsg")
+        let reason = non_empty_attribute(suppressed, "usermsg")
             .or_else(|| non_empty_attribute(suppressed, "suppressiontype"));
-        Found {
+        Diagnostic {
             level: Level::Note,
-            suppressed: Some(why.unwrap_or("suppressed").to_owned()),
-            ..found(
+            suppressed: Some(reason.unwrap_or("suppressed").to_owned()),
+            ..base_finding(
                 non_empty_attribute(suppressed, "msg").unwrap_or_default().to_owned(),
-                place(suppressed, "filename"),
+                parse_location(suppressed, "filename"),
             )
         }
     }));
-    let broken = children(root, "error")
+    let processing_errors = children(root, "error")
         .map(|error| (non_empty_attribute(error, "filename"), non_empty_attribute(error, "msg")));
-    let wrong = children(root, "configerror")
+    let config_errors = children(root, "configerror")
         .map(|error| (non_empty_attribute(error, "rule"), non_empty_attribute(error, "msg")));
-    let missed = broken
-        .chain(wrong)
-        .map(|(at, why)| format!("{}: {}", at.unwrap_or("PMD"), why.unwrap_or("an error")));
-    report.missed.extend(missed);
+    let analysis_errors = processing_errors
+        .chain(config_errors)
+        .map(|(subject, message)| format!("{}: {}", subject.unwrap_or("PMD"), message.unwrap_or("an error")));
+    report.analysis_errors.extend(analysis_errors);
     report
 }
 
-fn place(node: Node, name: &str) -> Place {
-    Place { path: non_empty_attribute(node, name).unwrap_or_default().to_owned(), roots: Vec::new() }
+fn parse_location(node: Node, attribute: &str) -> FileLocation {
+    FileLocation {
+        path: non_empty_attribute(node, attribute).unwrap_or_default().to_owned(),
+        roots: Vec::new(),
+    }
 }
 
-fn found(message: String, place: Place) -> Found {
-    Found {
+fn base_finding(message: String, location: FileLocation) -> Diagnostic {
+    Diagnostic {
         tool: "pmd".to_owned(),
         rule: "unnamed".to_owned(),
         level: Level::Error,
         message,
-        place,
+        location,
         line: None,
-        help: None,
+        help_url: None,
         suppressed: None,
-        known: None,
+        is_in_baseline: None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::{Level, read};
+    use crate::{Level, parse};
 
     #[test]
-    fn violations_count_suppressed_ones_do_not_and_unread_files_are_missed() {
-        let report = read(
+    fn parses_violations_suppressions_and_processing_errors() {
+        let report = parse(
             "<pmd xmlns='http://pmd.sourceforge.net/report/2.0.0'><file name='/w/A.java'>\
              <violation beginline='7' rule='UnusedLocalVariable' priority='3'>\n Avoid x \n</violation></file>\
              <suppressedviolation filename='/w/B.java' suppressiontype='//nopmd' msg='m' usermsg='later'/>\
              <error filename='/w/C.java' msg='cannot be parsed'/></pmd>",
         )
         .unwrap();
-        let [one, two] = &report.findings[..] else { panic!("{report:?}") };
-        assert_eq!((one.level, one.line, one.message.as_str()), (Level::Warning, Some(7), "Avoid x"));
-        assert_eq!(two.suppressed.as_deref(), Some("later"));
-        assert_eq!(report.missed, ["/w/C.java: cannot be parsed"]);
+        let [violation, suppressed] = &report.findings[..] else { panic!("{report:?}") };
+        assert_eq!(
+            (violation.level, violation.line, violation.message.as_str()),
+            (Level::Warning, Some(7), "Avoid x")
+        );
+        assert_eq!(suppressed.suppressed.as_deref(), Some("later"));
+        assert_eq!(report.analysis_errors, ["/w/C.java: cannot be parsed"]);
     }
 }

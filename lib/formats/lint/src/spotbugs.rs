@@ -1,34 +1,37 @@
-//! `<BugCollection><Project><SrcDir/></Project><BugInstance type priority>…</BugInstance></BugCollection>`.
+//! Parses `SpotBugs` reports: `<BugCollection><Project><SrcDir/></Project><BugInstance type
+//! priority>…</BugInstance></BugCollection>`.
 
 use xml::{Node, children, non_empty_attribute};
 
-use crate::{Found, Level, Place, Report, line};
+use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
-pub(crate) fn read(root: Node) -> Report {
+pub(crate) fn parse(root: Node) -> Report {
     let sources = children(root, "Project").flat_map(|project| children(project, "SrcDir"));
     let roots: Vec<_> = sources.map(xml::text).filter(|root| !root.is_empty()).collect();
-    let findings = children(root, "BugInstance").map(|bug| found(bug, &roots)).collect();
-    let mut missed = Vec::new();
+    let findings = children(root, "BugInstance").map(|bug| parse_finding(bug, &roots)).collect();
+    let mut analysis_errors = Vec::new();
     for errors in children(root, "Errors") {
-        let told = children(errors, "Error").filter_map(|error| children(error, "ErrorMessage").next());
-        missed.extend(told.map(|message| format!("SpotBugs: {}", xml::text(message))));
-        // Classes that were missing hide little; classes it could not read hide all that is in them.
-        if missed.is_empty() && non_empty_attribute(errors, "errors").is_some_and(|count| count.trim() != "0")
+        let messages = children(errors, "Error").filter_map(|error| children(error, "ErrorMessage").next());
+        analysis_errors.extend(messages.map(|message| format!("SpotBugs: {}", xml::text(message))));
+        // Missing dependencies hide few bugs and are ignored, but a class that could not be analyzed hides
+        // all of its bugs.
+        if analysis_errors.is_empty()
+            && non_empty_attribute(errors, "errors").is_some_and(|count| count.trim() != "0")
         {
-            missed.push("SpotBugs could not analyse all classes".to_owned());
+            analysis_errors.push("SpotBugs could not analyse all classes".to_owned());
         }
     }
-    Report { findings, missed }
+    Report { findings, analysis_errors }
 }
 
-fn found(bug: Node, roots: &[String]) -> Found {
+fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
     let rule = non_empty_attribute(bug, "type").unwrap_or("unnamed");
     let message = ["LongMessage", "ShortMessage"].into_iter().find_map(|name| children(bug, name).next());
-    let source = source(bug);
+    let source = primary_source_line(bug);
     let path = source.and_then(|line| {
         non_empty_attribute(line, "relSourcepath").or_else(|| non_empty_attribute(line, "sourcepath"))
     });
-    Found {
+    Diagnostic {
         tool: "spotbugs".to_owned(),
         rule: rule.to_owned(),
         level: match non_empty_attribute(bug, "priority").unwrap_or_default() {
@@ -37,51 +40,55 @@ fn found(bug: Node, roots: &[String]) -> Found {
             _ => Level::Warning,
         },
         message: message.map_or_else(|| rule.to_owned(), xml::text),
-        place: Place { path: path.unwrap_or_default().to_owned(), roots: roots.to_vec() },
-        line: source.and_then(|source| line(non_empty_attribute(source, "start"))),
-        help: None,
+        location: FileLocation { path: path.unwrap_or_default().to_owned(), roots: roots.to_vec() },
+        line: source.and_then(|source| parse_line_number(non_empty_attribute(source, "start"))),
+        help_url: None,
         suppressed: None,
-        known: None,
+        is_in_baseline: None,
     }
 }
 
-/// The line that matters: the bug's own, else that of the method, else that of the class.
-fn source<'a, 'b>(bug: Node<'a, 'b>) -> Option<Node<'a, 'b>> {
-    let own = || children(bug, "SourceLine");
-    let primary = own().find(|line| non_empty_attribute(*line, "primary").is_some()).or_else(|| own().next());
-    let of = |name| children(bug, name).find_map(|part| children(part, "SourceLine").next());
-    primary.or_else(|| of("Method")).or_else(|| of("Field")).or_else(|| of("Class"))
+/// Returns the most specific `SourceLine`: that of the bug, or else of its method, field or class.
+fn primary_source_line<'a, 'b>(bug: Node<'a, 'b>) -> Option<Node<'a, 'b>> {
+    let direct_lines = || children(bug, "SourceLine");
+    let primary = direct_lines()
+        .find(|line| non_empty_attribute(*line, "primary").is_some())
+        .or_else(|| direct_lines().next());
+    let line_in = |name| children(bug, name).find_map(|part| children(part, "SourceLine").next());
+    primary.or_else(|| line_in("Method")).or_else(|| line_in("Field")).or_else(|| line_in("Class"))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::{Level, read};
+    use crate::{Level, parse};
 
     #[test]
-    fn the_line_is_the_bugs_own_or_that_of_its_method() {
+    fn prefers_the_bug_line_over_the_method_line() {
         let method = "<Class><SourceLine start='1' sourcepath='a/B.java'/></Class><Method><SourceLine start='7' sourcepath='a/B.java'/></Method>";
-        let line = |own: &str| {
-            let bug = format!("<BugInstance type='NP' priority='1'>{method}{own}</BugInstance>");
+        let line = |source_line: &str| {
+            let bug = format!("<BugInstance type='NP' priority='1'>{method}{source_line}</BugInstance>");
             let text =
                 format!("<BugCollection><Project><SrcDir>/w/src</SrcDir></Project>{bug}</BugCollection>");
-            let found = read(&text).unwrap().findings.remove(0);
+            let finding = parse(&text).unwrap().findings.remove(0);
             assert_eq!(
-                (found.level, found.place.roots.len(), found.place.path.as_str()),
+                (finding.level, finding.location.roots.len(), finding.location.path.as_str()),
                 (Level::Error, 1, "a/B.java")
             );
-            found.line
+            finding.line
         };
         assert_eq!(line(""), Some(7));
         assert_eq!(line("<SourceLine start='9' sourcepath='a/B.java'/>"), Some(9));
     }
 
     #[test]
-    fn classes_it_could_not_analyse_are_missed() {
-        let missed = |errors: &str| read(&format!("<BugCollection>{errors}</BugCollection>")).unwrap().missed;
-        assert!(missed("<Errors errors='0' missingClasses='4'/>").is_empty());
-        assert_eq!(missed("<Errors errors='1'/>"), ["SpotBugs could not analyse all classes"]);
-        let told =
+    fn reports_unanalyzed_classes_as_analysis_errors() {
+        let analysis_errors = |errors: &str| {
+            parse(&format!("<BugCollection>{errors}</BugCollection>")).unwrap().analysis_errors
+        };
+        assert!(analysis_errors("<Errors errors='0' missingClasses='4'/>").is_empty());
+        assert_eq!(analysis_errors("<Errors errors='1'/>"), ["SpotBugs could not analyse all classes"]);
+        let with_message =
             "<Errors errors='1'><Error><ErrorMessage>Unable to read a/B</ErrorMessage></Error></Errors>";
-        assert_eq!(missed(told), ["SpotBugs: Unable to read a/B"]);
+        assert_eq!(analysis_errors(with_message), ["SpotBugs: Unable to read a/B"]);
     }
 }

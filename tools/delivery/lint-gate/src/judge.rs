@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use cli::{Error, Input};
 use delivery_records::{LintCounts, LintFinding, LintLevel};
 use gate_options::Unread;
-use lint::{Found, Report};
+use lint::{Diagnostic, Report};
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
@@ -65,15 +65,17 @@ impl Seen {
 
     pub(crate) fn add(&mut self, name: &str, report: Report) {
         self.counts.reports += 1;
-        self.counts.why.extend(report.missed.iter().map(|missed| format!("{name} is incomplete: {missed}")));
+        self.counts
+            .why
+            .extend(report.analysis_errors.iter().map(|missed| format!("{name} is incomplete: {missed}")));
         for found in report.findings {
             let finding = self.finding(found);
             self.findings.push(finding);
         }
     }
 
-    fn finding(&mut self, found: Found) -> LintFinding {
-        let path = self.sources.path(&found.place);
+    fn finding(&mut self, found: Diagnostic) -> LintFinding {
+        let path = self.sources.path(&found.location);
         let text = found.line.and_then(|line| self.sources.line(&path, line));
         if let (Some(line), None) = (found.line, &text) {
             self.lineless.push(format!("{path} line {line}"));
@@ -103,9 +105,9 @@ impl Seen {
             want: None,
             why: found.message,
             fix: None,
-            reference: found.help,
+            reference: found.help_url,
         };
-        let known = if known == Some(true) { known } else { found.known.or(known) };
+        let known = if known == Some(true) { known } else { found.is_in_baseline.or(known) };
         LintFinding { finding, level: found.level, fingerprint, known }
     }
 
@@ -179,7 +181,7 @@ mod tests {
         let baseline = before.map(|all| Baseline(all.iter().map(|one| one.fingerprint.clone()).collect()));
         let mut seen = Seen::new(Sources::new(folder.path()), baseline);
         let report = format!("<checkstyle><file name='/w/a.c'>{errors}</file></checkstyle>");
-        seen.add("r.xml", lint::read(&report).unwrap());
+        seen.add("r.xml", lint::parse(&report).unwrap());
         seen.judged(LintLevel::Warning, max, &Unread::default())
     }
 

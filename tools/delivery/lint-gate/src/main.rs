@@ -113,8 +113,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let baseline = args.new_only.as_ref().map(Baseline::read).transpose()?;
     let mut seen = Seen::new(Sources::new(&args.source), baseline);
-    let is_foreign = |error: &lint::Error| matches!(error, lint::Error::Foreign(_));
-    let unread = args.reports.read(&["xml", "sarif", "json"], lint::read, is_foreign, |read| {
+    let is_foreign = |error: &lint::Error| matches!(error, lint::Error::UnknownFormat(_));
+    let unread = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |read| {
         seen.add(&read.name, read.report);
     })?;
     if let [first, ..] = seen.lineless() {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
 
-use lint::Place;
+use lint::FileLocation;
 
 /// No source is longer; a line of a longer one is not looked at.
 const SOURCE_BYTES: u64 = 16 << 20;
@@ -21,7 +21,7 @@ impl Sources {
 
     /// A file's path below the folder. Reports are often made elsewhere: in a container, by another
     /// checkout, on Windows. So the longest end of the path that is there counts.
-    pub(crate) fn path(&self, place: &Place) -> String {
+    pub(crate) fn path(&self, place: &FileLocation) -> String {
         let roots =
             place.roots.iter().map(|root| format!("{}/{}", root.trim_end_matches(['/', '\\']), place.path));
         let all: Vec<_> = roots.chain([place.path.clone()]).map(|path| path.replace('\\', "/")).collect();
@@ -67,7 +67,7 @@ mod tests {
         let mut sources = Sources::new(folder.path());
         let path = |path: &str, roots: &[&str]| {
             let roots = roots.iter().map(|root| (*root).to_owned()).collect();
-            sources.path(&Place { path: path.to_owned(), roots })
+            sources.path(&FileLocation { path: path.to_owned(), roots })
         };
         let ours = "src/main/A.java";
         assert_eq!(path("/builds/shop/src/main/A.java", &[]), ours);

@@ -88,10 +88,10 @@ mod tests {
             ..records::Finding::default()
         };
         let one = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
-        let found = lint::read(&sarif(&[one]).to_string()).unwrap().findings.remove(0);
+        let found = lint::parse(&sarif(&[one]).to_string()).unwrap().findings.remove(0);
         assert_eq!((found.tool.as_str(), found.rule.as_str(), found.message.as_str()), ("t", "r", "m"));
         assert_eq!(
-            (found.place.path.as_str(), found.line, found.level),
+            (found.location.path.as_str(), found.line, found.level),
             ("a b/ü.c", Some(3), LintLevel::Error)
         );
     }
