@@ -1,16 +1,19 @@
 //! Whatever stands in a log, or in a rule, each event is one row of JSON.
 #![no_main]
 
-use log_lines::{Events, Rules};
+use log_lines::{LogParser, Rules};
 use logging_records::LogLines;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let (rule, lines) = data.split_at(data.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1));
     let rule = std::str::from_utf8(rule).ok().and_then(|rule| rule.trim_end().parse().ok());
-    let mut events = Events::new(Rules { rules: rule.into_iter().collect(), begins: None }, "2026-01-31T12:00:00Z");
+    let mut events = LogParser::new(
+        Rules { rules: rule.into_iter().collect(), multiline_start: None },
+        "2026-01-31T12:00:00Z",
+    );
     let mut rows = Vec::new();
-    events.lines(&LogLines::default(), lines, &mut rows);
-    events.end(&mut rows);
+    events.parse_batch(&LogLines::default(), lines, &mut rows);
+    events.flush(&mut rows);
     for row in std::str::from_utf8(&rows).unwrap().lines() {
         assert!(serde_json::from_str::<serde_json::Value>(row).unwrap().is_object());
     }

@@ -1,128 +1,130 @@
-//! Requests, as nginx and Apache write them: `combined`, or `common` without the last two.
+//! Parses nginx and Apache access logs in the `combined` format, or in the `common` format, which lacks the
+//! referrer and user agent.
 
 use crate::row;
 
-/// How long `31/Jan/2026:12:00:00 +0100` is.
+/// The length of a timestamp such as `31/Jan/2026:12:00:00 +0100`.
 const TIME_BYTES: usize = 26;
 
-/// Writes the fields of a request. Its time as it stands there, for [`time`]; nothing if the line is none.
-pub(crate) fn read<'a>(line: &'a str, to: &mut Vec<u8>) -> Option<&'a str> {
+/// Writes the fields of an access log line and returns its raw timestamp, for [`normalize_time`]. Returns
+/// `None` if the line has another format.
+pub(crate) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<&'a str> {
     let (address, rest) = line.split_once(' ')?;
     let (_, rest) = rest.split_once(' ')?;
-    let bracket = memchr::memchr_iter(b'[', rest.as_bytes()).find(|at| rest[..*at].ends_with(' '))?;
+    let bracket = memchr::memchr_iter(b'[', rest.as_bytes()).find(|index| rest[..*index].ends_with(' '))?;
     let (user, rest) = (&rest[..bracket - 1], &rest[bracket + 1..]);
     let (time, rest) = rest.split_at_checked(TIME_BYTES)?;
     let rest = rest.strip_prefix("] \"")?;
-    if time.as_bytes()[2] != b'/' || time.get(3..6).and_then(month_of).is_none() {
+    if time.as_bytes()[2] != b'/' || time.get(3..6).and_then(parse_month).is_none() {
         return None;
     }
-    let (request, rest) = quoted(rest)?;
+    let (request, rest) = split_at_quote(rest)?;
     let (status, rest) = rest.strip_prefix(' ')?.split_once(' ')?;
     let (bytes, rest) = rest.split_once(' ').unwrap_or((rest, ""));
     if status.len() != 3 || !is_number(status) || bytes != "-" && !is_number(bytes) {
         return None;
     }
-    row::text("source.address", address, to);
+    row::write_string("source.address", address, out);
     if user != "-" {
-        row::text("user.name", user, to);
+        row::write_string("user.name", user, out);
     }
-    // A scanner's garbage is a request as well.
+    // A malformed request line, such as a port scanner sends, is kept as the URL.
     let parts = request.split_once(' ').and_then(|(method, rest)| {
         let (url, version) = rest.rsplit_once(' ')?;
         Some((method, url, version.strip_prefix("HTTP/")?))
     });
     match parts {
         Some((method, url, version)) => {
-            row::text("http.request.method", method, to);
-            row::text("url.original", url, to);
-            row::text("http.version", version, to);
+            row::write_string("http.request.method", method, out);
+            row::write_string("url.original", url, out);
+            row::write_string("http.version", version, out);
         }
-        None => row::text("url.original", request, to),
+        None => row::write_string("url.original", request, out),
     }
-    row::raw("http.response.status_code", status, to);
+    row::write_raw("http.response.status_code", status, out);
     if bytes != "-" {
-        row::raw("http.response.body.bytes", bytes, to);
+        row::write_raw("http.response.body.bytes", bytes, out);
     }
-    let both = rest.strip_prefix('"').and_then(quoted).and_then(|(referrer, rest)| {
-        let (agent, rest) = quoted(rest.strip_prefix(" \"")?)?;
+    let combined_fields = rest.strip_prefix('"').and_then(split_at_quote).and_then(|(referrer, rest)| {
+        let (agent, rest) = split_at_quote(rest.strip_prefix(" \"")?)?;
         Some((referrer, agent, rest))
     });
-    let (referrer, agent, rest) = both.unwrap_or(("-", "-", rest));
+    let (referrer, agent, rest) = combined_fields.unwrap_or(("-", "-", rest));
     for (name, value) in [("http.request.referrer", referrer), ("user_agent.original", agent)] {
         if value != "-" {
-            row::text(name, value, to);
+            row::write_string(name, value, out);
         }
     }
     if !rest.trim().is_empty() {
-        row::text("message", rest.trim(), to);
+        row::write_string("message", rest.trim(), out);
     }
     Some(time)
 }
 
-/// Whether it is one in JSON too.
+/// Whether the text is a non-negative integer that is also valid in JSON.
 fn is_number(text: &str) -> bool {
-    let is_plain = text == "0" || !text.starts_with('0');
-    is_plain && (1..19).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit())
+    let has_no_leading_zero = text == "0" || !text.starts_with('0');
+    has_no_leading_zero && (1..19).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// What stands up to the next quote that ends it, and what follows.
-fn quoted(text: &str) -> Option<(&str, &str)> {
-    let mut from = 0;
+/// Splits at the first unescaped quote, and returns the text before and after it.
+fn split_at_quote(text: &str) -> Option<(&str, &str)> {
+    let mut search_from = 0;
     loop {
-        let end = from + memchr::memchr(b'"', &text.as_bytes()[from..])?;
-        // Apache writes \" for a quote; nginx \x22.
+        let end = search_from + memchr::memchr(b'"', &text.as_bytes()[search_from..])?;
+        // Apache escapes a quote as \" and nginx as \x22.
         if !text[..end].ends_with('\\') || text[..end].ends_with("\\\\") {
             return Some((&text[..end], &text[end + 1..]));
         }
-        from = end + 1;
+        search_from = end + 1;
     }
 }
 
-/// `31/Jan/2026:12:00:00 +0100`, as others write it.
-pub(crate) fn time(time: &str) -> String {
-    let part = |from, upto| time.get(from..upto).unwrap_or_default();
-    let month = month_of(part(3, 6)).unwrap_or_default();
+/// Converts `31/Jan/2026:12:00:00 +0100` to `2026-01-31 12:00:00 +0100`.
+pub(crate) fn normalize_time(time: &str) -> String {
+    let part = |start, end| time.get(start..end).unwrap_or_default();
+    let month = parse_month(part(3, 6)).unwrap_or_default();
     format!("{}-{month:02}-{} {}", part(7, 11), part(0, 2), part(12, 26))
 }
 
-/// The number of a month that is written in three letters.
-pub(crate) fn month_of(name: &str) -> Option<usize> {
+/// Returns the 1-based number of a three-letter month name.
+pub(crate) fn parse_month(name: &str) -> Option<usize> {
     let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    months.iter().position(|month| *month == name).map(|at| at + 1)
+    months.iter().position(|month| *month == name).map(|index| index + 1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn told(line: &str) -> Option<String> {
+    fn parse_to_text(line: &str) -> Option<String> {
         let mut row = Vec::new();
-        let time = time(read(line, &mut row)?);
+        let time = normalize_time(parse(line, &mut row)?);
         Some(format!("{time} {}", String::from_utf8(row).unwrap()))
     }
 
     #[test]
-    fn a_request_has_its_parts() {
+    fn parses_combined_and_common_formats() {
         let line = r#"10.0.0.7 - ada [31/Jan/2026:12:00:00 +0100] "GET /a?b=\x22 HTTP/1.1" 200 612 "-" "curl/8 (\"x\")" 0.003"#;
         let expected = r#"2026-01-31 12:00:00 +0100 "source.address":"10.0.0.7","user.name":"ada","http.request.method":"GET","url.original":"/a?b=\\x22","http.version":"1.1","http.response.status_code":200,"http.response.body.bytes":612,"user_agent.original":"curl/8 (\\\"x\\\")","message":"0.003","#;
-        assert_eq!(told(line).as_deref(), Some(expected));
+        assert_eq!(parse_to_text(line).as_deref(), Some(expected));
         let common = r#"::1 - - [31/Jan/2026:12:00:00 +0100] "\x16\x03" 400 -"#;
         assert!(
-            told(common)
+            parse_to_text(common)
                 .unwrap()
                 .ends_with(r#""url.original":"\\x16\\x03","http.response.status_code":400,"#)
         );
     }
 
     #[test]
-    fn what_only_begins_like_one_is_none() {
+    fn rejects_lines_that_only_resemble_access_logs() {
         for line in [
             "",
             "a b c",
             "a - - [x] \"GET\" 200 1",
             r#"a - - [31/Jan/2026:12:00:00 +0100] "GET / HTTP/1.1" ok 1"#,
         ] {
-            assert_eq!(told(line), None, "{line}");
+            assert_eq!(parse_to_text(line), None, "{line}");
         }
     }
 }

@@ -1,55 +1,56 @@
-//! Lines of container runtimes: `TIME STREAM TAGS MESSAGE`.
+//! Parses the CRI log format of container runtimes: `TIME STREAM TAGS MESSAGE`.
 //!
 //! <https://github.com/kubernetes/design-proposals-archive/blob/main/node/kubelet-cri-logging.md>
 
-/// Where a program wrote to.
+/// The output stream that a line came from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Stream {
-    /// Nobody says: the log is the program's own.
+    /// The line has no CRI prefix, because the program wrote the log file itself.
     #[default]
-    Own,
-    Out,
-    Err,
+    Unspecified,
+    Stdout,
+    Stderr,
 }
 
-/// What a container runtime wrote.
+/// A line in the CRI log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Line<'a> {
+pub(crate) struct CriLine<'a> {
     pub(crate) time: &'a str,
     pub(crate) stream: Stream,
-    /// The program's line goes on in the next one.
-    pub(crate) goes_on: bool,
+    /// Whether the line has the `P` tag, so that the message continues in the next line.
+    pub(crate) is_partial: bool,
     pub(crate) message: &'a str,
 }
 
-/// The parts of a line; `None` if no container runtime wrote it.
+/// Parses a CRI log line. Returns `None` if the line has another format.
 #[inline]
-pub(crate) fn line(text: &str) -> Option<Line<'_>> {
+pub(crate) fn parse(text: &str) -> Option<CriLine<'_>> {
     let bytes = text.as_bytes();
-    // The shortest time is 2026-01-31T12:00:00Z, the longest has nine digits and a zone.
+    // The timestamp ranges from 20 bytes (2026-01-31T12:00:00Z) to 35, with nine fractional digits and an
+    // offset.
     if bytes.get(10) != Some(&b'T') {
         return None;
     }
     let end = 20 + memchr::memchr(b' ', bytes.get(20..bytes.len().min(36))?)?;
     let rest = &bytes[end..];
     let stream = match rest.get(..8)? {
-        b" stdout " => Stream::Out,
-        b" stderr " => Stream::Err,
+        b" stdout " => Stream::Stdout,
+        b" stderr " => Stream::Stderr,
         _ => return None,
     };
     // More tags may follow after a colon.
-    let goes_on = match rest.get(8)? {
+    let is_partial = match rest.get(8)? {
         b'F' => false,
         b'P' => true,
         _ => return None,
     };
-    let message = match rest.get(9) {
+    let message_start = match rest.get(9) {
         Some(b' ') => end + 10,
         None => end + 9,
         Some(b':') => end + 10 + memchr::memchr(b' ', &rest[9..])?,
         Some(_) => return None,
     };
-    Some(Line { time: text.get(..end)?, stream, goes_on, message: text.get(message..)? })
+    Some(CriLine { time: text.get(..end)?, stream, is_partial, message: text.get(message_start..)? })
 }
 
 #[cfg(test)]
@@ -57,20 +58,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_a_time_a_stream_and_a_tag() {
-        let read = |text| line(text).map(|line| (line.stream, line.goes_on, line.message));
+    fn parses_the_stream_tag_and_message() {
+        let parse_fields = |text| parse(text).map(|line| (line.stream, line.is_partial, line.message));
         for (text, expected) in [
-            ("2026-01-31T12:00:00.123456789Z stdout F hi there", Some((Stream::Out, false, "hi there"))),
-            ("2026-01-31T12:00:00.123456789+01:00 stderr P part ", Some((Stream::Err, true, "part "))),
-            ("2026-01-31T12:00:00Z stdout F ", Some((Stream::Out, false, ""))),
-            ("2026-01-31T12:00:00Z stdout F", Some((Stream::Out, false, ""))),
-            ("2026-01-31T12:00:00Z stdout P:x:y part", Some((Stream::Out, true, "part"))),
+            ("2026-01-31T12:00:00.123456789Z stdout F hi there", Some((Stream::Stdout, false, "hi there"))),
+            ("2026-01-31T12:00:00.123456789+01:00 stderr P part ", Some((Stream::Stderr, true, "part "))),
+            ("2026-01-31T12:00:00Z stdout F ", Some((Stream::Stdout, false, ""))),
+            ("2026-01-31T12:00:00Z stdout F", Some((Stream::Stdout, false, ""))),
+            ("2026-01-31T12:00:00Z stdout P:x:y part", Some((Stream::Stdout, true, "part"))),
             ("2026-01-31T12:00:00Z stdout Fine", None),
             ("2026-01-31T12:00:00Z INFO started", None),
             ("2026-01-31T12:00:00Z", None),
             ("", None),
         ] {
-            assert_eq!(read(text), expected, "{text}");
+            assert_eq!(parse_fields(text), expected, "{text}");
         }
     }
 }

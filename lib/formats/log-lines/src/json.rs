@@ -1,74 +1,78 @@
-//! Lines of JSON: what everybody looks for is lifted out, and all of it stays as it was.
+//! Parses JSON log lines: extracts the message, level and timestamp, and keeps the original object under
+//! `app`.
 
 use ndjson::{FieldSelector, ShapeCache, Value};
 use values::time::TimestampParser;
 
 use crate::{row, time};
 
-/// What loggers, and last the journal of systemd, call the same thing; the first that is there is taken.
-const NAMES: [&[&str]; 3] = [
+/// The field names that logging libraries and, last, the systemd journal use for the message, level and
+/// timestamp. The first one present wins.
+const FIELD_ALIASES: [&[&str]; 3] = [
     &["message", "msg", "log", "event", "MESSAGE"],
     &["level", "severity", "lvl", "/log.level", "log.level", "levelname", "PRIORITY"],
     &["@timestamp", "time", "timestamp", "ts", "asctime", "__REALTIME_TIMESTAMP"],
 ];
 
-/// How many fields these are.
-const FIELDS: usize = 18;
+/// The total number of names in [`FIELD_ALIASES`].
+const FIELD_COUNT: usize = 18;
 
-/// Reads lines of JSON.
+/// A parser for JSON log lines.
 #[derive(Debug)]
-pub(crate) struct Json {
+pub(crate) struct JsonParser {
     fields: FieldSelector,
-    /// Of each of [`NAMES`] where its fields are found.
+    /// For each group in [`FIELD_ALIASES`], the indices of its fields in the extracted values.
     slots: [Vec<usize>; 3],
 }
 
-impl Default for Json {
+impl Default for JsonParser {
     fn default() -> Self {
         let mut fields = FieldSelector::new();
-        let slots = NAMES.map(|names| names.iter().filter_map(|name| fields.select(name).ok()).collect());
+        let slots =
+            FIELD_ALIASES.map(|names| names.iter().filter_map(|name| fields.select(name).ok()).collect());
         Self { fields, slots }
     }
 }
 
-impl Json {
-    /// Writes the fields of a line. False if it is no JSON object; its time too, if `times` are wanted,
-    /// goes to `at`.
-    pub(crate) fn read(
+impl JsonParser {
+    /// Writes the fields of a line, or returns false if it is not a JSON object. If `time_output` is given,
+    /// writes the line's timestamp there.
+    pub(crate) fn parse(
         &self,
         line: &str,
-        habit: &mut ShapeCache,
-        at: Option<(&mut TimestampParser, &mut Vec<u8>)>,
-        to: &mut Vec<u8>,
+        shape_cache: &mut ShapeCache,
+        time_output: Option<(&mut TimestampParser, &mut Vec<u8>)>,
+        out: &mut Vec<u8>,
     ) -> bool {
-        let mut found = [Value::Missing; FIELDS];
+        let mut values = [Value::Missing; FIELD_COUNT];
         let line = line.trim_end();
-        let (length, read) = self.fields.extract_first_line(line, habit, &mut found);
-        if read.is_err() || length < line.len() {
+        let (length, result) = self.fields.extract_first_line(line, shape_cache, &mut values);
+        if result.is_err() || length < line.len() {
             return false;
         }
-        let first = |which: usize| {
-            self.slots[which].iter().map(|slot| found[*slot]).find(|value| *value != Value::Missing)
+        let first_present = |group: usize| {
+            self.slots[group].iter().map(|slot| values[*slot]).find(|value| *value != Value::Missing)
         };
-        if let Some(Value::Text(message)) = first(0) {
-            row::raw("message", message.quoted(), to);
+        if let Some(Value::Text(message)) = first_present(0) {
+            row::write_raw("message", message.quoted(), out);
         }
-        match first(1) {
-            Some(Value::Text(level)) => row::raw("log.level", level.quoted(), to),
-            Some(Value::Number(level)) => row::text("log.level", level, to),
+        match first_present(1) {
+            Some(Value::Text(level)) => row::write_raw("log.level", level.quoted(), out),
+            Some(Value::Number(level)) => row::write_string("log.level", level, out),
             _ => {}
         }
-        if let Some((clock, at)) = at {
-            match first(2) {
+        if let Some((clock, time_buffer)) = time_output {
+            match first_present(2) {
                 Some(Value::Text(text)) => {
                     let text = text.decode();
-                    _ = time::utc(&text, clock, at) || time::since_1970(&text, at);
+                    _ = time::write_utc(&text, clock, time_buffer)
+                        || time::write_from_unix(&text, time_buffer);
                 }
-                Some(Value::Number(number)) => _ = time::since_1970(number, at),
+                Some(Value::Number(number)) => _ = time::write_from_unix(number, time_buffer),
                 _ => {}
             }
         }
-        row::raw("app", line, to);
+        row::write_raw("app", line, out);
         true
     }
 }
@@ -77,19 +81,19 @@ impl Json {
 mod tests {
     use super::*;
 
-    fn told(line: &str) -> Option<(String, String)> {
-        let (mut row, mut at) = (Vec::new(), Vec::new());
-        let read = Json::default().read(
+    fn parse_time_and_row(line: &str) -> Option<(String, String)> {
+        let (mut row, mut time) = (Vec::new(), Vec::new());
+        let is_json = JsonParser::default().parse(
             line,
             &mut ShapeCache::default(),
-            Some((&mut TimestampParser::default(), &mut at)),
+            Some((&mut TimestampParser::default(), &mut time)),
             &mut row,
         );
-        read.then(|| (String::from_utf8(at).unwrap(), String::from_utf8(row).unwrap()))
+        is_json.then(|| (String::from_utf8(time).unwrap(), String::from_utf8(row).unwrap()))
     }
 
     #[test]
-    fn a_line_keeps_all_it_has() {
+    fn extracts_common_fields_and_keeps_the_original() {
         for (line, time, row) in [
             (
                 r#"{"level":"info","ts":1769860800.5,"msg":"a\nb"} "#,
@@ -102,13 +106,13 @@ mod tests {
                 r#""log.level":"30","app":{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"},"#,
             ),
         ] {
-            assert_eq!(told(line), Some((time.to_owned(), row.to_owned())));
+            assert_eq!(parse_time_and_row(line), Some((time.to_owned(), row.to_owned())));
         }
         let journal = r#"{"__REALTIME_TIMESTAMP":"1769860800250000","PRIORITY":"6","MESSAGE":"on"}"#;
-        let (time, row) = told(journal).unwrap();
+        let (time, row) = parse_time_and_row(journal).unwrap();
         assert_eq!(time, "2026-01-31T12:00:00.250000Z");
         assert!(row.starts_with(r#""message":"on","log.level":"6","app":{"#), "{row}");
-        assert_eq!(told(r#"{"a":1} and more"#), None);
-        assert_eq!(told(r#"{"a":"#), None);
+        assert_eq!(parse_time_and_row(r#"{"a":1} and more"#), None);
+        assert_eq!(parse_time_and_row(r#"{"a":"#), None);
     }
 }

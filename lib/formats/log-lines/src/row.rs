@@ -1,25 +1,25 @@
-//! Fields of a row, each with the comma behind it.
+//! Writes the JSON fields of a row, each followed by a comma.
 
-/// A text.
+/// Writes a field with a string value.
 #[inline]
-pub(crate) fn text(name: &str, value: &str, to: &mut Vec<u8>) {
-    begin(name, to);
-    ndjson::quote(value, to);
-    to.push(b',');
+pub(crate) fn write_string(name: &str, value: &str, out: &mut Vec<u8>) {
+    write_key(name, out);
+    ndjson::quote(value, out);
+    out.push(b',');
 }
 
-/// Any value, as JSON has it.
+/// Writes a field whose value is already JSON.
 #[inline]
-pub(crate) fn raw(name: &str, value: &str, to: &mut Vec<u8>) {
-    begin(name, to);
-    to.extend_from_slice(value.as_bytes());
-    to.push(b',');
+pub(crate) fn write_raw(name: &str, value: &str, out: &mut Vec<u8>) {
+    write_key(name, out);
+    out.extend_from_slice(value.as_bytes());
+    out.push(b',');
 }
 
-/// A name nobody has to escape, and its colon.
+/// Writes a key and its colon. The name must not need escaping.
 #[inline]
-pub(crate) fn begin(name: &str, to: &mut Vec<u8>) {
-    to.push(b'"');
-    to.extend_from_slice(name.as_bytes());
-    to.extend_from_slice(b"\":");
+pub(crate) fn write_key(name: &str, out: &mut Vec<u8>) {
+    out.push(b'"');
+    out.extend_from_slice(name.as_bytes());
+    out.extend_from_slice(b"\":");
 }

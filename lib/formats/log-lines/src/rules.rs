@@ -1,4 +1,4 @@
-//! Formats that users describe: expressions with named groups, or the names of grok.
+//! User-defined log formats: regular expressions with named groups or grok patterns.
 
 use std::str::FromStr;
 
@@ -7,16 +7,16 @@ use regex::Regex;
 
 use crate::row;
 
-/// Why a rule makes no sense.
+/// An error from parsing a rule.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
-    /// It is no regular expression.
+    /// The rule is not a valid regular expression.
     #[error("{0}")]
     Regex(String),
-    /// Grok has patterns of its users' own; we know the usual ones.
-    #[error("unknown pattern %{{{0}}}; there are: {known}", known = known())]
-    Unknown(String),
-    /// It would find nothing to keep.
+    /// The rule uses a grok pattern that is not built in. Custom patterns are not supported.
+    #[error("unknown pattern %{{{0}}}; there are: {known}", known = grok_pattern_names())]
+    UnknownPattern(String),
+    /// The rule has no named group, so it would extract nothing.
     #[error("it has no field; use (?<field>…) or %{{WORD:field}}")]
     NoFields,
 }
@@ -27,8 +27,8 @@ impl Fault for RuleError {
     }
 }
 
-/// What `%{NAME}` stands for.
-const GROK: &[(&str, &str)] = &[
+/// The regular expression for each grok pattern `%{NAME}`.
+const GROK_PATTERNS: &[(&str, &str)] = &[
     ("DATA", r".*?"),
     ("GREEDYDATA", r".*"),
     ("HOSTNAME", r"[0-9A-Za-z][0-9A-Za-z.-]*"),
@@ -57,11 +57,11 @@ const GROK: &[(&str, &str)] = &[
     ("WORD", r"\w+"),
 ];
 
-fn known() -> String {
-    GROK.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
+fn grok_pattern_names() -> String {
+    GROK_PATTERNS.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ")
 }
 
-/// What a line of an own format looks like.
+/// A user-defined log format, whose named groups become fields.
 #[derive(Clone, Debug)]
 pub struct Rule {
     expression: Regex,
@@ -71,7 +71,8 @@ impl FromStr for Rule {
     type Err = RuleError;
 
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        let expression = Regex::new(&expanded(text)?).map_err(|error| RuleError::Regex(short(&error)))?;
+        let expression =
+            Regex::new(&expand_grok(text)?).map_err(|error| RuleError::Regex(error_summary(&error)))?;
         if expression.capture_names().flatten().next().is_none() {
             return Err(RuleError::NoFields);
         }
@@ -80,73 +81,74 @@ impl FromStr for Rule {
 }
 
 impl Rule {
-    /// The groups of a line that is like it.
-    fn fields<'a>(&self, line: &'a str) -> Option<Vec<(&str, &'a str)>> {
+    /// Returns the name and value of each captured group, or `None` if the line does not match.
+    fn captures<'a>(&self, line: &'a str) -> Option<Vec<(&str, &'a str)>> {
         let groups = self.expression.captures(line)?;
         let names = self.expression.capture_names().enumerate();
         Some(names.filter_map(|(number, name)| Some((name?, groups.get(number)?.as_str()))).collect())
     }
 }
 
-/// The last line of what the library draws.
-fn short(error: &regex::Error) -> String {
+/// Returns the last line of the regex crate's multiline error, which holds the description.
+fn error_summary(error: &regex::Error) -> String {
     let text = error.to_string();
     text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
 }
 
-/// `%{NAME:field}` becomes a named group, `%{NAME}` one without a name.
-fn expanded(text: &str) -> Result<String, RuleError> {
+/// Expands `%{NAME:field}` to a named group and `%{NAME}` to a non-capturing group.
+fn expand_grok(text: &str) -> Result<String, RuleError> {
     let mut expanded = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("%{") {
         let Some((name, after)) = after.split_once('}') else { break };
         let mut parts = name.split(':');
         let name = parts.next().unwrap_or_default();
-        let (_, meaning) = GROK
+        let (_, regex) = GROK_PATTERNS
             .iter()
-            .find(|(known, _)| *known == name)
-            .ok_or_else(|| RuleError::Unknown(name.to_owned()))?;
+            .find(|(candidate, _)| *candidate == name)
+            .ok_or_else(|| RuleError::UnknownPattern(name.to_owned()))?;
         expanded.push_str(before);
-        // Types, such as :int, are the index's.
+        // Ignore a type suffix such as `:int`, because the index mapping determines types.
         match parts.next() {
-            Some(field) => expanded.push_str(&format!("(?<{field}>{meaning})")),
-            None => expanded.push_str(&format!("(?:{meaning})")),
+            Some(field) => expanded.push_str(&format!("(?<{field}>{regex})")),
+            None => expanded.push_str(&format!("(?:{regex})")),
         }
         rest = after;
     }
     Ok(expanded + rest)
 }
 
-/// Own formats, tried in their order.
+/// The user-defined formats and multiline pattern.
 #[derive(Clone, Debug, Default)]
 pub struct Rules {
-    /// What lines look like.
+    /// The formats, tried in order.
     pub rules: Vec<Rule>,
-    /// What an event's first line looks like; all others go on.
-    pub begins: Option<Regex>,
+    /// The pattern for the first line of an event. If set, every other line is a continuation.
+    pub multiline_start: Option<Regex>,
 }
 
 impl Rules {
-    /// Writes the fields of a line that is like a rule. Its number, and its time, if it has one.
-    pub(crate) fn read<'a>(&self, line: &'a str, to: &mut Vec<u8>) -> Option<(usize, Option<&'a str>)> {
-        let mut found = self.rules.iter().map(|rule| rule.fields(line)).enumerate();
-        let (at, fields) = found.find_map(|(at, fields)| Some((at, fields?)))?;
-        let value = |wanted: &str| fields.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
+    /// Writes the fields of the first rule that matches the line. Returns the rule's index and the captured
+    /// timestamp, if any.
+    pub(crate) fn apply<'a>(&self, line: &'a str, out: &mut Vec<u8>) -> Option<(usize, Option<&'a str>)> {
+        let mut matches = self.rules.iter().map(|rule| rule.captures(line)).enumerate();
+        let (index, fields) = matches.find_map(|(index, fields)| Some((index, fields?)))?;
+        let value = |field: &str| fields.iter().find(|(name, _)| *name == field).map(|(_, value)| *value);
         if let Some(level) = value("level") {
-            row::text("log.level", level, to);
+            row::write_string("log.level", level, out);
         }
-        // What no group has taken is not lost.
-        row::text("message", value("message").unwrap_or(line), to);
-        let own = ["time", "timestamp", "level", "message"];
-        let mut others = fields.iter().filter(|(name, _)| !own.contains(name)).peekable();
+        // Without a `message` group, keep the entire line so that nothing is lost.
+        row::write_string("message", value("message").unwrap_or(line), out);
+        let reserved = ["time", "timestamp", "level", "message"];
+        let mut others = fields.iter().filter(|(name, _)| !reserved.contains(name)).peekable();
         if others.peek().is_some() {
-            row::begin("app", to);
-            to.push(b'{');
-            others.for_each(|(name, value)| row::text(name, value, to));
-            to.pop();
-            to.extend_from_slice(b"},");
+            row::write_key("app", out);
+            out.push(b'{');
+            others.for_each(|(name, value)| row::write_string(name, value, out));
+            out.pop();
+            out.extend_from_slice(b"},");
         }
-        Some((at, value("time").or_else(|| value("timestamp"))))
+        Some((index, value("time").or_else(|| value("timestamp"))))
     }
 }
 
@@ -154,10 +156,10 @@ impl Rules {
 mod tests {
     use super::*;
 
-    fn told(rule: &str, line: &str) -> Option<(Option<String>, String)> {
-        let rules = Rules { rules: vec![rule.parse().unwrap()], begins: None };
+    fn apply_rule(rule: &str, line: &str) -> Option<(Option<String>, String)> {
+        let rules = Rules { rules: vec![rule.parse().unwrap()], multiline_start: None };
         let mut row = Vec::new();
-        let (_, time) = rules.read(line, &mut row)?;
+        let (_, time) = rules.apply(line, &mut row)?;
         Some((time.map(str::to_owned), String::from_utf8(row).unwrap()))
     }
 
@@ -169,21 +171,24 @@ mod tests {
             r"^%{TIMESTAMP_ISO8601:timestamp} %{LOGLEVEL:level} \[%{WORD:part}\] %{GREEDYDATA:message}",
         ] {
             let row = r#""log.level":"WARN","message":"slow: 17","app":{"part":"pay"},"#;
-            assert_eq!(told(rule, line), Some((Some("2026-01-31 12:00:00".to_owned()), row.to_owned())));
+            assert_eq!(
+                apply_rule(rule, line),
+                Some((Some("2026-01-31 12:00:00".to_owned()), row.to_owned()))
+            );
         }
-        // What no group has taken is not lost.
+        // Without a `message` group, the entire line is the message.
         assert_eq!(
-            told("(?<n>[0-9]+)$", "slow: 17"),
+            apply_rule("(?<n>[0-9]+)$", "slow: 17"),
             Some((None, r#""message":"slow: 17","app":{"n":"17"},"#.to_owned()))
         );
-        assert_eq!(told("^(?<n>[0-9]+)$", "slow: 17"), None);
+        assert_eq!(apply_rule("^(?<n>[0-9]+)$", "slow: 17"), None);
     }
 
     #[test]
-    fn a_rule_without_sense_is_refused() {
-        let why = |rule: &str| rule.parse::<Rule>().unwrap_err().to_string();
-        assert!(why("%{WROD:a}").starts_with("unknown pattern %{WROD}; there are: DATA, "));
-        assert!(why("(").contains("unclosed group"), "{}", why("("));
-        assert!(why("a+").starts_with("it has no field"));
+    fn rejects_invalid_rules() {
+        let error_of = |rule: &str| rule.parse::<Rule>().unwrap_err().to_string();
+        assert!(error_of("%{WROD:a}").starts_with("unknown pattern %{WROD}; there are: DATA, "));
+        assert!(error_of("(").contains("unclosed group"), "{}", error_of("("));
+        assert!(error_of("a+").starts_with("it has no field"));
     }
 }

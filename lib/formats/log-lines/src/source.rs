@@ -1,38 +1,38 @@
-//! What all events of a log have in common.
+//! The fields that identify the source of a log: stream, host, and pod or file path.
 
 use logging_records::LogLines;
 
 use crate::cri::Stream;
 use crate::row;
 
-/// Where a log is from: the last fields of its rows, and their end.
-pub(crate) fn end(head: &LogLines, stream: Stream) -> Vec<u8> {
-    let mut end = Vec::new();
+/// Renders the source fields and closing brace that end every row of a stream.
+pub(crate) fn row_suffix(header: &LogLines, stream: Stream) -> Vec<u8> {
+    let mut suffix = Vec::new();
     match stream {
-        Stream::Own => {}
-        Stream::Out => row::raw("stream", "\"stdout\"", &mut end),
-        Stream::Err => row::raw("stream", "\"stderr\"", &mut end),
+        Stream::Unspecified => {}
+        Stream::Stdout => row::write_raw("stream", "\"stdout\"", &mut suffix),
+        Stream::Stderr => row::write_raw("stream", "\"stderr\"", &mut suffix),
     }
-    if !head.host.is_empty() {
-        row::text("host.name", &head.host, &mut end);
+    if !header.host.is_empty() {
+        row::write_string("host.name", &header.host, &mut suffix);
     }
-    match pod(&head.path) {
+    match parse_pod_path(&header.path) {
         Some([namespace, pod, uid, container]) => {
-            row::text("kubernetes.namespace", namespace, &mut end);
-            row::text("kubernetes.pod.name", pod, &mut end);
-            row::text("kubernetes.pod.uid", uid, &mut end);
-            row::text("kubernetes.container.name", container, &mut end);
+            row::write_string("kubernetes.namespace", namespace, &mut suffix);
+            row::write_string("kubernetes.pod.name", pod, &mut suffix);
+            row::write_string("kubernetes.pod.uid", uid, &mut suffix);
+            row::write_string("kubernetes.container.name", container, &mut suffix);
         }
-        None if !head.path.is_empty() => row::text("log.file.path", &head.path, &mut end),
+        None if !header.path.is_empty() => row::write_string("log.file.path", &header.path, &mut suffix),
         None => {}
     }
-    end.pop();
-    end.extend_from_slice(b"}\n");
-    end
+    suffix.pop();
+    suffix.extend_from_slice(b"}\n");
+    suffix
 }
 
-/// Whose log it is: `/var/log/pods/NAMESPACE_POD_UID/CONTAINER/0.log`.
-fn pod(path: &str) -> Option<[&str; 4]> {
+/// Extracts namespace, pod, UID and container from `/var/log/pods/NAMESPACE_POD_UID/CONTAINER/0.log`.
+fn parse_pod_path(path: &str) -> Option<[&str; 4]> {
     let (_, path) = path.split_once("/pods/")?;
     let (pod, file) = path.split_once('/')?;
     let (container, _) = file.split_once('/')?;
@@ -46,10 +46,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pods_log_says_whose_it_is() {
+    fn extracts_pod_metadata_from_the_path() {
         let path = "/var/log/pods/shop_web-7d9f_0a1b2c3d/nginx/0.log";
-        assert_eq!(pod(path), Some(["shop", "web-7d9f", "0a1b2c3d", "nginx"]));
-        assert_eq!(pod("/var/log/nginx/access.log"), None);
-        assert_eq!(end(&LogLines::default(), Stream::Own), b"}\n");
+        assert_eq!(parse_pod_path(path), Some(["shop", "web-7d9f", "0a1b2c3d", "nginx"]));
+        assert_eq!(parse_pod_path("/var/log/nginx/access.log"), None);
+        assert_eq!(row_suffix(&LogLines::default(), Stream::Unspecified), b"}\n");
     }
 }

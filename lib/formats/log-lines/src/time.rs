@@ -1,10 +1,10 @@
-//! Times to the nanosecond, written as RFC 3339 in UTC.
+//! Normalizes timestamps to RFC 3339 in UTC, with up to nanosecond precision.
 
 use values::time;
 
-/// Writes a time that was read as text; false, and nothing written, if it is none.
+/// Parses a timestamp and writes it in UTC. Returns false and writes nothing if the text is not a timestamp.
 #[inline]
-pub(crate) fn utc(text: &str, clock: &mut time::TimestampParser, to: &mut Vec<u8>) -> bool {
+pub(crate) fn write_utc(text: &str, clock: &mut time::TimestampParser, out: &mut Vec<u8>) -> bool {
     let Some(micros) = clock.parse(text) else { return false };
     let bytes = text.as_bytes();
     if bytes.last() == Some(&b'Z')
@@ -12,62 +12,78 @@ pub(crate) fn utc(text: &str, clock: &mut time::TimestampParser, to: &mut Vec<u8
         && bytes.get(19) != Some(&b',')
         && bytes.len() >= 20
     {
-        to.extend_from_slice(bytes);
+        out.extend_from_slice(bytes);
         return true;
     }
-    write(micros.div_euclid(1_000_000), fraction(text), to);
+    write_rfc3339(micros.div_euclid(1_000_000), fraction(text), out);
     true
 }
 
-/// Writes the time a line begins with, such as `2026-01-31 12:00:00,123` or `[2026/01/31 12:00:00]`.
-pub(crate) fn leading(line: &str, clock: &mut time::TimestampParser, to: &mut Vec<u8>) -> bool {
+/// Writes the timestamp at the start of a line, such as `2026-01-31 12:00:00,123` or `[2026/01/31 12:00:00]`.
+/// Returns false if there is none.
+pub(crate) fn write_leading(line: &str, clock: &mut time::TimestampParser, out: &mut Vec<u8>) -> bool {
     let line = line.strip_prefix('[').unwrap_or(line);
-    let Some(day) = line.get(..19).filter(|day| day.starts_with(|first: char| first.is_ascii_digit())) else {
+    let Some(date_time) =
+        line.get(..19).filter(|date_time| date_time.starts_with(|first: char| first.is_ascii_digit()))
+    else {
         return false;
     };
     let rest = &line[19..];
-    let digits = |text: &str| text.bytes().position(|byte| !byte.is_ascii_digit()).unwrap_or(text.len());
-    let part =
-        rest.strip_prefix(['.', ',']).map(digits).filter(|digits| *digits > 0).map_or(0, |digits| digits + 1);
-    let zone = match rest.as_bytes().get(part) {
+    let count_digits =
+        |text: &str| text.bytes().position(|byte| !byte.is_ascii_digit()).unwrap_or(text.len());
+    let fraction_len = rest
+        .strip_prefix(['.', ','])
+        .map(count_digits)
+        .filter(|count| *count > 0)
+        .map_or(0, |count| count + 1);
+    let zone_len = match rest.as_bytes().get(fraction_len) {
         Some(b'Z') => 1,
         Some(b'+' | b'-') => {
-            1 + rest[part + 1..].bytes().take_while(|byte| byte.is_ascii_digit() || *byte == b':').count()
+            1 + rest[fraction_len + 1..]
+                .bytes()
+                .take_while(|byte| byte.is_ascii_digit() || *byte == b':')
+                .count()
         }
         _ => 0,
     };
-    if day.contains('/') {
-        return utc(&format!("{}{}", day.replace('/', "-"), &rest[..part + zone]), clock, to);
+    if date_time.contains('/') {
+        return write_utc(
+            &format!("{}{}", date_time.replace('/', "-"), &rest[..fraction_len + zone_len]),
+            clock,
+            out,
+        );
     }
-    utc(&line[..19 + part + zone], clock, to) || utc(&line[..19 + part], clock, to)
+    write_utc(&line[..19 + fraction_len + zone_len], clock, out)
+        || write_utc(&line[..19 + fraction_len], clock, out)
 }
 
-/// Seconds, milliseconds, microseconds or nanoseconds since 1970, by how many they are.
-pub(crate) fn since_1970(number: &str, to: &mut Vec<u8>) -> bool {
-    let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-    let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    if !(9..=19).contains(&whole.len()) || !digits(whole) || !digits(part) {
+/// Writes a Unix timestamp, inferring its unit (seconds to nanoseconds) from the number of digits. Returns
+/// false if it is not plausible.
+pub(crate) fn write_from_unix(number: &str, out: &mut Vec<u8>) -> bool {
+    let (integer, decimals) = number.split_once('.').unwrap_or((number, ""));
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    if !(9..=19).contains(&integer.len()) || !is_digits(integer) || !is_digits(decimals) {
         return false;
     }
-    // So long ago, or so far away, nobody writes logs.
-    let seconds = if whole.len() <= 11 { whole.len() } else { 10 };
-    let (seconds, finer) = whole.split_at(seconds);
+    // Up to 11 digits are seconds. In a longer number, the first 10 are seconds and the rest is the fraction.
+    let seconds = if integer.len() <= 11 { integer.len() } else { 10 };
+    let (seconds, subsecond) = integer.split_at(seconds);
     let Ok(seconds) = seconds.parse() else { return false };
-    let fraction = [finer, part].concat();
-    write(seconds, &fraction[..fraction.len().min(9)], to);
+    let fraction = [subsecond, decimals].concat();
+    write_rfc3339(seconds, &fraction[..fraction.len().min(9)], out);
     true
 }
 
-/// The digits behind the second.
+/// Returns up to nine digits of the fraction of a second.
 fn fraction(text: &str) -> &str {
     let rest = text.get(19..).and_then(|rest| rest.strip_prefix(['.', ','])).unwrap_or_default();
     let end = rest.bytes().position(|byte| !byte.is_ascii_digit()).unwrap_or(rest.len());
     &rest[..end.min(9)]
 }
 
-pub(crate) fn write(seconds: i64, fraction: &str, to: &mut Vec<u8>) {
+pub(crate) fn write_rfc3339(seconds: i64, fraction: &str, out: &mut Vec<u8>) {
     let mut text = String::with_capacity(32);
-    // Nobody's clock goes beyond what microseconds hold.
+    // Clamp the seconds, so that the conversion to microseconds cannot overflow.
     time::write_rfc3339(seconds.clamp(-62_000_000_000, 253_402_300_799) * 1_000_000, &mut text);
     text.pop();
     if !fraction.is_empty() {
@@ -75,7 +91,7 @@ pub(crate) fn write(seconds: i64, fraction: &str, to: &mut Vec<u8>) {
         text.push_str(fraction);
     }
     text.push('Z');
-    to.extend_from_slice(text.as_bytes());
+    out.extend_from_slice(text.as_bytes());
 }
 
 #[cfg(test)]
@@ -83,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_digit_of_a_time_is_lost() {
+    fn preserves_all_fractional_digits() {
         for (text, expected) in [
             ("2026-01-31T12:00:00.123456789Z", "2026-01-31T12:00:00.123456789Z"),
             ("2026-01-31T12:00:00.123456789+02:00", "2026-01-31T10:00:00.123456789Z"),
@@ -92,14 +108,14 @@ mod tests {
             ("2026-01-31 00:00:00 +0100", "2026-01-30T23:00:00Z"),
             ("yesterday", ""),
         ] {
-            let mut written = Vec::new();
-            utc(text, &mut time::TimestampParser::default(), &mut written);
-            assert_eq!(String::from_utf8(written).unwrap(), expected, "{text}");
+            let mut out = Vec::new();
+            write_utc(text, &mut time::TimestampParser::default(), &mut out);
+            assert_eq!(String::from_utf8(out).unwrap(), expected, "{text}");
         }
     }
 
     #[test]
-    fn a_line_may_begin_with_a_time() {
+    fn parses_a_leading_timestamp() {
         for (line, expected) in [
             ("2026-01-31 12:00:00,123 INFO [main] started", "2026-01-31T12:00:00.123Z"),
             ("[2026-01-31T12:00:00.5+01:00] started", "2026-01-31T11:00:00.5Z"),
@@ -108,20 +124,20 @@ mod tests {
             ("2026 things were done today", ""),
             ("started", ""),
         ] {
-            let mut written = Vec::new();
-            leading(line, &mut time::TimestampParser::default(), &mut written);
-            assert_eq!(String::from_utf8(written).unwrap(), expected, "{line}");
+            let mut out = Vec::new();
+            write_leading(line, &mut time::TimestampParser::default(), &mut out);
+            assert_eq!(String::from_utf8(out).unwrap(), expected, "{line}");
         }
     }
 
     #[test]
-    fn a_number_says_by_its_length_what_it_counts() {
+    fn infers_the_unit_of_a_unix_timestamp_from_its_length() {
         for number in ["1769860800.25", "1769860800250", "1769860800250000", "1769860800250000000"] {
-            let mut written = Vec::new();
-            assert!(since_1970(number, &mut written));
-            let written = String::from_utf8(written).unwrap();
-            assert!(written.starts_with("2026-01-31T12:00:00.25"), "{written}");
+            let mut out = Vec::new();
+            assert!(write_from_unix(number, &mut out));
+            let out = String::from_utf8(out).unwrap();
+            assert!(out.starts_with("2026-01-31T12:00:00.25"), "{out}");
         }
-        assert!(!since_1970("12", &mut Vec::new()) && !since_1970("1e9", &mut Vec::new()));
+        assert!(!write_from_unix("12", &mut Vec::new()) && !write_from_unix("1e9", &mut Vec::new()));
     }
 }

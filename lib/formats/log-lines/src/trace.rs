@@ -1,23 +1,23 @@
-//! Lines that go on: traces of Java, Python and Go, and whatever is indented.
+//! Detects continuation lines: stack traces of Java, Python and Go, and any indented line.
 
 use serde::{Deserialize, Serialize};
 
-/// What an event's lines so far are part of.
+/// The kind of stack trace that the current event is in.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Trace {
     #[default]
     None,
-    /// Its last line is not indented: `ValueError: no number`.
+    /// A Python traceback, whose last line is not indented, as in `ValueError: no number`.
     Python,
-    /// Functions are not indented, and blank lines stand between goroutines.
+    /// A Go panic, in which function names are not indented and blank lines separate goroutines.
     Go,
 }
 
 impl Trace {
-    /// What begins with this line.
-    pub(crate) fn of(line: &str) -> Self {
-        if begins_with(line, &["panic: ", "fatal error: ", "goroutine ", "SIGQUIT: "]) {
+    /// Returns the kind of trace that starts with this line.
+    pub(crate) fn detect(line: &str) -> Self {
+        if starts_with_any(line, &["panic: ", "fatal error: ", "goroutine ", "SIGQUIT: "]) {
             Self::Go
         } else if line.starts_with("Traceback (") {
             Self::Python
@@ -26,9 +26,9 @@ impl Trace {
         }
     }
 
-    /// Whether this line belongs to the ones before it.
+    /// Returns whether the line continues the current event, and updates the state.
     #[inline]
-    pub(crate) fn goes_on(&mut self, line: &str) -> bool {
+    pub(crate) fn continues_with(&mut self, line: &str) -> bool {
         match line.as_bytes().first() {
             None | Some(b' ' | b'\t') => true,
             Some(b'}' | b']' | b')') => line.bytes().all(|byte| b"}]);, ".contains(&byte)),
@@ -37,34 +37,35 @@ impl Trace {
             {
                 false
             }
-            Some(_) => self.word_goes_on(line),
+            Some(_) => self.continues_with_unindented(line),
         }
     }
 
-    fn word_goes_on(&mut self, line: &str) -> bool {
+    fn continues_with_unindented(&mut self, line: &str) -> bool {
         if line.starts_with("Traceback (") {
             *self = Self::Python;
             return true;
         }
         match self {
             Self::Go => {
-                let calls =
+                let is_function_call =
                     line.ends_with(')') && line.split('(').next().is_some_and(|name| !name.contains(' '));
-                calls
-                    || begins_with(
+                is_function_call
+                    || starts_with_any(
                         line,
                         &["goroutine ", "created by ", "[signal ", "panic: ", "exit status "],
                     )
             }
             Self::Python => {
-                let more = begins_with(line, &["During handling of ", "The above exception "]);
-                if !more {
+                let is_chained_exception =
+                    starts_with_any(line, &["During handling of ", "The above exception "]);
+                if !is_chained_exception {
                     *self = Self::None;
                 }
                 true
             }
             Self::None => {
-                begins_with(
+                starts_with_any(
                     line,
                     &["Caused by: ", "Suppressed: ", "... ", "During handling of ", "The above exception "],
                 ) || is_exception(line)
@@ -73,11 +74,12 @@ impl Trace {
     }
 }
 
-fn begins_with(line: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| line.starts_with(word))
+fn starts_with_any(line: &str, prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| line.starts_with(prefix))
 }
 
-/// `java.lang.IllegalStateException: closed`, which follows what the logger wrote.
+/// Whether the line is a Java exception header, such as `java.lang.IllegalStateException: closed`, which
+/// follows the logger's message.
 fn is_exception(line: &str) -> bool {
     let end = line.bytes().position(|byte| matches!(byte, b':' | b' ')).unwrap_or(line.len());
     let name = &line[..end];
@@ -90,20 +92,20 @@ fn is_exception(line: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// The first lines of the events a text has.
+    /// Returns the first line of each event in the text.
     fn events(text: &str) -> Vec<&str> {
-        let (mut first, mut trace) = (Vec::new(), None::<Trace>);
+        let (mut first_lines, mut trace) = (Vec::new(), None::<Trace>);
         for line in text.lines() {
-            if !trace.as_mut().is_some_and(|trace| trace.goes_on(line)) {
-                first.push(line);
-                trace = Some(Trace::of(line));
+            if !trace.as_mut().is_some_and(|trace| trace.continues_with(line)) {
+                first_lines.push(line);
+                trace = Some(Trace::detect(line));
             }
         }
-        first
+        first_lines
     }
 
     #[test]
-    fn a_trace_is_one_event() {
+    fn joins_a_stack_trace_into_one_event() {
         let java = "12:00 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)\n\
             Caused by: java.io.IOException\n\tat a.B.d(B.java:2)\n\t... 17 more\n12:01 INFO on";
         assert_eq!(events(java), ["12:00 ERROR no order", "12:01 INFO on"]);
@@ -117,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_only_look_alike_are_events_of_their_own() {
+    fn does_not_join_lines_that_only_resemble_a_trace() {
         let text =
             "listening on :80\nlistening on :81\norg.example.Error happened today\n[2026] x\n{\"a\":1}";
         assert_eq!(events(text).len(), 5);

@@ -1,11 +1,11 @@
-//! Whatever stands in a log: each event is a row of JSON, no line is lost, and it does not matter where a
-//! batch ends.
+//! Property test with arbitrary log content: every event is a valid JSON row, no line is lost, and batch
+//! boundaries do not affect the output.
 
-use log_lines::{Events, Rules};
+use log_lines::{LogParser, Rules};
 use logging_records::LogLines;
 use proptest::prelude::*;
 
-/// Lines that mean something beside each other.
+/// Generates lines that interact when adjacent, such as partial lines and stack traces, and random bytes.
 fn line() -> impl Strategy<Value = Vec<u8>> {
     let time = prop_oneof![
         Just("2026-01-31T12:00:00.123456789Z"),
@@ -26,15 +26,19 @@ fn line() -> impl Strategy<Value = Vec<u8>> {
         Just(String::new()),
         "\\PC{0,20}",
     ];
-    let head = prop_oneof![Just(""), Just(" stdout F "), Just(" stdout P "), Just(" stderr F ")];
-    let written = (time, head, text).prop_map(|(time, head, text)| {
-        if head.is_empty() { text.into_bytes() } else { format!("{time}{head}{text}").into_bytes() }
+    let cri_prefix = prop_oneof![Just(""), Just(" stdout F "), Just(" stdout P "), Just(" stderr F ")];
+    let formatted = (time, cri_prefix, text).prop_map(|(time, cri_prefix, text)| {
+        if cri_prefix.is_empty() {
+            text.into_bytes()
+        } else {
+            format!("{time}{cri_prefix}{text}").into_bytes()
+        }
     });
-    prop_oneof![9 => written, 1 => proptest::collection::vec(any::<u8>().prop_filter("a line", |byte| *byte != b'\n'), 0..30)]
+    prop_oneof![9 => formatted, 1 => proptest::collection::vec(any::<u8>().prop_filter("a line", |byte| *byte != b'\n'), 0..30)]
 }
 
-fn events() -> Events {
-    Events::new(Rules::default(), "2026-01-31T12:00:00Z")
+fn new_parser() -> LogParser {
+    LogParser::new(Rules::default(), "2026-01-31T12:00:00Z")
 }
 
 /// Reads and writes regression seeds beside this file.
@@ -47,30 +51,30 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn every_line_is_in_a_row_wherever_batches_end(lines in proptest::collection::vec(line(), 1..20), cut in 0_usize..20) {
-        let head = LogLines { path: "a".to_owned(), host: "h".to_owned(), id: "AAAAAAAA".to_owned(), ..LogLines::default() };
+    fn output_is_complete_and_independent_of_batch_boundaries(lines in proptest::collection::vec(line(), 1..20), split_index in 0_usize..20) {
+        let header = LogLines { path: "a".to_owned(), host: "h".to_owned(), id: "AAAAAAAA".to_owned(), ..LogLines::default() };
         let text = |lines: &[Vec<u8>]| lines.iter().flat_map(|line| line.iter().chain(b"\n")).copied().collect::<Vec<_>>();
-        let (mut whole, mut rows) = (events(), Vec::new());
-        whole.lines(&head, &text(&lines), &mut rows);
-        whole.end(&mut rows);
-        let counts = whole.counts();
+        let (mut unsplit, mut rows) = (new_parser(), Vec::new());
+        unsplit.parse_batch(&header, &text(&lines), &mut rows);
+        unsplit.flush(&mut rows);
+        let counts = unsplit.counts();
         prop_assert_eq!(counts.lines, lines.len() as u64);
         prop_assert_eq!(counts.lines, counts.events() + counts.joined);
-        let told = String::from_utf8(rows.clone()).unwrap();
-        prop_assert_eq!(told.lines().count() as u64, counts.events());
-        for row in told.lines() {
+        let expected = String::from_utf8(rows.clone()).unwrap();
+        prop_assert_eq!(expected.lines().count() as u64, counts.events());
+        for row in expected.lines() {
             let row: serde_json::Value = serde_json::from_str(row).unwrap();
             prop_assert!(row["_id"].is_string() && row["@timestamp"].is_string(), "{}", row);
         }
 
-        // What a batch begins the next one ends.
-        let (first, second) = lines.split_at(cut.min(lines.len()));
-        let (mut one, mut other, mut parts) = (events(), events(), Vec::new());
-        one.lines(&head, &text(first), &mut parts);
-        other.go_on(serde_json::from_slice(&serde_json::to_vec(&one.open()).unwrap()).unwrap());
+        // A second parser must finish the events that the first batch left pending.
+        let (first, second) = lines.split_at(split_index.min(lines.len()));
+        let (mut first_parser, mut second_parser, mut split_rows) = (new_parser(), new_parser(), Vec::new());
+        first_parser.parse_batch(&header, &text(first), &mut split_rows);
+        second_parser.restore(serde_json::from_slice(&serde_json::to_vec(&first_parser.pending()).unwrap()).unwrap());
         let offset = text(first).len() as u64;
-        other.lines(&LogLines { offset, ..head }, &text(second), &mut parts);
-        other.end(&mut parts);
-        prop_assert_eq!(String::from_utf8(parts).unwrap(), told);
+        second_parser.parse_batch(&LogLines { offset, ..header }, &text(second), &mut split_rows);
+        second_parser.flush(&mut split_rows);
+        prop_assert_eq!(String::from_utf8(split_rows).unwrap(), expected);
     }
 }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
-use log_lines::{Counts, Events, Rules};
+use log_lines::{Counts, LogParser, Rules};
 use logging_records::{LogLines, LogMatch};
 use process::{InterruptibleReader, StopSignal};
 use text_input::Intake;
@@ -22,7 +22,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         (Some(path), Some(batch)) => {
             let (behind, kept) = Behind::open(path, &batch)?;
             if let Some(kept) = kept {
-                events.go_on(serde_json::from_slice(&kept).invalid(format!("reading {}", path.display()))?);
+                events.restore(serde_json::from_slice(&kept).invalid(format!("reading {}", path.display()))?);
             }
             Some(behind)
         }
@@ -36,11 +36,11 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let went = through(args, &mut events, &mut rows, out);
     match &behind {
         Some(behind) if went.is_ok() => {
-            behind.keep(&serde_json::to_vec(&events.open()).invalid("writing the checkpoint")?)?;
+            behind.keep(&serde_json::to_vec(&events.pending()).invalid("writing the checkpoint")?)?;
         }
         Some(_) => {}
         // What a signal leaves behind is not lost.
-        None => events.end(&mut rows),
+        None => events.flush(&mut rows),
     }
     out.write(&rows)?;
     out.flush()?;
@@ -48,10 +48,10 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// All lines there are.
-fn through(args: &Args, events: &mut Events, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
+fn through(args: &Args, events: &mut LogParser, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
     let mut blocks = blocks(&args.lines)?;
     while let Some((head, lines)) = blocks.next()? {
-        events.lines(head, lines, rows);
+        events.parse_batch(head, lines, rows);
         let is_waiting = blocks.is_waiting();
         if rows.len() >= ROWS_BYTES || is_waiting {
             out.write(rows)?;
@@ -74,7 +74,7 @@ pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
     while let Some((head, lines)) = blocks.next()? {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             let before = events.counts().clone();
-            events.lines(&LogLines { quiet: false, ..head.clone() }, line, &mut rows);
+            events.parse_batch(&LogLines { quiet: false, ..head.clone() }, line, &mut rows);
             let now = events.counts();
             let like = like(&before, now);
             known &= like != "text";
@@ -85,9 +85,9 @@ pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
     Ok(Answer::from(known))
 }
 
-fn events(args: &Args) -> Events {
-    let rules = Rules { rules: args.rules.clone(), begins: args.multiline_start.clone() };
-    Events::new(rules, &cli::rfc3339(args.at.time()).to_string())
+fn events(args: &Args) -> LogParser {
+    let rules = Rules { rules: args.rules.clone(), multiline_start: args.multiline_start.clone() };
+    LogParser::new(rules, &cli::rfc3339(args.at.time()).to_string())
 }
 
 fn blocks(lines: &Input) -> cli::Result<Blocks<Intake<InterruptibleReader<File>>>> {
