@@ -1,19 +1,19 @@
 //! Any stream of objects is read without a panic, and what is added to it is there or refused.
 #![no_main]
 
-use manifests::{Editor, Values, objects};
+use manifests::{Editor, ResolvedDocument, objects};
 use yaml_edit::Stream;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let Ok(stream) = Stream::parse(text) else { return };
-    let mut editor = Editor::of(&stream);
+    let mut editor = Editor::new(&stream);
     let label = [("app".to_owned(), "a: b".to_owned())];
     for document in &stream.documents {
-        let values = Values::of(&document.root);
+        let values = ResolvedDocument::new(&document.root);
         for object in objects(&values) {
-            assert!(object.title().starts_with(object.kind));
+            assert!(object.display_name().starts_with(object.kind));
             // What is no mapping is refused.
-            let _refused = editor.add(object.node, None, &["fuzzed", "labels"], &label);
+            let _refused = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
         }
     }
     if let Ok(edited) = editor.finish() {

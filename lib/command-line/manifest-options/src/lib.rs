@@ -110,7 +110,7 @@ impl Text {
                 Path::new(&signature).exists()
             })
         };
-        manifests::protection(self.body()).or_else(|| {
+        manifests::edit_protection(self.body()).or_else(|| {
             let why = "an edit would invalidate the signature file next to it";
             self.path()
                 .is_some_and(has_signature)

@@ -1,226 +1,248 @@
-//! Texts that change, keys that are added, and the proof that nothing else did.
+//! Sets scalars and adds keys in a YAML stream, and verifies that no other value changed.
 
 use std::collections::HashMap;
 
 use yaml_edit::{Edits, Error, Node, Stream, Style, Value, double_quote, format_scalar};
 
-/// The bytes of a value, by which it is known again.
-type At = (usize, usize);
+/// The start and end byte offsets of a node, which identify it.
+type NodeSpan = (usize, usize);
 
-/// Keys and texts that are new in a mapping, below further new keys.
+/// Entries that are added to a mapping, nested under `parent_keys`, which are new too.
 #[derive(Debug, PartialEq, Eq)]
-struct Added {
-    below: Vec<String>,
+struct Addition {
+    parent_keys: Vec<String>,
     entries: Vec<(String, String)>,
 }
 
-/// Edits of one stream.
+/// Collects edits of one YAML stream. [`Editor::finish`] applies and verifies them.
 #[derive(Debug)]
 pub struct Editor<'s, 't> {
     stream: &'s Stream<'t>,
     edits: Edits<'s, 't>,
-    texts: HashMap<At, String>,
-    added: HashMap<At, Vec<Added>>,
+    new_scalars: HashMap<NodeSpan, String>,
+    additions: HashMap<NodeSpan, Vec<Addition>>,
 }
 
-fn at(node: &Node) -> At {
+fn node_span(node: &Node) -> NodeSpan {
     (node.range.start, node.range.end)
 }
 
 impl<'s, 't> Editor<'s, 't> {
-    /// None so far.
-    pub fn of(stream: &'s Stream<'t>) -> Self {
-        Self { stream, edits: Edits::new(stream), texts: HashMap::new(), added: HashMap::new() }
+    /// Creates an editor without any edits.
+    pub fn new(stream: &'s Stream<'t>) -> Self {
+        Self { stream, edits: Edits::new(stream), new_scalars: HashMap::new(), additions: HashMap::new() }
     }
 
-    /// Whether nothing would change.
+    /// Returns whether no edit is pending.
     pub fn is_empty(&self) -> bool {
         self.edits.is_empty()
     }
 
-    /// Gives a scalar another text, which stays text for every reader. What several aliases lead to
-    /// is changed once.
+    /// Replaces a scalar with `text`, written so that every YAML parser reads it as a string. A node that is
+    /// reached through several aliases is changed only once.
     ///
     /// # Errors
-    /// Fails if it is written in a way that is not edited.
-    pub fn set(&mut self, node: &Node, text: &str) -> Result<(), Error> {
-        if self.texts.get(&at(node)).is_some_and(|known| known == text) {
+    /// Fails if the scalar is written in a style that cannot be edited.
+    pub fn set_scalar(&mut self, node: &Node, text: &str) -> Result<(), Error> {
+        if self.new_scalars.get(&node_span(node)).is_some_and(|pending| pending == text) {
             return Ok(());
         }
         self.edits.set_text(node, text)?;
-        self.texts.insert(at(node), text.to_owned());
+        self.new_scalars.insert(node_span(node), text.to_owned());
         Ok(())
     }
 
-    /// Adds texts to a mapping, behind the value `behind` or at its end; below keys that are new as
-    /// well, if there are some.
+    /// Adds string entries to a mapping, after the value `after` or at the end. The entries are nested under
+    /// `parent_keys`, which are created too.
     ///
     /// # Errors
-    /// Fails if it is no mapping, or written in a way that is not edited.
-    pub fn add(
+    /// Fails if the node is not a mapping, or is written in a style that cannot be edited.
+    pub fn add_entries(
         &mut self,
         map: &Node,
-        behind: Option<&Node>,
-        below: &[&str],
+        after: Option<&Node>,
+        parent_keys: &[&str],
         entries: &[(String, String)],
     ) -> Result<(), Error> {
-        let new = Added { below: below.iter().map(ToString::to_string).collect(), entries: entries.to_vec() };
-        if entries.is_empty() || self.added.get(&at(map)).is_some_and(|known| known.contains(&new)) {
+        let addition = Addition {
+            parent_keys: parent_keys.iter().map(ToString::to_string).collect(),
+            entries: entries.to_vec(),
+        };
+        if entries.is_empty()
+            || self.additions.get(&node_span(map)).is_some_and(|pending| pending.contains(&addition))
+        {
             return Ok(());
         }
-        let place = &self.stream.text[map.range.clone()];
+        let map_text = &self.stream.text[map.range.clone()];
         match &map.value {
             _ if map.is_null() && !map.has_anchor_or_tag => {
-                // Behind `key:` a blank comes first.
-                let blank = if place.is_empty() { " " } else { "" };
-                self.edits.replace(map.range.clone(), format!("{blank}{}", braces(below, entries, false)));
+                // An empty value directly follows `key:`, so it needs a leading space.
+                let space = if map_text.is_empty() { " " } else { "" };
+                self.edits.replace(
+                    map.range.clone(),
+                    format!("{space}{}", render_flow_mapping(parent_keys, entries, false)),
+                );
             }
-            Value::Map(all) if all.is_empty() => {
-                self.edits.replace(map.range.clone(), braces(below, entries, false));
+            Value::Map(existing) if existing.is_empty() => {
+                self.edits.replace(map.range.clone(), render_flow_mapping(parent_keys, entries, false));
             }
-            Value::Map(all) => {
-                let (first, last) = (&all[0].0, &all[all.len() - 1].1);
-                let behind = behind.unwrap_or(last);
-                if place.starts_with('{') {
-                    let json = matches!(first.value, Value::Scalar(_, Style::Double));
-                    let inside = braces(below, entries, json);
-                    let end = behind.range.end;
-                    self.edits.replace(end..end, format!(", {}", &inside[1..inside.len() - 1]));
+            Value::Map(existing) => {
+                let (first, last) = (&existing[0].0, &existing[existing.len() - 1].1);
+                let after = after.unwrap_or(last);
+                if map_text.starts_with('{') {
+                    let is_json = matches!(first.value, Value::Scalar(_, Style::Double));
+                    let flow = render_flow_mapping(parent_keys, entries, is_json);
+                    let end = after.range.end;
+                    self.edits.replace(end..end, format!(", {}", &flow[1..flow.len() - 1]));
                 } else {
                     let start = self.stream.line_range(first.line).start;
                     let indent = self.stream.text[start..first.range.start].chars().count();
-                    let end = behind.range.end.saturating_sub(1).max(behind.range.start);
-                    self.edits.add_lines(self.stream.line_at(end), &lines(indent, below, entries));
+                    let end = after.range.end.saturating_sub(1).max(after.range.start);
+                    self.edits.add_lines(
+                        self.stream.line_at(end),
+                        &render_block_mapping(indent, parent_keys, entries),
+                    );
                 }
             }
             _ => {
                 return Err(Error::NotEditable { line: map.line, reason: "no mapping to add to" });
             }
         }
-        self.added.entry(at(map)).or_default().push(new);
+        self.additions.entry(node_span(map)).or_default().push(addition);
         Ok(())
     }
 
-    /// The edited text.
+    /// Applies the edits and returns the new text.
     ///
     /// # Errors
-    /// Fails if it would say anything else than was meant.
+    /// Fails if the result differs from the original in anything but the requested edits.
     pub fn finish(self) -> Result<String, Error> {
-        let Self { stream, edits, texts, added } = self;
+        let Self { stream, edits, new_scalars, additions } = self;
         let text = edits.apply()?;
         let edited = Stream::parse(&text)?;
-        let proof = Proof { texts, added };
+        let verifier = EditVerifier { new_scalars, additions };
         let pairs = stream.documents.iter().zip(&edited.documents);
-        for (number, (old, new)) in pairs.enumerate() {
-            if !proof.holds(&old.root, &new.root) {
-                return Err(Error::UnintendedChange(format!("document {}", number + 1)));
+        for (index, (old, new)) in pairs.enumerate() {
+            if !verifier.node_matches(&old.root, &new.root) {
+                return Err(Error::UnintendedChange(format!("document {}", index + 1)));
             }
         }
         Ok(text)
     }
 }
 
-/// What was meant.
-struct Proof {
-    texts: HashMap<At, String>,
-    added: HashMap<At, Vec<Added>>,
+/// Compares the edited stream with the original, allowing only the requested edits.
+struct EditVerifier {
+    new_scalars: HashMap<NodeSpan, String>,
+    additions: HashMap<NodeSpan, Vec<Addition>>,
 }
 
-impl Proof {
-    /// Whether the new value is the old one, but for what was meant to change.
-    fn holds(&self, old: &Node, new: &Node) -> bool {
-        if let Some(text) = self.texts.get(&at(old)).filter(|_| old.text().is_some()) {
+impl EditVerifier {
+    /// Returns whether `new` equals `old` with the requested edits applied.
+    fn node_matches(&self, old: &Node, new: &Node) -> bool {
+        if let Some(text) = self.new_scalars.get(&node_span(old)).filter(|_| old.text().is_some()) {
             return new.text() == Some(text);
         }
-        let added = self.added.get(&at(old)).map(Vec::as_slice).unwrap_or_default();
+        let additions = self.additions.get(&node_span(old)).map(Vec::as_slice).unwrap_or_default();
         match (&old.value, &new.value) {
             (Value::List(old), Value::List(new)) => {
-                old.len() == new.len() && old.iter().zip(new).all(|(old, new)| self.holds(old, new))
+                old.len() == new.len() && old.iter().zip(new).all(|(old, new)| self.node_matches(old, new))
             }
-            (Value::Map(_), Value::Map(_)) => self.holds_map(old.entries(), new, added),
-            (_, Value::Map(_)) if old.is_null() && !added.is_empty() => self.holds_map(&[], new, added),
+            (Value::Map(_), Value::Map(_)) => self.map_matches(old.entries(), new, additions),
+            (_, Value::Map(_)) if old.is_null() && !additions.is_empty() => {
+                self.map_matches(&[], new, additions)
+            }
             _ => old.is_equivalent(new),
         }
     }
 
-    fn holds_map(&self, old: &[(Node, Node)], new: &Node, added: &[Added]) -> bool {
-        let is_new = |(key, value): &(Node, Node)| added.iter().any(|added| added.is(key, value));
-        let mut left = old.iter();
-        let mut fresh = 0;
-        let all = new.entries().iter().all(|entry| {
+    fn map_matches(&self, old: &[(Node, Node)], new: &Node, additions: &[Addition]) -> bool {
+        let is_new =
+            |(key, value): &(Node, Node)| additions.iter().any(|addition| addition.matches_entry(key, value));
+        let mut old_entries = old.iter();
+        let mut added_count = 0;
+        let all_match = new.entries().iter().all(|entry| {
             if is_new(entry) {
-                fresh += 1;
+                added_count += 1;
                 return true;
             }
-            left.next().is_some_and(|(key, value)| key.is_equivalent(&entry.0) && self.holds(value, &entry.1))
+            old_entries
+                .next()
+                .is_some_and(|(key, value)| key.is_equivalent(&entry.0) && self.node_matches(value, &entry.1))
         });
-        all && left.next().is_none() && fresh == added.iter().map(Added::len).sum::<usize>()
+        all_match
+            && old_entries.next().is_none()
+            && added_count == additions.iter().map(Addition::top_level_key_count).sum::<usize>()
     }
 }
 
-impl Added {
-    /// How many keys the mapping gets itself.
-    fn len(&self) -> usize {
-        if self.below.is_empty() { self.entries.len() } else { 1 }
+impl Addition {
+    /// Returns the number of keys that are added directly to the mapping.
+    fn top_level_key_count(&self) -> usize {
+        if self.parent_keys.is_empty() { self.entries.len() } else { 1 }
     }
 
-    fn is(&self, key: &Node, value: &Node) -> bool {
-        let Some((first, rest)) = self.below.split_first() else { return self.has(key, value) };
+    fn matches_entry(&self, key: &Node, value: &Node) -> bool {
+        let Some((first, rest)) = self.parent_keys.split_first() else {
+            return self.contains_entry(key, value);
+        };
         let mut node = value;
-        for below in rest {
+        for parent_key in rest {
             match node.entries() {
-                [(key, value)] if key.text() == Some(below) => node = value,
+                [(key, value)] if key.text() == Some(parent_key) => node = value,
                 _ => return false,
             }
         }
         key.text() == Some(first)
             && node.entries().len() == self.entries.len()
-            && node.entries().iter().all(|(key, value)| self.has(key, value))
+            && node.entries().iter().all(|(key, value)| self.contains_entry(key, value))
     }
 
-    fn has(&self, key: &Node, value: &Node) -> bool {
+    fn contains_entry(&self, key: &Node, value: &Node) -> bool {
         self.entries
             .iter()
             .any(|(name, text)| key.text() == Some(name) && value.text() == Some(text) && !value.is_null())
     }
 }
 
-/// `{labels: {app: api}}`
-fn braces(below: &[&str], entries: &[(String, String)], json: bool) -> String {
-    let write = if json { double_quote } else { format_scalar };
+/// Renders entries as a flow mapping: `{labels: {app: api}}`.
+fn render_flow_mapping(parent_keys: &[&str], entries: &[(String, String)], is_json: bool) -> String {
+    let quote = if is_json { double_quote } else { format_scalar };
     let entries: Vec<_> =
-        entries.iter().map(|(key, text)| format!("{}: {}", write(key), write(text))).collect();
-    let inside = format!("{{{}}}", entries.join(", "));
-    below.iter().rev().fold(inside, |inside, key| format!("{{{}: {inside}}}", write(key)))
+        entries.iter().map(|(key, text)| format!("{}: {}", quote(key), quote(text))).collect();
+    let innermost = format!("{{{}}}", entries.join(", "));
+    parent_keys.iter().rev().fold(innermost, |nested, key| format!("{{{}: {nested}}}", quote(key)))
 }
 
-/// The same as lines of their own.
-fn lines(indent: usize, below: &[&str], entries: &[(String, String)]) -> String {
-    let blanks = |depth: usize| " ".repeat(indent + 2 * depth);
-    let heads =
-        below.iter().enumerate().map(|(depth, key)| format!("{}{}:", blanks(depth), format_scalar(key)));
-    let entry = |(key, text): &(String, String)| {
-        format!("{}{}: {}", blanks(below.len()), format_scalar(key), format_scalar(text))
+/// Renders entries as the lines of a block mapping.
+fn render_block_mapping(indent: usize, parent_keys: &[&str], entries: &[(String, String)]) -> String {
+    let indentation = |depth: usize| " ".repeat(indent + 2 * depth);
+    let parent_lines = parent_keys
+        .iter()
+        .enumerate()
+        .map(|(depth, key)| format!("{}{}:", indentation(depth), format_scalar(key)));
+    let entry_line = |(key, text): &(String, String)| {
+        format!("{}{}: {}", indentation(parent_keys.len()), format_scalar(key), format_scalar(text))
     };
-    heads.chain(entries.iter().map(entry)).collect::<Vec<_>>().join("\n")
+    parent_lines.chain(entries.iter().map(entry_line)).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Values, objects};
+    use crate::{ResolvedDocument, objects};
     use proptest::prelude::*;
 
-    fn added(text: &str, path: &[&str], below: &[&str]) -> Result<String, Error> {
+    fn add_test_entries(text: &str, path: &[&str], parent_keys: &[&str]) -> Result<String, Error> {
         let stream = Stream::parse(text)?;
-        let mut editor = Editor::of(&stream);
+        let mut editor = Editor::new(&stream);
         let entries = [("app".to_owned(), "api".to_owned()), ("version".to_owned(), "1.10".to_owned())];
-        editor.add(stream.documents[0].root.get_path(path).unwrap(), None, below, &entries)?;
+        editor.add_entries(stream.documents[0].root.get_path(path).unwrap(), None, parent_keys, &entries)?;
         editor.finish()
     }
 
     #[test]
-    fn keys_are_added_as_the_mapping_is_written() {
+    fn adds_keys_in_the_style_of_the_mapping() {
         for (before, after) in [
             ("a:\n  b: 1 # c\n# d\n", "a:\n  b: 1 # c\n  app: api\n  version: \"1.10\"\n# d\n"),
             ("a:\r\n    b: 1\r\nc: 2", "a:\r\n    b: 1\r\n    app: api\r\n    version: \"1.10\"\r\nc: 2"),
@@ -233,37 +255,37 @@ mod tests {
             ("a: {}\n", "a: {app: api, version: \"1.10\"}\n"),
             ("a:\n  b: |\n    x\n\nc: 1\n", "a:\n  b: |\n    x\n  app: api\n  version: \"1.10\"\n\nc: 1\n"),
         ] {
-            assert_eq!(added(before, &["a"], &[]).as_deref(), Ok(after), "{before:?}");
+            assert_eq!(add_test_entries(before, &["a"], &[]).as_deref(), Ok(after), "{before:?}");
         }
     }
 
     #[test]
-    fn keys_above_them_may_be_new_too() {
+    fn creates_missing_parent_keys() {
         let after = "a:\n- b: 1\n  metadata:\n    labels:\n      app: api\n      version: \"1.10\"\n";
         let stream = Stream::parse("a:\n- b: 1\n").unwrap();
-        let mut editor = Editor::of(&stream);
+        let mut editor = Editor::new(&stream);
         let item = &stream.documents[0].root.get("a").unwrap().items()[0];
         let entries = [("app".to_owned(), "api".to_owned()), ("version".to_owned(), "1.10".to_owned())];
-        editor.add(item, None, &["metadata", "labels"], &entries).unwrap();
+        editor.add_entries(item, None, &["metadata", "labels"], &entries).unwrap();
         assert_eq!(editor.finish().as_deref(), Ok(after));
         assert_eq!(
-            added("a: {b: 1}", &["a"], &["labels"]).as_deref(),
+            add_test_entries("a: {b: 1}", &["a"], &["labels"]).as_deref(),
             Ok("a: {b: 1, labels: {app: api, version: \"1.10\"}}")
         );
     }
 
     proptest! {
-        /// As tests/fuzz/fuzz_targets/manifests.rs has it.
+        /// Mirrors the fuzz target `tests/fuzz/fuzz_targets/manifests.rs`.
         #[test]
-        fn no_object_panics(text in "(apiVersion: v1\nkind: (Pod|List)\n)?([a-z&*<{}\\[\\]:,#|'\" \n-]{0,9}(metadata|items): ?){0,3}[a-z&*<{}:,\" \n-]{0,20}") {
+        fn arbitrary_input_does_not_panic(text in "(apiVersion: v1\nkind: (Pod|List)\n)?([a-z&*<{}\\[\\]:,#|'\" \n-]{0,9}(metadata|items): ?){0,3}[a-z&*<{}:,\" \n-]{0,20}") {
             let Ok(stream) = Stream::parse(&text) else { return Ok(()) };
-            let mut editor = Editor::of(&stream);
+            let mut editor = Editor::new(&stream);
             let label = [("app".to_owned(), "a: b".to_owned())];
             for document in &stream.documents {
-                let values = Values::of(&document.root);
+                let values = ResolvedDocument::new(&document.root);
                 for object in objects(&values) {
-                    assert!(object.title().starts_with(object.kind));
-                    let _refused = editor.add(object.node, None, &["fuzzed", "labels"], &label);
+                    assert!(object.display_name().starts_with(object.kind));
+                    let _result = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
                 }
             }
             if let Ok(edited) = editor.finish() {
@@ -273,12 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn what_would_say_something_else_is_not_handed_out() {
-        // The blank lines at the end of this text are part of it.
+    fn rejects_edits_that_would_change_other_values() {
+        // With `|+`, the trailing blank lines belong to the block scalar.
         assert!(matches!(
-            added("a:\n  b: |+\n    x\n\nc: 1\n", &["a"], &[]),
+            add_test_entries("a:\n  b: |+\n    x\n\nc: 1\n", &["a"], &[]),
             Err(Error::UnintendedChange(_))
         ));
-        assert!(matches!(added("a: [1]\n", &["a"], &[]), Err(Error::NotEditable { line: 1, .. })));
+        assert!(matches!(add_test_entries("a: [1]\n", &["a"], &[]), Err(Error::NotEditable { line: 1, .. })));
     }
 }

@@ -1,20 +1,20 @@
-//! Kubernetes objects as people write them: in YAML or JSON, several in a file, with anchors.
+//! Reads and edits Kubernetes manifests: YAML or JSON, with several documents a file and anchors.
 //!
-//! [`Values`] reads a document as Kubernetes does, aliases followed and merges made. [`objects`]
-//! are the objects in it, those of a list one by one, and [`Object::template`] is where their pods
-//! are. An [`Editor`] changes texts and adds keys, and proves that nothing else says anything new.
+//! [`ResolvedDocument`] reads a document as Kubernetes does, with aliases and merge keys resolved.
+//! [`objects`] returns the [`Object`]s in it, expanding lists, and [`Object::pod_template_path`] locates
+//! their pod templates. An [`Editor`] sets scalars and adds keys, and verifies that no other value changed.
 //!
 //! ```
-//! use manifests::{Editor, Values, objects};
+//! use manifests::{Editor, ResolvedDocument, objects};
 //! use yaml_edit::Stream;
 //! let text = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: api   # ours\nspec: {containers: []}\n";
 //! let stream = Stream::parse(text)?;
-//! let values = Values::of(&stream.documents[0].root);
+//! let values = ResolvedDocument::new(&stream.documents[0].root);
 //! let pod = &objects(&values)[0];
-//! assert_eq!((pod.title().as_str(), pod.template()), ("Pod api", Some([].as_slice())));
-//! let mut editor = Editor::of(&stream);
+//! assert_eq!((pod.display_name().as_str(), pod.pod_template_path()), ("Pod api", Some([].as_slice())));
+//! let mut editor = Editor::new(&stream);
 //! let metadata = values.get(pod.node, "metadata").unwrap();
-//! editor.add(metadata, None, &["labels"], &[("app".into(), "api".into())])?;
+//! editor.add_entries(metadata, None, &["labels"], &[("app".into(), "api".into())])?;
 //! assert_eq!(editor.finish()?, text.replace("# ours\n", "# ours\n  labels:\n    app: api\n"));
 //! # Ok::<(), yaml_edit::Error>(())
 //! ```
@@ -26,12 +26,12 @@ mod values;
 
 pub use editor::Editor;
 pub use object::{Object, objects};
-pub use protection::{is_placeholder, protection};
-pub use values::Values;
+pub use protection::{edit_protection, is_placeholder};
+pub use values::ResolvedDocument;
 
-/// The line of the first `{{` in a text that is no YAML: a template, of which only what it renders is
-/// a manifest. None if there is none.
-pub fn template_line(text: &str) -> Option<u32> {
-    let at = text.find("{{")?;
-    u32::try_from(text[..at].matches('\n').count() + 1).ok()
+/// Returns the number of the line with the first `{{`, or `None` if there is none. In text that is not valid
+/// YAML, this marks a template that must be rendered to get a manifest.
+pub fn first_template_line(text: &str) -> Option<u32> {
+    let offset = text.find("{{")?;
+    u32::try_from(text[..offset].matches('\n').count() + 1).ok()
 }

@@ -1,41 +1,41 @@
-//! The objects of a document, and where their pods are.
+//! Finds the Kubernetes objects of a document and their pod templates.
 
 use yaml_edit::Node;
 
-use crate::Values;
+use crate::ResolvedDocument;
 
-/// An object of Kubernetes.
+/// A Kubernetes object in a document.
 #[derive(Clone, Copy, Debug)]
 pub struct Object<'n> {
-    /// Its number in a list of objects, from 0; none if it is a document of its own.
-    pub item: Option<usize>,
-    /// `apps/v1`.
+    /// The zero-based index in the `items` of a list, or `None` for a top-level object.
+    pub list_index: Option<usize>,
+    /// The `apiVersion`, such as `apps/v1`.
     pub api_version: &'n str,
-    /// `Deployment`.
+    /// The `kind`, such as `Deployment`.
     pub kind: &'n str,
-    /// `metadata.name`; none if a name is made later, or a patch goes without.
+    /// `metadata.name`, or else `metadata.generateName`. `None` if both are absent, as in some patches.
     pub name: Option<&'n str>,
     /// `metadata.namespace`.
     pub namespace: Option<&'n str>,
-    /// All of it.
+    /// The YAML node of the entire object.
     pub node: &'n Node,
 }
 
 impl Object<'_> {
-    /// As people call it: `Deployment shop/api`.
-    pub fn title(&self) -> String {
+    /// Returns the name used in messages, such as `Deployment shop/api`.
+    pub fn display_name(&self) -> String {
         let namespace = self.namespace.map(|name| format!("{name}/")).unwrap_or_default();
         format!("{} {namespace}{}", self.kind, self.name.unwrap_or("(without a name)"))
     }
 
-    /// The group of its kind; none for those of the core, such as Pod.
+    /// Returns the API group, or `None` for the core group (Pod, for example).
     pub fn group(&self) -> Option<&str> {
         self.api_version.split_once('/').map(|(group, _)| group)
     }
 
-    /// Where its pods' metadata and spec are. Kinds of other groups may have the same names, and
-    /// their pods elsewhere.
-    pub fn template(&self) -> Option<&'static [&'static str]> {
+    /// Returns the key path of the mapping that holds the pod's `metadata` and `spec`. Only built-in
+    /// workloads are recognized: a kind of the same name in another API group may use another path.
+    pub fn pod_template_path(&self) -> Option<&'static [&'static str]> {
         Some(match (self.group(), self.kind) {
             (None, "Pod") => &[],
             (None, "PodTemplate") => &["template"],
@@ -47,49 +47,63 @@ impl Object<'_> {
         })
     }
 
-    /// Its own place in the document: nothing, or `items[2].`.
-    pub fn place(&self) -> String {
-        self.item.map(|item| format!("items[{item}].")).unwrap_or_default()
+    /// Returns the prefix of the object's field paths: `items[2].` in a list, otherwise empty.
+    pub fn path_prefix(&self) -> String {
+        self.list_index.map(|index| format!("items[{index}].")).unwrap_or_default()
     }
 }
 
-/// The objects of a document, those of a list one by one; none if it holds something else.
-pub fn objects<'n>(values: &Values<'n>) -> Vec<Object<'n>> {
-    let Some(object) = object(values, values.root, None) else { return Vec::new() };
-    let items = values.get(values.root, "items").filter(|_| object.kind.ends_with("List"));
+/// Returns the objects of a document, expanding a list into its items. The result is empty if the document is
+/// not a Kubernetes object.
+pub fn objects<'n>(document: &ResolvedDocument<'n>) -> Vec<Object<'n>> {
+    let Some(object) = parse_object(document, document.root, None) else { return Vec::new() };
+    let items = document.get(document.root, "items").filter(|_| object.kind.ends_with("List"));
     let Some(items) = items else { return vec![object] };
-    // In a typed list, such as a DeploymentList, items need not say again what they are.
+    // Items of a typed list, such as a DeploymentList, may omit `apiVersion` and `kind`.
     let kind = object.kind.strip_suffix("List").unwrap_or_default();
-    let items = items.items().iter().enumerate().filter_map(|(number, item)| {
-        let node = values.follow(item);
-        self::object(values, node, Some(number)).or_else(|| {
-            let names = named(values, node);
-            (!kind.is_empty()).then_some(Object { item: Some(number), kind, node, ..names.onto(object) })
+    let items = items.items().iter().enumerate().filter_map(|(index, item)| {
+        let node = document.resolve_alias(item);
+        self::parse_object(document, node, Some(index)).or_else(|| {
+            let names = read_names(document, node);
+            (!kind.is_empty()).then_some(Object {
+                list_index: Some(index),
+                kind,
+                node,
+                ..names.apply_to(object)
+            })
         })
     });
     items.collect()
 }
 
-fn object<'n>(values: &Values<'n>, node: &'n Node, item: Option<usize>) -> Option<Object<'n>> {
-    let (api_version, kind) = (values.text(node, "apiVersion")?, values.text(node, "kind")?);
-    let Names { name, namespace } = named(values, node);
-    Some(Object { item, api_version, kind, name, namespace, node })
+fn parse_object<'n>(
+    document: &ResolvedDocument<'n>,
+    node: &'n Node,
+    list_index: Option<usize>,
+) -> Option<Object<'n>> {
+    let (api_version, kind) = (document.get_str(node, "apiVersion")?, document.get_str(node, "kind")?);
+    let ObjectNames { name, namespace } = read_names(document, node);
+    Some(Object { list_index, api_version, kind, name, namespace, node })
 }
 
-struct Names<'n> {
+struct ObjectNames<'n> {
     name: Option<&'n str>,
     namespace: Option<&'n str>,
 }
 
-impl<'n> Names<'n> {
-    fn onto(self, object: Object<'n>) -> Object<'n> {
+impl<'n> ObjectNames<'n> {
+    fn apply_to(self, object: Object<'n>) -> Object<'n> {
         Object { name: self.name, namespace: self.namespace, ..object }
     }
 }
 
-fn named<'n>(values: &Values<'n>, node: &'n Node) -> Names<'n> {
-    let text = |key| values.get(node, "metadata").and_then(|metadata| values.text(metadata, key));
-    Names { name: text("name").or_else(|| text("generateName")), namespace: text("namespace") }
+fn read_names<'n>(document: &ResolvedDocument<'n>, node: &'n Node) -> ObjectNames<'n> {
+    let metadata_field =
+        |key| document.get(node, "metadata").and_then(|metadata| document.get_str(metadata, key));
+    ObjectNames {
+        name: metadata_field("name").or_else(|| metadata_field("generateName")),
+        namespace: metadata_field("namespace"),
+    }
 }
 
 #[cfg(test)]
@@ -97,27 +111,33 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    fn found(text: &str) -> Vec<(String, Option<&'static [&'static str]>)> {
+    fn names_and_template_paths(text: &str) -> Vec<(String, Option<&'static [&'static str]>)> {
         let stream = Stream::parse(text).unwrap();
-        let values = Values::of(&stream.documents[0].root);
-        objects(&values).iter().map(|object| (object.title(), object.template())).collect()
+        let values = ResolvedDocument::new(&stream.documents[0].root);
+        objects(&values).iter().map(|object| (object.display_name(), object.pod_template_path())).collect()
     }
 
     #[test]
-    fn objects_of_a_list_count_one_by_one() {
+    fn expands_a_list_into_its_items() {
         let text = "apiVersion: v1\nkind: List\nitems:\n- {apiVersion: v1, kind: Pod, metadata: {name: a}}\n- {apiVersion: batch/v1, kind: Job, metadata: {name: b, namespace: c}}\n";
         assert_eq!(
-            found(text),
+            names_and_template_paths(text),
             [("Pod a".to_owned(), Some(&[][..])), ("Job c/b".to_owned(), Some(&["spec", "template"]))]
         );
         let typed = "{apiVersion: apps/v1, kind: DeploymentList, items: [{metadata: {name: a}}]}";
-        assert_eq!(found(typed), [("Deployment a".to_owned(), Some(&["spec", "template"][..]))]);
+        assert_eq!(
+            names_and_template_paths(typed),
+            [("Deployment a".to_owned(), Some(&["spec", "template"][..]))]
+        );
     }
 
     #[test]
-    fn a_kind_of_another_group_keeps_its_pods_where_it_wants() {
+    fn a_kind_of_another_api_group_has_no_pod_template_path() {
         let text = "{apiVersion: batch.volcano.sh/v1alpha1, kind: Job, metadata: {name: a}}";
-        assert_eq!(found(text), [("Job a".to_owned(), None)]);
-        assert!(found("image: {repository: a}").is_empty() && found("- a").is_empty());
+        assert_eq!(names_and_template_paths(text), [("Job a".to_owned(), None)]);
+        assert!(
+            names_and_template_paths("image: {repository: a}").is_empty()
+                && names_and_template_paths("- a").is_empty()
+        );
     }
 }

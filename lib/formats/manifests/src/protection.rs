@@ -1,11 +1,12 @@
-//! Content that an edit would break for its reader.
+//! Detects content that must not be edited: encrypted files, signed files and template placeholders.
 
 use yaml_edit::{Node, Stream, Value};
 
-use crate::{Values, objects};
+use crate::{ResolvedDocument, objects};
 
-/// Returns why no edit of this text is safe, and how to change it instead.
-pub fn protection(text: &str) -> Option<(&'static str, &'static str)> {
+/// Returns the reason why the text must not be edited and a hint on how to change it instead, or `None` if it
+/// is neither encrypted nor signed.
+pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
     if yaml_edit::is_sops_encrypted(text) {
         return Some((
             "encrypted by SOPS, which cannot decrypt it after an edit",
@@ -15,9 +16,11 @@ pub fn protection(text: &str) -> Option<(&'static str, &'static str)> {
     // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
     let stream = Stream::parse(text).ok().filter(|_| text.contains("/signature"))?;
     let is_signed = stream.documents.iter().any(|document| {
-        let values = Values::of(&document.root);
+        let values = ResolvedDocument::new(&document.root);
         objects(&values).iter().any(|object| {
-            values.at(object.node, &["metadata", "annotations", "cosign.sigstore.dev/signature"]).is_some()
+            values
+                .get_path(object.node, &["metadata", "annotations", "cosign.sigstore.dev/signature"])
+                .is_some()
         })
     });
     is_signed.then_some((
@@ -41,11 +44,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_protects_the_file_and_a_policy_about_signatures_does_not() {
+    fn protects_a_file_only_if_the_signature_is_an_annotation() {
         let object = |rest: &str| format!("apiVersion: v1\nkind: ConfigMap\n{rest}\n");
         let signature = "{cosign.sigstore.dev/signature: MEUCIQ==}";
-        assert!(protection(&object(&format!("metadata: {{annotations: {signature}}}"))).is_some());
-        assert_eq!(protection(&object(&format!("data: {signature}"))), None);
+        assert!(edit_protection(&object(&format!("metadata: {{annotations: {signature}}}"))).is_some());
+        assert_eq!(edit_protection(&object(&format!("data: {signature}"))), None);
     }
 
     #[test]

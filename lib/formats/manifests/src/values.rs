@@ -1,112 +1,114 @@
-//! A document as it is read in the end: aliases stand for what they name, `<<` for what it merges.
+//! Looks up values in a YAML document, resolving aliases and merge keys (`<<`).
 
 use std::collections::{HashMap, HashSet};
 
 use yaml_edit::{Node, Value};
 
-/// A document whose aliases are followed.
+/// A YAML document whose lookups resolve aliases and merge keys.
 #[derive(Debug)]
-pub struct Values<'n> {
-    /// All of it.
+pub struct ResolvedDocument<'n> {
+    /// The root node of the document.
     pub root: &'n Node,
-    anchored: HashMap<usize, &'n Node>,
+    nodes_by_anchor: HashMap<usize, &'n Node>,
     /// The number of aliases of each anchor.
-    aliases: HashMap<usize, usize>,
+    alias_counts: HashMap<usize, usize>,
 }
 
-impl<'n> Values<'n> {
-    /// Finds what aliases of the document stand for.
-    pub fn of(root: &'n Node) -> Self {
-        let (mut anchored, mut waiting) = (HashMap::new(), vec![root]);
-        let mut aliases = HashMap::new();
-        while let Some(node) = waiting.pop() {
+impl<'n> ResolvedDocument<'n> {
+    /// Indexes the anchors and aliases of the document.
+    pub fn new(root: &'n Node) -> Self {
+        let (mut nodes_by_anchor, mut stack) = (HashMap::new(), vec![root]);
+        let mut alias_counts = HashMap::new();
+        while let Some(node) = stack.pop() {
             match &node.value {
                 Value::Alias(anchor) => {
-                    *aliases.entry(*anchor).or_default() += 1;
+                    *alias_counts.entry(*anchor).or_default() += 1;
                     continue;
                 }
-                Value::List(items) => waiting.extend(items),
-                Value::Map(entries) => waiting.extend(entries.iter().flat_map(|(key, value)| [key, value])),
+                Value::List(items) => stack.extend(items),
+                Value::Map(entries) => stack.extend(entries.iter().flat_map(|(key, value)| [key, value])),
                 Value::Scalar(..) => {}
             }
             if node.anchor_id > 0 {
-                anchored.insert(node.anchor_id, node);
+                nodes_by_anchor.insert(node.anchor_id, node);
             }
         }
-        Self { root, anchored, aliases }
+        Self { root, nodes_by_anchor, alias_counts }
     }
 
     /// Counts the aliases of a value: an edit of it changes them too.
     pub fn alias_count(&self, node: &Node) -> usize {
-        self.aliases.get(&node.anchor_id).copied().unwrap_or(0)
+        self.alias_counts.get(&node.anchor_id).copied().unwrap_or(0)
     }
 
     /// Returns the keys and values of a mapping, merged ones included, with aliases followed.
     pub fn entries(&self, map: &'n Node) -> Vec<(&'n str, &'n Node)> {
-        let (mut waiting, mut seen) = (vec![map], HashSet::new());
+        let (mut stack, mut visited_anchors) = (vec![map], HashSet::new());
         let (mut entries, mut keys) = (Vec::new(), HashSet::from(["<<"]));
-        while let Some(map) = waiting.pop() {
-            let map = self.follow(map);
-            if map.anchor_id > 0 && !seen.insert(map.anchor_id) {
+        while let Some(map) = stack.pop() {
+            let map = self.resolve_alias(map);
+            if map.anchor_id > 0 && !visited_anchors.insert(map.anchor_id) {
                 continue;
             }
             for (key, value) in map.entries().iter().rev() {
-                entries
-                    .extend(key.text().filter(|key| keys.insert(key)).map(|key| (key, self.follow(value))));
+                entries.extend(
+                    key.text().filter(|key| keys.insert(key)).map(|key| (key, self.resolve_alias(value))),
+                );
             }
             if let Some(merged) = map.get("<<") {
                 match merged.items() {
-                    [] => waiting.push(merged),
-                    several => waiting.extend(several.iter().rev()),
+                    [] => stack.push(merged),
+                    sources => stack.extend(sources.iter().rev()),
                 }
             }
         }
         entries
     }
 
-    /// The value itself, or what it stands for as an alias.
-    pub fn follow(&self, node: &'n Node) -> &'n Node {
+    /// Returns the node that an alias refers to. Any other node is returned unchanged.
+    pub fn resolve_alias(&self, node: &'n Node) -> &'n Node {
         match node.value {
-            Value::Alias(anchor) => self.anchored.get(&anchor).copied().unwrap_or(node),
+            Value::Alias(anchor) => self.nodes_by_anchor.get(&anchor).copied().unwrap_or(node),
             _ => node,
         }
     }
 
-    /// The value of a key: the mapping's own, or the first that is merged into it.
+    /// Returns the value of a key. The mapping's own entry wins, then the first merged mapping that has the
+    /// key.
     pub fn get(&self, map: &'n Node, key: &str) -> Option<&'n Node> {
-        let (mut waiting, mut seen) = (vec![map], HashSet::new());
-        while let Some(map) = waiting.pop() {
-            let map = self.follow(map);
-            // Who merges itself has nothing new to say.
-            if map.anchor_id > 0 && !seen.insert(map.anchor_id) {
+        let (mut stack, mut visited_anchors) = (vec![map], HashSet::new());
+        while let Some(map) = stack.pop() {
+            let map = self.resolve_alias(map);
+            // Visit each anchored mapping once, so that merge cycles terminate.
+            if map.anchor_id > 0 && !visited_anchors.insert(map.anchor_id) {
                 continue;
             }
             if let Some(value) = map.get(key) {
-                return Some(self.follow(value));
+                return Some(self.resolve_alias(value));
             }
             if let Some(merged) = map.get("<<") {
                 match merged.items() {
-                    [] => waiting.push(merged),
-                    several => waiting.extend(several.iter().rev()),
+                    [] => stack.push(merged),
+                    sources => stack.extend(sources.iter().rev()),
                 }
             }
         }
         None
     }
 
-    /// The value at a path of keys.
-    pub fn at(&self, map: &'n Node, path: &[&str]) -> Option<&'n Node> {
-        path.iter().try_fold(self.follow(map), |node, key| self.get(node, key))
+    /// Returns the value at a path of keys.
+    pub fn get_path(&self, map: &'n Node, path: &[&str]) -> Option<&'n Node> {
+        path.iter().try_fold(self.resolve_alias(map), |node, key| self.get(node, key))
     }
 
-    /// The text of a key, if it has one that says something.
-    pub fn text(&self, map: &'n Node, key: &str) -> Option<&'n str> {
+    /// Returns the value of a key if it is a scalar that is neither null nor empty.
+    pub fn get_str(&self, map: &'n Node, key: &str) -> Option<&'n str> {
         self.get(map, key).filter(|node| !node.is_null())?.text().filter(|text| !text.is_empty())
     }
 
-    /// The items of a list behind a key, aliases followed.
+    /// Returns the items of the list under a key, with aliases resolved.
     pub fn items(&self, map: &'n Node, key: &str) -> impl Iterator<Item = &'n Node> {
-        self.get(map, key).map(Node::items).unwrap_or_default().iter().map(|item| self.follow(item))
+        self.get(map, key).map(Node::items).unwrap_or_default().iter().map(|item| self.resolve_alias(item))
     }
 }
 
@@ -115,30 +117,30 @@ mod tests {
     use super::*;
     use yaml_edit::Stream;
 
-    fn read(text: &str, path: &[&str]) -> Option<String> {
+    fn lookup(text: &str, path: &[&str]) -> Option<String> {
         let stream = Stream::parse(text).unwrap();
-        let values = Values::of(&stream.documents[0].root);
-        values.at(values.root, path).and_then(Node::text).map(str::to_owned)
+        let values = ResolvedDocument::new(&stream.documents[0].root);
+        values.get_path(values.root, path).and_then(Node::text).map(str::to_owned)
     }
 
     #[test]
-    fn an_alias_stands_for_the_anchor_of_its_name_that_came_last() {
+    fn an_alias_refers_to_the_latest_anchor_of_its_name() {
         let text = "a: &x 1\nb: *x\nc: &x 2\nd: *x\ne: &m {f: *x}\ng: *m\n";
         for (path, value) in [(&["b"][..], "1"), (&["d"], "2"), (&["g", "f"], "2")] {
-            assert_eq!(read(text, path).as_deref(), Some(value), "{path:?}");
+            assert_eq!(lookup(text, path).as_deref(), Some(value), "{path:?}");
         }
     }
 
     #[test]
-    fn own_keys_win_over_merged_ones_and_the_first_of_these_over_the_next() {
+    fn own_keys_override_merged_keys_and_earlier_merges_override_later_ones() {
         let text = "x: &x {a: 1, b: 1, c: 1}\ny: &y {<<: *x, b: 2, d: 2}\nz: {<<: [*y, *x], c: 3}\n";
         for (key, value) in [("a", "1"), ("b", "2"), ("c", "3"), ("d", "2")] {
-            assert_eq!(read(text, &["z", key]).as_deref(), Some(value), "{key}");
+            assert_eq!(lookup(text, &["z", key]).as_deref(), Some(value), "{key}");
         }
     }
 
     #[test]
-    fn what_merges_itself_ends() {
-        assert_eq!(read("a: &a {<<: [*a, *a]}\n", &["a", "b"]), None);
+    fn a_merge_cycle_terminates() {
+        assert_eq!(lookup("a: &a {<<: [*a, *a]}\n", &["a", "b"]), None);
     }
 }

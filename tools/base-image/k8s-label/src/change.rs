@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cli::{Context, Result};
 use manifest_options::Text;
-use manifests::{Editor, Object, Values, objects, template_line};
+use manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::{Node, Stream};
 
@@ -38,21 +38,21 @@ pub(crate) fn relabel(
     let doing = format!("editing {}", text.name);
     let mut made = Relabelled { body: text.body().to_owned(), ..Relabelled::default() };
     let Ok(stream) = Stream::parse(text.body()) else {
-        let line = template_line(text.body()).unwrap_or(1);
+        let line = first_template_line(text.body()).unwrap_or(1);
         made.refused.push(judge::refused(&text.name, line, &text.name, "a template cannot be edited"));
         return Ok(made);
     };
     let protection = text.protection();
-    let mut editor = Editor::of(&stream);
+    let mut editor = Editor::new(&stream);
     for document in &stream.documents {
-        let values = Values::of(&document.root);
+        let values = ResolvedDocument::new(&document.root);
         for (line, why) in overridden_by_kustomize(&values, &wanted.labels) {
             made.refused.push(judge::refused(&text.name, line, "Kustomization", &why));
         }
         for object in objects(&values) {
             if let Some(line) = foreign_pods(&values, &object).filter(|_| with_template) {
                 let why = "Kubernetes itself does not know how its pods are made";
-                made.refused.push(judge::refused(&text.name, line, &object.title(), why));
+                made.refused.push(judge::refused(&text.name, line, &object.display_name(), why));
             }
             for place in places(&values, &object, with_template) {
                 let refusal = |why: &str| judge::refused(&text.name, place.line, &place.target, why);
@@ -75,7 +75,7 @@ pub(crate) fn relabel(
                 set(&mut editor, &place, &labels, &annotations).doing(&doing)?;
                 // The pods of others stay as they are until they end.
                 if place.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind) {
-                    made.restarted.push(object.title());
+                    made.restarted.push(object.display_name());
                 }
             }
         }
@@ -88,7 +88,7 @@ pub(crate) fn relabel(
 
 /// Removes the changes that would break something, and returns the reasons. The others are made.
 fn remove_unsafe<'n>(
-    values: &Values<'n>,
+    values: &ResolvedDocument<'n>,
     object: &Object,
     place: &Place<'n>,
     selectors: &Selectors,
@@ -115,9 +115,9 @@ fn remove_unsafe<'n>(
 }
 
 /// Returns the lines of a Kustomize file that give a wanted label another value in all objects.
-fn overridden_by_kustomize(values: &Values, wanted: &Labels) -> Vec<(u32, String)> {
+fn overridden_by_kustomize(values: &ResolvedDocument, wanted: &Labels) -> Vec<(u32, String)> {
     let pairs = values.items(values.root, "labels").filter_map(|labels| values.get(labels, "pairs"));
-    let is_kustomization = values.text(values.root, "kind") == Some("Kustomization")
+    let is_kustomization = values.get_str(values.root, "kind") == Some("Kustomization")
         || values.items(values.root, "resources").next().is_some();
     let maps = values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
     let overridden = maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
@@ -130,12 +130,12 @@ fn overridden_by_kustomize(values: &Values, wanted: &Labels) -> Vec<(u32, String
 
 /// What is not so yet.
 fn differing(
-    values: &Values,
+    values: &ResolvedDocument,
     place: &Place,
     kind: &str,
     wanted: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    let there = values.at(place.holder, &["metadata", kind]);
+    let there = values.get_path(place.holder, &["metadata", kind]);
     let is_so = |key: &str, text: &str| {
         there
             .and_then(|there| values.get(there, key))
@@ -146,9 +146,11 @@ fn differing(
 }
 
 /// The line of a template of pods in an object of a kind that others have made.
-pub(crate) fn foreign_pods(values: &Values, object: &Object) -> Option<u32> {
-    let template = values.at(object.node, &["spec", "template"]).filter(|_| object.template().is_none())?;
-    values.at(template, &["spec", "containers"]).map(|_| template.line)
+pub(crate) fn foreign_pods(values: &ResolvedDocument, object: &Object) -> Option<u32> {
+    let template = values
+        .get_path(object.node, &["spec", "template"])
+        .filter(|_| object.pod_template_path().is_none())?;
+    values.get_path(template, &["spec", "containers"]).map(|_| template.line)
 }
 
 /// Writes them where labels and annotations are, or will be.
@@ -160,7 +162,7 @@ fn set(
 ) -> std::result::Result<(), yaml_edit::Error> {
     let Some(metadata) = place.holder.get("metadata") else {
         // Only a template goes without, and it gets no annotations.
-        return editor.add(place.holder, None, &["metadata", "labels"], &entries(labels));
+        return editor.add_entries(place.holder, None, &["metadata", "labels"], &entries(labels));
     };
     let mut missing: Vec<(&str, Vec<(String, String)>)> = Vec::new();
     for (kind, wanted) in [("labels", labels), ("annotations", annotations)] {
@@ -171,13 +173,13 @@ fn set(
         let own = |key: &str| there.get(key).filter(|value: &&Node| value.text().is_some());
         for (key, text) in wanted {
             if let Some(value) = own(key) {
-                editor.set(value, text)?;
+                editor.set_scalar(value, text)?;
             }
         }
         let new: Vec<_> = entries(wanted).into_iter().filter(|(key, _)| own(key).is_none()).collect();
-        editor.add(there, None, &[], &new)?;
+        editor.add_entries(there, None, &[], &new)?;
     }
-    missing.iter().try_for_each(|(kind, entries)| editor.add(metadata, None, &[kind], entries))
+    missing.iter().try_for_each(|(kind, entries)| editor.add_entries(metadata, None, &[kind], entries))
 }
 
 fn entries(map: &BTreeMap<String, String>) -> Vec<(String, String)> {

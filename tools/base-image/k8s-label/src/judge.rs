@@ -1,6 +1,6 @@
 //! Labels against what is wanted of them.
 
-use manifests::{Object, Values};
+use manifests::{Object, ResolvedDocument};
 use records::{Finding, Rule, Severity, Status};
 use yaml_edit::{Node, Style, Value};
 
@@ -21,11 +21,16 @@ const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
 const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 /// Whether all keys are there, and what the API server would refuse.
-pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[String]) -> Vec<Finding> {
-    let labels = values.at(place.holder, &["metadata", "labels"]);
+pub(crate) fn judge(
+    file: &str,
+    values: &ResolvedDocument,
+    place: &Place,
+    require: &[String],
+) -> Vec<Finding> {
+    let labels = values.get_path(place.holder, &["metadata", "labels"]);
     let line = labels.map_or(place.line, |labels| labels.line);
     let required = require.iter().map(|key| {
-        let value = labels.and_then(|labels| values.text(labels, key));
+        let value = labels.and_then(|labels| values.get_str(labels, key));
         let mut finding = REQUIRED.pass_if(&place.target, value.is_some());
         finding.file(file).line(line);
         if let Some(value) = value {
@@ -36,7 +41,7 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
         Finding { want: Some(key.clone()), why: format!("{key} is missing"), ..finding }
     });
     let wrong = labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let value = values.follow(value);
+        let value = values.resolve_alias(value);
         let key = key.text().filter(|key| *key != "<<")?;
         let why = match value.text() {
             None => "a label must be a single text".to_owned(),
@@ -53,13 +58,13 @@ pub(crate) fn judge(file: &str, values: &Values, place: &Place, require: &[Strin
 }
 
 /// Values in an object's selector that are no text, which the API server refuses as it does in labels.
-pub(crate) fn unquoted(file: &str, values: &Values, object: &Object) -> Vec<Finding> {
+pub(crate) fn unquoted(file: &str, values: &ResolvedDocument, object: &Object) -> Vec<Finding> {
     // Services and replication controllers have the labels right there.
     let path = ["spec", "selector", "matchLabels"];
-    let selected = values.at(object.node, if object.group().is_none() { &path[..2] } else { &path });
+    let selected = values.get_path(object.node, if object.group().is_none() { &path[..2] } else { &path });
     let wrong = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let value = Some(values.follow(value)).filter(|value| is_no_text(value))?;
-        let mut finding = VALUE.finding(&format!("{} spec.selector", object.title()), Status::Fail);
+        let value = Some(values.resolve_alias(value)).filter(|value| is_no_text(value))?;
+        let mut finding = VALUE.finding(&format!("{} spec.selector", object.display_name()), Status::Fail);
         finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
         Some(Finding { why: format!("{}: {NO_TEXT}", key.text()?), ..finding })
     });
@@ -67,11 +72,17 @@ pub(crate) fn unquoted(file: &str, values: &Values, object: &Object) -> Vec<Find
 }
 
 /// The labels that a workload selects and its own pods lack: the API server refuses it.
-pub(crate) fn unselected(file: &str, values: &Values, object: &Object, place: &Place) -> Vec<Finding> {
-    let selected = values.at(object.node, &["spec", "selector", "matchLabels"]).filter(|_| place.is_template);
-    let labels = values.at(place.holder, &["metadata", "labels"]);
+pub(crate) fn unselected(
+    file: &str,
+    values: &ResolvedDocument,
+    object: &Object,
+    place: &Place,
+) -> Vec<Finding> {
+    let selected =
+        values.get_path(object.node, &["spec", "selector", "matchLabels"]).filter(|_| place.is_template);
+    let labels = values.get_path(place.holder, &["metadata", "labels"]);
     let lacking = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let (key, value) = (key.text().filter(|key| *key != "<<")?, values.follow(value).text()?);
+        let (key, value) = (key.text().filter(|key| *key != "<<")?, values.resolve_alias(value).text()?);
         let there = labels.and_then(|labels| values.get(labels, key)?.text());
         if there == Some(value) {
             return None;
@@ -119,7 +130,7 @@ pub(crate) fn foreign(file: &str, line: u32, object: &Object) -> Finding {
         "the labels of its pods were not checked: {} is not a kind of Kubernetes itself",
         object.kind
     );
-    let mut finding = READ.unknown(&object.title(), &why);
+    let mut finding = READ.unknown(&object.display_name(), &why);
     finding.file(file).line(line);
     finding
 }

@@ -86,7 +86,7 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out, Result};
 use gate_options::Junit;
 use manifest_options::{Edited, Files, Text};
-use manifests::{Values, objects, template_line};
+use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
 use yaml_edit::Stream;
 
@@ -175,7 +175,7 @@ struct Sight {
 
 impl Sight {
     fn of(name: &str, text: &str, require: &[String], with_template: bool) -> Result<Self> {
-        let stream = match (Stream::parse(text), template_line(text)) {
+        let stream = match (Stream::parse(text), first_template_line(text)) {
             (Ok(stream), _) => stream,
             (Err(_), Some(line)) => {
                 return Ok(Self { findings: vec![judge::unread(name, line)], ..Self::default() });
@@ -184,7 +184,7 @@ impl Sight {
         };
         let (mut sight, mut is_any) = (Self::default(), false);
         for document in &stream.documents {
-            let values = Values::of(&document.root);
+            let values = ResolvedDocument::new(&document.root);
             if let Some(line) = added_by_kustomize(&values) {
                 is_any = true;
                 sight.findings.push(judge::added(name, line));
@@ -209,7 +209,7 @@ impl Sight {
 }
 
 /// The line of the labels that a Kustomize file adds to all objects; none if it does not, or is none.
-fn added_by_kustomize(values: &Values) -> Option<u32> {
+fn added_by_kustomize(values: &ResolvedDocument) -> Option<u32> {
     let common = values.get(values.root, "commonLabels");
     let pairs = || values.items(values.root, "labels").find(|labels| labels.get("pairs").is_some());
     Some(common.or_else(pairs)?.line)
@@ -238,7 +238,7 @@ impl Job {
         let mut selectors = Selectors::default();
         for text in &texts {
             for document in Stream::parse(text.body()).iter().flat_map(|stream| &stream.documents) {
-                selectors.add(&text.name, &Values::of(&document.root));
+                selectors.add(&text.name, &ResolvedDocument::new(&document.root));
             }
         }
         let wanted = self.wish.wanted()?;

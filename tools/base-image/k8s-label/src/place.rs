@@ -1,6 +1,6 @@
 //! Where an object has labels: its own, and those of its pods.
 
-use manifests::{Object, Values, is_placeholder};
+use manifests::{Object, ResolvedDocument, is_placeholder};
 use yaml_edit::{Node, Value};
 
 use crate::selectors::Labels;
@@ -31,25 +31,29 @@ const PLACEHOLDER: &str = "a template fills this in: change the template's value
 
 /// The places of an object; none if the cluster keeps no such thing: what has no metadata configures a
 /// program.
-pub(crate) fn places<'n>(values: &Values<'n>, object: &Object<'n>, with_template: bool) -> Vec<Place<'n>> {
+pub(crate) fn places<'n>(
+    values: &ResolvedDocument<'n>,
+    object: &Object<'n>,
+    with_template: bool,
+) -> Vec<Place<'n>> {
     let Some(metadata) = values.get(object.node, "metadata") else { return Vec::new() };
     if object.group() == Some("kustomize.config.k8s.io") {
         return Vec::new();
     }
-    let template = object.template().filter(|path| !path.is_empty());
+    let template = object.pod_template_path().filter(|path| !path.is_empty());
     let own = Place {
-        target: object.title(),
+        target: object.display_name(),
         line: metadata.line,
         holder: object.node,
         is_template: false,
-        is_pod: object.template().is_some_and(<[_]>::is_empty),
+        is_pod: object.pod_template_path().is_some_and(<[_]>::is_empty),
         fixed: None,
         is_selected: template.is_none(),
     };
     let template = template.filter(|_| with_template).and_then(|path| {
-        let holder = values.at(object.node, path)?;
+        let holder = values.get_path(object.node, path)?;
         Some(Place {
-            target: format!("{} {}", object.title(), path.join(".")),
+            target: format!("{} {}", object.display_name(), path.join(".")),
             line: values.get(holder, "metadata").unwrap_or(holder).line,
             holder,
             is_template: true,
@@ -63,14 +67,20 @@ pub(crate) fn places<'n>(values: &Values<'n>, object: &Object<'n>, with_template
 
 impl<'n> Place<'n> {
     /// Returns the labels that are there now.
-    pub(crate) fn labels(&self, values: &Values<'n>) -> Labels {
-        let labels = values.at(self.holder, &["metadata", "labels"]).map(|labels| values.entries(labels));
+    pub(crate) fn labels(&self, values: &ResolvedDocument<'n>) -> Labels {
+        let labels =
+            values.get_path(self.holder, &["metadata", "labels"]).map(|labels| values.entries(labels));
         let entries = labels.into_iter().flatten();
         entries.filter_map(|(key, value)| Some((key.to_owned(), value.text()?.to_owned()))).collect()
     }
 
     /// Returns why this key of `labels` or `annotations` cannot be set here.
-    pub(crate) fn obstacle(&self, values: &Values<'n>, kind: &str, key: &str) -> Option<&'static str> {
+    pub(crate) fn obstacle(
+        &self,
+        values: &ResolvedDocument<'n>,
+        kind: &str,
+        key: &str,
+    ) -> Option<&'static str> {
         if self.fixed.is_some() {
             return self.fixed;
         }

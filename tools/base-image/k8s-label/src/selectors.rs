@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use manifests::{Values, objects};
+use manifests::{ResolvedDocument, objects};
 use yaml_edit::{Node, Value};
 
 use crate::place::{Place, places};
@@ -71,7 +71,7 @@ pub(crate) struct Selectors {
 
 impl Selectors {
     /// Adds those of a document. A Kustomize file need not be an object.
-    pub(crate) fn add(&mut self, file: &str, values: &Values) {
+    pub(crate) fn add(&mut self, file: &str, values: &ResolvedDocument) {
         let objects = objects(values);
         if objects.is_empty() {
             self.search(values, values.root, file, false);
@@ -80,17 +80,17 @@ impl Selectors {
             self.search(
                 values,
                 object.node,
-                &object.title(),
+                &object.display_name(),
                 object.group().is_none() && object.kind == "Service",
             );
             for place in places(values, object, true).iter().filter(|place| place.is_pod) {
                 let labels = place.labels(values);
                 // The API server defaults this selector to the labels of the pods.
                 if object.kind == "ReplicationController"
-                    && values.at(object.node, &["spec", "selector"]).is_none()
+                    && values.get_path(object.node, &["spec", "selector"]).is_none()
                 {
                     let requirements = labels.iter().map(|(key, value)| equals(key, value)).collect();
-                    let owner = object.title();
+                    let owner = object.display_name();
                     self.selectors.push(Selector {
                         owner,
                         requirements,
@@ -103,7 +103,7 @@ impl Selectors {
         }
     }
 
-    fn search<'n>(&mut self, values: &Values<'n>, root: &'n Node, owner: &str, is_service: bool) {
+    fn search<'n>(&mut self, values: &ResolvedDocument<'n>, root: &'n Node, owner: &str, is_service: bool) {
         let mut found = |requirements: Vec<Requirement>, words: Vec<String>| {
             if !requirements.is_empty() || !words.is_empty() {
                 self.selectors.push(Selector { owner: owner.to_owned(), requirements, words, is_service });
@@ -120,7 +120,7 @@ impl Selectors {
                 found(equalities(values, labels), Vec::new());
             }
             for (_, value) in node.entries().iter().filter(|(key, _)| key.text().is_some_and(is_selector)) {
-                let value = values.follow(value);
+                let value = values.resolve_alias(value);
                 let labels =
                     values.get(value, "labels").filter(|labels| matches!(labels.value, Value::Map(_)));
                 found(equalities(values, labels.unwrap_or(value)), words(value.text().unwrap_or_default()));
@@ -179,20 +179,20 @@ fn equals(key: &str, value: &str) -> Requirement {
     Requirement { key, operator: Operator::In(vec![value.to_owned()]) }
 }
 
-fn equalities<'n>(values: &Values<'n>, map: &'n Node) -> Vec<Requirement> {
+fn equalities<'n>(values: &ResolvedDocument<'n>, map: &'n Node) -> Vec<Requirement> {
     let entries = values.entries(map).into_iter().filter(|(_, value)| !value.is_null());
     entries.filter_map(|(key, value)| Some(equals(key, value.text()?))).collect()
 }
 
-fn expression<'n>(values: &Values<'n>, node: &'n Node) -> Option<Requirement> {
+fn expression<'n>(values: &ResolvedDocument<'n>, node: &'n Node) -> Option<Requirement> {
     let listed = values.items(node, "values").filter_map(Node::text).map(str::to_owned).collect();
-    let operator = match values.text(node, "operator")? {
+    let operator = match values.get_str(node, "operator")? {
         "NotIn" => Operator::NotIn(listed),
         "Exists" => Operator::Exists,
         "DoesNotExist" => Operator::DoesNotExist,
         _ => Operator::In(listed),
     };
-    Some(Requirement { key: values.text(node, "key")?.to_owned(), operator })
+    Some(Requirement { key: values.get_str(node, "key")?.to_owned(), operator })
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -212,8 +212,11 @@ mod tests {
             format!("{{apiVersion: v1, kind: Pod, metadata: {{labels: {{app: api}}}}}}\n---\n{documents}");
         let stream = Stream::parse(&text).unwrap();
         let mut selectors = Selectors::default();
-        stream.documents.iter().for_each(|document| selectors.add("f", &Values::of(&document.root)));
-        let values = Values::of(&stream.documents[0].root);
+        stream
+            .documents
+            .iter()
+            .for_each(|document| selectors.add("f", &ResolvedDocument::new(&document.root)));
+        let values = ResolvedDocument::new(&stream.documents[0].root);
         let place = places(&values, &objects(&values)[0], true).remove(0);
         selectors
             .conflict(&place, &place.labels(&values), &Labels::from([(key.into(), value.into())]))

@@ -2,7 +2,7 @@
 
 use cli::{Answer, Context, Error, Out, Result};
 use manifest_options::{Edited, Files, Text};
-use manifests::{Editor, Values, is_placeholder};
+use manifests::{Editor, ResolvedDocument, is_placeholder};
 use oci::Digest;
 use records::{Finding, Status};
 use yaml_edit::{Node, Stream};
@@ -64,9 +64,9 @@ impl Job {
         let protection = text.protection();
         let mut templates = text.path().filter(|_| self.pin).map(Templates::beside).unwrap_or_default();
         templates.add(&text.name, text.body(), None);
-        let mut editor = Editor::of(&stream);
+        let mut editor = Editor::new(&stream);
         for document in &stream.documents {
-            let values = Values::of(&document.root);
+            let values = ResolvedDocument::new(&document.root);
             let images = sight::find(&values, &self.rules).images;
             for image in &images {
                 let refusal = |why: &str| rules::refused(&text.name, image.line, &image.field, why);
@@ -87,7 +87,7 @@ impl Job {
                     match target.unwrap_or_else(|| Err("no tag is written here".to_owned())) {
                         Ok(target) => {
                             let digest = pins.digest(&reference)?;
-                            editor.set(target.node, &target.text(&digest)).doing(&doing)?;
+                            editor.set_scalar(target.node, &target.text(&digest)).doing(&doing)?;
                             pinned = Some(digest);
                             if target.is_unchecked {
                                 let why = "the digest is added to the tag, whose templates were not found";
@@ -142,10 +142,10 @@ fn set(editor: &mut Editor, image: &Image, policy: Policy) -> std::result::Resul
         _ => None,
     };
     if let Some(node) = image.written {
-        return editor.set(node, policy.word());
+        return editor.set_scalar(node, policy.word());
     }
     // Behind the image, unless that came from elsewhere.
     let own = |node: &&Node| image.map.entries().iter().any(|(_, value)| value.range == node.range);
     let entry = (image.key.to_owned(), policy.word().to_owned());
-    editor.add(image.map, named.filter(own), &[], &[entry])
+    editor.add_entries(image.map, named.filter(own), &[], &[entry])
 }

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use manifests::{Object, Values, objects};
+use manifests::{Object, ResolvedDocument, objects};
 use yaml_edit::{Node, Value};
 
 use crate::image::{Chooser, Image, Name};
@@ -44,12 +44,15 @@ pub(crate) struct Strange {
 const CONTAINERS: [&str; 3] = ["initContainers", "containers", "ephemeralContainers"];
 
 /// Every image of the objects in a document; none if there is no object in it.
-pub(crate) fn images<'n>(values: &Values<'n>, places: &[Place]) -> Option<(Vec<Image<'n>>, Vec<Strange>)> {
+pub(crate) fn images<'n>(
+    values: &ResolvedDocument<'n>,
+    places: &[Place],
+) -> Option<(Vec<Image<'n>>, Vec<Strange>)> {
     let objects = objects(values);
     let (mut images, mut strange) = (Vec::new(), Vec::new());
     for object in &objects {
         let own: Vec<_> = places.iter().filter(|place| place.kind == object.kind).collect();
-        let template = object.template().filter(|_| own.is_empty());
+        let template = object.pod_template_path().filter(|_| own.is_empty());
         let pods = match template {
             Some(path) => {
                 let path: Vec<_> = path.iter().copied().chain(["spec"]).collect();
@@ -65,7 +68,7 @@ pub(crate) fn images<'n>(values: &Values<'n>, places: &[Place]) -> Option<(Vec<I
         if template.is_none() && own.is_empty() {
             strange.extend(containers(object));
         }
-        let title = object.title();
+        let title = object.display_name();
         for (place, map) in pods.iter().filter(|_| template.is_none()) {
             let alone = crate::values::image(values, map, place);
             images.extend(alone.map(|image| Image { object: Some(title.clone()), ..image }));
@@ -76,8 +79,8 @@ pub(crate) fn images<'n>(values: &Values<'n>, places: &[Place]) -> Option<(Vec<I
 }
 
 /// Every node at a path; a list on the way stands for all its items.
-fn at<'n>(values: &Values<'n>, object: &Object<'n>, path: &[&str]) -> Vec<(String, &'n Node)> {
-    let mut found = vec![(object.place(), object.node)];
+fn at<'n>(values: &ResolvedDocument<'n>, object: &Object<'n>, path: &[&str]) -> Vec<(String, &'n Node)> {
+    let mut found = vec![(object.path_prefix(), object.node)];
     for (number, key) in path.iter().enumerate() {
         let dot = if number > 0 { "." } else { "" };
         let next = |(place, node): (String, &'n Node)| {
@@ -87,7 +90,7 @@ fn at<'n>(values: &Values<'n>, object: &Object<'n>, path: &[&str]) -> Vec<(Strin
                 Value::List(items) => items
                     .iter()
                     .enumerate()
-                    .map(|(item, node)| (format!("{place}[{item}]"), values.follow(node)))
+                    .map(|(item, node)| (format!("{place}[{item}]"), values.resolve_alias(node)))
                     .collect(),
                 _ => vec![(place, node)],
             }
@@ -98,7 +101,7 @@ fn at<'n>(values: &Values<'n>, object: &Object<'n>, path: &[&str]) -> Vec<(Strin
 }
 
 /// The images of a pod, by its spec.
-fn of_pod<'n>(values: &Values<'n>, object: &str, place: &str, spec: &'n Node) -> Vec<Image<'n>> {
+fn of_pod<'n>(values: &ResolvedDocument<'n>, object: &str, place: &str, spec: &'n Node) -> Vec<Image<'n>> {
     let image = |map: &'n Node, field: String, name: &str, key| {
         let node = values.get(map, name).filter(|node| !node.is_null());
         Image {
@@ -134,7 +137,7 @@ fn containers(object: &Object) -> Vec<Strange> {
     let is_image =
         |item: &Node| item.get("image").is_some_and(|image| !image.is_null() && image.text().is_some());
     let strange = |line, place: &str, is_alone| Strange {
-        object: object.title(),
+        object: object.display_name(),
         kind: object.kind.to_owned(),
         line,
         place: place.to_owned(),
@@ -168,7 +171,7 @@ mod tests {
     /// Each image with its place, and the places of what is strange.
     fn found(text: &str, places: &[&str]) -> (Vec<String>, Vec<String>) {
         let stream = Stream::parse(text).unwrap();
-        let values = Values::of(&stream.documents[0].root);
+        let values = ResolvedDocument::new(&stream.documents[0].root);
         let places: Vec<_> = places.iter().map(|place| place.parse().unwrap()).collect();
         let (images, strange) = images(&values, &places).unwrap();
         let named = |image: &Image| format!("{} {}", image.field, image.written_name().unwrap_or_default());

@@ -214,14 +214,14 @@ pub(crate) fn broken(file: &str, error: &cli::Error) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manifests::Values;
+    use manifests::ResolvedDocument;
     use yaml_edit::Stream;
 
     /// What is found of a container, but for what passes.
     fn found(container: &str, rules: &Rules) -> Vec<(String, Status)> {
         let text = format!("{{apiVersion: v1, kind: Pod, spec: {{containers: [{{{container}}}]}}}}");
         let stream = Stream::parse(&text).unwrap();
-        let values = Values::of(&stream.documents[0].root);
+        let values = ResolvedDocument::new(&stream.documents[0].root);
         let images = crate::sight::find(&values, rules).images;
         let findings = images.iter().flat_map(|image| rules.judge("f", image));
         findings

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use base_image_records::PodImage;
 use cli::{Context, Result};
-use manifests::{Values, template_line};
+use manifests::{ResolvedDocument, first_template_line};
 use records::Finding;
 use yaml_edit::{Node, Stream};
 
@@ -29,7 +29,7 @@ pub(crate) struct Found<'n> {
 }
 
 /// Finds the images of a document: of its objects, or of a chart's values.
-pub(crate) fn find<'n>(values: &Values<'n>, rules: &Rules) -> Found<'n> {
+pub(crate) fn find<'n>(values: &ResolvedDocument<'n>, rules: &Rules) -> Found<'n> {
     match pods::images(values, &rules.places) {
         Some((images, strange)) => Found { images, strange },
         None if replaced(values).is_some() => Found { images: Vec::new(), strange: Vec::new() },
@@ -38,7 +38,7 @@ pub(crate) fn find<'n>(values: &Values<'n>, rules: &Rules) -> Found<'n> {
 }
 
 /// The images that Kustomize puts in the place of those that manifests name.
-fn replaced<'n>(values: &Values<'n>) -> Option<&'n Node> {
+fn replaced<'n>(values: &ResolvedDocument<'n>) -> Option<&'n Node> {
     let images = values.get(values.root, "images")?;
     let is_other = |item: &Node| ["newTag", "newName", "digest"].iter().any(|key| item.get(key).is_some());
     images.items().iter().any(is_other).then_some(images)
@@ -50,7 +50,7 @@ impl Sight {
         let stream = match Stream::parse(text) {
             Ok(stream) => stream,
             Err(error) => {
-                let Some(line) = template_line(text) else {
+                let Some(line) = first_template_line(text) else {
                     return Err(error).doing(format!("reading {name}"));
                 };
                 let why = "a template: only its rendered output is a manifest";
@@ -59,7 +59,7 @@ impl Sight {
         };
         let mut sight = Self::default();
         for (number, document) in stream.documents.iter().enumerate() {
-            let values = Values::of(&document.root);
+            let values = ResolvedDocument::new(&document.root);
             sight.kinds.extend(manifests::objects(&values).iter().map(|object| object.kind.to_owned()));
             if let Some(images) = replaced(&values) {
                 let why = "Kustomize replaces images in manifests with these";

@@ -1,6 +1,6 @@
 //! Where the digest of an image can be written without breaking something else.
 
-use manifests::Values;
+use manifests::ResolvedDocument;
 use oci::Digest;
 use yaml_edit::{Node, Value};
 
@@ -29,7 +29,7 @@ impl<'n> Target<'n> {
     pub(crate) fn of(
         image: &Image<'n>,
         images: &[Image<'n>],
-        values: &Values<'n>,
+        values: &ResolvedDocument<'n>,
         templates: &Templates,
     ) -> Result<Self, String> {
         let target = match &image.name {
@@ -68,7 +68,7 @@ impl<'n> Target<'n> {
     fn in_tag(
         image: &Image<'n>,
         tag: &'n Node,
-        values: &Values<'n>,
+        values: &ResolvedDocument<'n>,
         templates: &Templates,
     ) -> Result<Self, String> {
         let entries = values.entries(image.map);
@@ -98,7 +98,7 @@ impl<'n> Target<'n> {
 }
 
 /// Whether `image: NAME` in a chart's values is only a repository, and does not mean `latest`.
-fn has_tag_elsewhere<'n>(image: &Image<'n>, values: &Values<'n>, templates: &Templates) -> bool {
+fn has_tag_elsewhere<'n>(image: &Image<'n>, values: &ResolvedDocument<'n>, templates: &Templates) -> bool {
     let is_version = |key: &str| ["tag", "version"].iter().any(|end| key.to_lowercase().ends_with(end));
     image.chooser == Chooser::Chart
         && !image.is_tagged()
@@ -107,7 +107,12 @@ fn has_tag_elsewhere<'n>(image: &Image<'n>, values: &Values<'n>, templates: &Tem
 }
 
 /// Whether aliases or merges make the value part of anything but this same image.
-fn is_shared<'n>(node: &'n Node, image: &Image<'n>, images: &[Image<'n>], values: &Values<'n>) -> bool {
+fn is_shared<'n>(
+    node: &'n Node,
+    image: &Image<'n>,
+    images: &[Image<'n>],
+    values: &ResolvedDocument<'n>,
+) -> bool {
     let is_node = |other: &Node| std::ptr::eq(other, node);
     let mut aliases = Vec::new();
     for other in images {
@@ -124,7 +129,8 @@ fn is_shared<'n>(node: &'n Node, image: &Image<'n>, images: &[Image<'n>], values
         }
         let mut own = other.map.entries().iter().map(|(_, value)| value);
         let is_anchored_here = own.clone().any(is_node);
-        let alias = own.find(|value| matches!(value.value, Value::Alias(_)) && is_node(values.follow(value)));
+        let alias =
+            own.find(|value| matches!(value.value, Value::Alias(_)) && is_node(values.resolve_alias(value)));
         aliases.extend(alias.filter(|_| !is_anchored_here).map(|alias| alias.range.start));
     }
     aliases.sort_unstable();

@@ -7,7 +7,7 @@
 //! worker: {image: registry.lan/shop/worker:1.4, imagePullPolicy: Always}
 //! ```
 
-use manifests::Values;
+use manifests::ResolvedDocument;
 use yaml_edit::{Node, Value};
 
 use crate::image::{Chooser, DigestKey, Image, Name};
@@ -19,8 +19,9 @@ const KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
 const DIGESTS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
 
 /// Every image that the values name.
-pub(crate) fn images<'n>(values: &Values<'n>) -> Vec<Image<'n>> {
-    let global = values.at(values.root, &["global"]).and_then(|global| values.text(global, "imageRegistry"));
+pub(crate) fn images<'n>(values: &ResolvedDocument<'n>) -> Vec<Image<'n>> {
+    let global =
+        values.get_path(values.root, &["global"]).and_then(|global| values.get_str(global, "imageRegistry"));
     let mut found = Vec::new();
     let mut search = Search { values, global, found: &mut found };
     search.look(values.root, None, "", false);
@@ -28,12 +29,12 @@ pub(crate) fn images<'n>(values: &Values<'n>) -> Vec<Image<'n>> {
 }
 
 /// The image that one mapping names itself: custom resources write them as charts do.
-pub(crate) fn image<'n>(values: &Values<'n>, map: &'n Node, place: &str) -> Option<Image<'n>> {
+pub(crate) fn image<'n>(values: &ResolvedDocument<'n>, map: &'n Node, place: &str) -> Option<Image<'n>> {
     Search { values, global: None, found: &mut Vec::new() }.image(map, None, place, false)
 }
 
 struct Search<'s, 'n> {
-    values: &'s Values<'n>,
+    values: &'s ResolvedDocument<'n>,
     /// The registry that stands for those of all images.
     global: Option<&'n str>,
     found: &'s mut Vec<Image<'n>>,
@@ -67,7 +68,7 @@ impl<'n> Search<'_, 'n> {
         in_list: bool,
     ) -> Option<Image<'n>> {
         let values = self.values;
-        let text = |key: &str| values.text(map, key);
+        let text = |key: &str| values.get_str(map, key);
         let get = |key: &str| values.get(map, key);
         let policy = |map: &'n Node| KEYS.iter().find_map(|key| Some((*key, values.get(map, key)?)));
         let last = place.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
@@ -119,7 +120,7 @@ mod tests {
 
     fn found(text: &str) -> Vec<String> {
         let stream = Stream::parse(text).unwrap();
-        let values = Values::of(&stream.documents[0].root);
+        let values = ResolvedDocument::new(&stream.documents[0].root);
         let told = |image: &Image| {
             let policy = image.effect(None).policy.unwrap_or_else(|| "?".to_owned());
             format!("{} {} {policy}", image.field, image.written_name().unwrap_or_default())

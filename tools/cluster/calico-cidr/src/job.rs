@@ -88,7 +88,7 @@ impl Job {
         let wanted = values.wanted(platform.as_ref())?;
         self.fits(&before, &wanted)?;
         let after = calico::set(&before, &wanted).doing(format!("editing {file}"))?;
-        if let Some((why, hint)) = manifests::protection(&before).filter(|_| after != before) {
+        if let Some((why, hint)) = manifests::edit_protection(&before).filter(|_| after != before) {
             return Err(Error::invalid(format!("editing {file}"), why).hint(hint));
         }
         let findings = judge(&after, file, platform.as_ref(), &pools)?;
