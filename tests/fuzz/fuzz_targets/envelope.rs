@@ -3,7 +3,7 @@
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let _ = (message::read(data), message::read_kcat(data), message::change::read(data));
-    let parts = message::Parts { key: Some(data), value: Some(data), ..Default::default() };
+    let parts = message::MessageRef { key: Some(data), value: Some(data), ..Default::default() };
     let name: Vec<u8> = data.iter().copied().filter(|byte| *byte != 0).collect();
     let mut line = Vec::new();
     message::Writer::default().write(&parts, [(name.as_slice(), Some(data))], &mut line);

@@ -1,6 +1,6 @@
-//! Change records: `row_change` of db-extract, and the envelope of Debezium.
+//! Reads change data capture (CDC) records: db-extract's `row_change` and the Debezium envelope.
 //!
-//! Either may be the value of a message, and Debezium's may be the `payload` beside a `schema`.
+//! Either may be the value of a message, and a Debezium envelope may be the `payload` next to a `schema`.
 //!
 //! ```
 //! use message::change::{self, Op};
@@ -14,8 +14,8 @@
 use memchr::memmem::Finder;
 use ndjson::{FieldSelector, PathError, Value};
 
-/// The fields of both envelopes.
-pub const FIELDS: [&str; 11] = [
+/// The top-level field names of the `row_change` and Debezium envelopes.
+pub const ENVELOPE_FIELDS: [&str; 11] = [
     "record",
     "op",
     "before",
@@ -51,7 +51,7 @@ pub struct Change<'a> {
     pub op: Op,
     /// True for `row_change`, false for Debezium.
     pub is_native: bool,
-    /// The fields that lead from the line to the envelope.
+    /// The field path from the root of the line to the envelope.
     pub path: &'static [&'static str],
     /// The row before the change; often only its key.
     pub before: Option<&'a str>,
@@ -66,25 +66,26 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Reads a line; `None` if it is not a change record.
+/// Parses a change record. Returns `None` if the line is not one.
 pub fn read(line: &[u8]) -> Option<Change<'_>> {
-    let outer = Members::parse(line)?;
+    let outer = ObjectFields::parse(line)?;
     if !outer.is_record("message") {
         return outer.change(&[], &["payload"]);
     }
-    Members::parse(object(outer.get("value"))?.as_bytes())?.change(&["value"], &["value", "payload"])
+    ObjectFields::parse(as_object(outer.get("value"))?.as_bytes())?.change(&["value"], &["value", "payload"])
 }
 
-struct Members<'a>(Vec<(&'a str, Value<'a>)>);
+/// The top-level fields of a JSON object, in order.
+struct ObjectFields<'a>(Vec<(&'a str, Value<'a>)>);
 
-impl<'a> Members<'a> {
+impl<'a> ObjectFields<'a> {
     fn parse(json: &'a [u8]) -> Option<Self> {
-        let mut members = Vec::new();
+        let mut fields = Vec::new();
         ndjson::for_each_field(json, |name, value| {
-            members.push((name.as_plain_str().unwrap_or_default(), value))
+            fields.push((name.as_plain_str().unwrap_or_default(), value));
         })
         .ok()?;
-        Some(Self(members))
+        Some(Self(fields))
     }
 
     fn get(&self, name: &str) -> Value<'a> {
@@ -99,20 +100,21 @@ impl<'a> Members<'a> {
         self.0.iter().all(|(name, _)| names.contains(name))
     }
 
+    /// Parses this object, or its Debezium `payload`, as a change envelope.
     fn change(
         &self,
-        here: &'static [&'static str],
-        in_payload: &'static [&'static str],
+        envelope_path: &'static [&'static str],
+        payload_path: &'static [&'static str],
     ) -> Option<Change<'a>> {
-        match object(self.get("payload")) {
+        match as_object(self.get("payload")) {
             Some(payload) if self.has_only(&["schema", "payload"]) => {
-                Self::parse(payload.as_bytes())?.envelope(in_payload)
+                Self::parse(payload.as_bytes())?.parse_envelope(payload_path)
             }
-            _ => self.envelope(here),
+            _ => self.parse_envelope(envelope_path),
         }
     }
 
-    fn envelope(&self, path: &'static [&'static str]) -> Option<Change<'a>> {
+    fn parse_envelope(&self, path: &'static [&'static str]) -> Option<Change<'a>> {
         let op = match &*self.get("op").text()? {
             "c" | "r" => Op::Insert,
             "u" => Op::Update,
@@ -123,71 +125,72 @@ impl<'a> Members<'a> {
         };
         let (before, after) = (self.get("before"), self.get("after"));
         let is_native = self.is_record("row_change");
-        // An audit table may have the columns op, before and after too, but it has others beside them.
-        let has_source = object(self.get("source")).is_some();
+        // An audit table may also have the columns op, before and after, but it has other columns too.
+        let has_source = as_object(self.get("source")).is_some();
         let is_debezium = if before == Value::Missing && after == Value::Missing {
             has_source && matches!(op, Op::Truncate | Op::Message)
         } else {
-            has_source || self.has_only(&FIELDS)
+            has_source || self.has_only(&ENVELOPE_FIELDS)
         };
         (is_native || is_debezium).then(|| Change {
             op,
             is_native,
             path,
-            before: object(before),
-            after: object(after),
+            before: as_object(before),
+            after: as_object(after),
         })
     }
 }
 
-fn object(value: Value<'_>) -> Option<&str> {
+fn as_object(value: Value<'_>) -> Option<&str> {
     if let Value::Object(json) = value { Some(json) } else { None }
 }
 
-/// A command that expects plain rows got a change record.
+/// The error for a change record given to a command that expects plain rows. Holds the field path.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this is a change record, and {0} is inside its row; changes cannot be applied here")]
-pub struct NotPlain(pub String);
+pub struct UnexpectedChangeRecord(pub String);
 
-impl NotPlain {
+impl UnexpectedChangeRecord {
     /// The hint for this error.
     pub const HINT: &'static str = "read the table with mode incremental, or extract the rows and ignore deletes: \
         record-clean --rule 'jq: \".after // empty\"'";
 }
 
-/// The fields that a command reads from plain rows. In a change record they would be missing, or null.
+/// Rejects change records for a command that reads fields from plain rows. In a change record those fields
+/// are nested inside the row, so the command would see them as missing or null.
 #[derive(Clone, Debug)]
-pub struct PlainFields {
+pub struct PlainRowGuard {
     paths: Vec<(String, usize)>,
-    fields: FieldSelector,
-    op: Finder<'static>,
+    selector: FieldSelector,
+    op_finder: Finder<'static>,
 }
 
-impl Default for PlainFields {
+impl Default for PlainRowGuard {
     fn default() -> Self {
-        Self { paths: Vec::new(), fields: FieldSelector::new(), op: Finder::new(b"\"op\"") }
+        Self { paths: Vec::new(), selector: FieldSelector::new(), op_finder: Finder::new(b"\"op\"") }
     }
 }
 
-/// Collects the names of fields at the top of a row.
-impl<'a> FromIterator<&'a str> for PlainFields {
+/// Builds a guard from the names of top-level fields.
+impl<'a> FromIterator<&'a str> for PlainRowGuard {
     fn from_iter<I: IntoIterator<Item = &'a str>>(names: I) -> Self {
-        let mut plain = Self::default();
+        let mut guard = Self::default();
         for name in names {
             let pointer = format!("/{}", name.replace('~', "~0").replace('/', "~1"));
-            plain.paths.extend(plain.fields.select(&pointer).map(|slot| (name.to_owned(), slot)));
+            guard.paths.extend(guard.selector.select(&pointer).map(|slot| (name.to_owned(), slot)));
         }
-        plain
+        guard
     }
 }
 
-impl PlainFields {
-    /// Adds a field.
+impl PlainRowGuard {
+    /// Adds the path of a field that the command reads.
     ///
     /// # Errors
     /// Fails if the path is invalid.
-    pub fn add(&mut self, path: &str) -> Result<(), PathError> {
-        self.paths.push((path.to_owned(), self.fields.select(path)?));
+    pub fn add_path(&mut self, path: &str) -> Result<(), PathError> {
+        self.paths.push((path.to_owned(), self.selector.select(path)?));
         Ok(())
     }
 
@@ -195,23 +198,24 @@ impl PlainFields {
     ///
     /// # Errors
     /// Fails for a change record that has one of the fields only inside its row.
-    pub fn check(&self, line: &[u8]) -> Result<(), NotPlain> {
-        if self.paths.is_empty() || self.op.find(line).is_none() {
+    pub fn check(&self, line: &[u8]) -> Result<(), UnexpectedChangeRecord> {
+        if self.paths.is_empty() || self.op_finder.find(line).is_none() {
             return Ok(());
         }
         let Some((change, row)) = read(line).and_then(|change| Some((change, change.row()?))) else {
             return Ok(());
         };
-        let value = Members::parse(line).and_then(|message| object(message.get("value")));
+        let value = ObjectFields::parse(line).and_then(|message| as_object(message.get("value")));
         let record = value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
-        let (mut outside, mut inside) = (self.fields.empty_slots(), self.fields.empty_slots());
-        // Both were parsed above.
-        let _ = (self.fields.extract(record, &mut outside), self.fields.extract(row.as_bytes(), &mut inside));
+        let (mut outside, mut inside) = (self.selector.empty_slots(), self.selector.empty_slots());
+        // Cannot fail: both objects were parsed above.
+        let _ =
+            (self.selector.extract(record, &mut outside), self.selector.extract(row.as_bytes(), &mut inside));
         let is_inside = |slot: usize| outside[slot] == Value::Missing && inside[slot] != Value::Missing;
         self.paths
             .iter()
             .find(|(_, slot)| is_inside(*slot))
-            .map_or(Ok(()), |(path, _)| Err(NotPlain(path.clone())))
+            .map_or(Ok(()), |(path, _)| Err(UnexpectedChangeRecord(path.clone())))
     }
 }
 
@@ -228,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_found_in_every_wrapper() {
+    fn finds_a_change_in_every_wrapper() {
         let with_schema = format!(r#"{{"schema":null,"payload":{DEBEZIUM}}}"#);
         for (line, path) in [
             (NATIVE.to_owned(), &[][..]),
@@ -248,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_with_similar_columns_is_no_change() {
+    fn a_row_with_similar_columns_is_not_a_change() {
         for line in [
             r#"{"id":1,"op":"u","before":{"a":1},"after":{"a":2}}"#.to_owned(),
             r#"{"op":"c","source":{"app":"web"}}"#.to_owned(),
@@ -261,14 +265,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_field_that_is_inside_the_row_is_refused() {
+    fn rejects_only_fields_that_are_inside_the_row() {
         let check = |path: &str, line: &str| {
-            let mut fields = PlainFields::default();
-            fields.add(path).unwrap();
-            fields.check(line.as_bytes())
+            let mut guard = PlainRowGuard::default();
+            guard.add_path(path).unwrap();
+            guard.check(line.as_bytes())
         };
         for line in [NATIVE.to_owned(), message(NATIVE)] {
-            assert_eq!(check("id", &line), Err(NotPlain("id".to_owned())));
+            assert_eq!(check("id", &line), Err(UnexpectedChangeRecord("id".to_owned())));
             assert_eq!([check("after.id", &line), check("op", &line)], [Ok(()), Ok(())]);
         }
         assert_eq!(check("id", r#"{"op":"u"}"#), Ok(()));

@@ -1,22 +1,24 @@
-//! Messages of a topic as lines of JSON, and back, byte for byte.
+//! Converts Kafka messages to JSON lines and back, byte for byte.
+//!
+//! [`Writer`] encodes a [`MessageRef`]. [`read()`] and [`read_kcat`] decode a line into a [`Message`]. The
+//! [`change`] module recognizes change data capture (CDC) records.
 //!
 //! ```
 //! let mut line = Vec::new();
-//! let message = message::Parts { topic: Some("V"), partition: Some(0), offset: Some(12),
+//! let message = message::MessageRef { topic: Some("V"), partition: Some(0), offset: Some(12),
 //!     time_ms: Some(0), key: Some(b"k"), value: Some(br#"{"a":1.50}"#) };
 //! message::Writer::default().write(&message, [(&b"h"[..], Some(&b"v"[..]))], &mut line);
 //! assert_eq!(line, br#"{"record":"message","topic":"V","partition":0,"offset":12,"ts":"1970-01-01T00:00:00.000Z","key":"k","headers":[["h","v"]],"value":{"a":1.50}}"#);
 //!
 //! let read = message::read(&line)?;
 //! assert_eq!(read.value.as_deref(), Some(&br#"{"a":1.50}"#[..]));
-//! # Ok::<(), message::Wrong>(())
+//! # Ok::<(), message::DecodeError>(())
 //! ```
 //!
-//! A value that is JSON stands as it is in `value`, every byte of it; text that
-//! is none in `value_text`, so that it differs from a JSON string; what is not
-//! even UTF-8 in `value_b64`. A tombstone is `"value":null`, so the four bytes
-//! `null` are text. JSON with line feeds between its tokens, or blanks around
-//! it, is text as well: a line is one line, and no byte is lost.
+//! A value that is valid JSON is embedded verbatim in `value`. Other text goes in `value_text`, which
+//! distinguishes it from a JSON string, and bytes that are not UTF-8 go in `value_b64`. A tombstone is
+//! `"value":null`, so the four bytes `null` are written as text. JSON with line breaks or surrounding
+//! whitespace is written as text too, which keeps each message on one line without losing a byte.
 
 pub mod change;
 mod kcat;
@@ -24,8 +26,8 @@ mod read;
 mod write;
 
 pub use kcat::read as read_kcat;
-pub use read::{Message, Name, Wrong, read};
-pub use write::{Parts, Writer};
+pub use read::{DecodeError, Message, MessageBytes, read};
+pub use write::{MessageRef, Writer};
 
 #[cfg(test)]
 mod tests {
@@ -33,7 +35,7 @@ mod tests {
 
     use super::*;
 
-    fn bytes() -> impl Strategy<Value = Vec<u8>> {
+    fn payload_bytes() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![
             prop::collection::vec(any::<u8>(), 0..40),
             "[\\PC\n\r\t\"\\\\]{0,20}".prop_map(String::into_bytes),
@@ -46,7 +48,7 @@ mod tests {
         ]
     }
 
-    fn name() -> impl Strategy<Value = Vec<u8>> {
+    fn header_name() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![
             prop::collection::vec(1..=255_u8, 0..10),
             "[a-zA-Z\"\\\\-]{0,8}".prop_map(String::into_bytes)
@@ -55,14 +57,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_message_comes_back_from_one_line_of_json(
-            key in prop::option::of(bytes()),
-            value in prop::option::of(bytes()),
-            headers in prop::collection::vec((name(), prop::option::of(bytes())), 0..4),
+        fn any_message_round_trips_through_one_json_line(
+            key in prop::option::of(payload_bytes()),
+            value in prop::option::of(payload_bytes()),
+            headers in prop::collection::vec((header_name(), prop::option::of(payload_bytes())), 0..4),
             time_ms in prop::option::of(prop_oneof![0..4_000_000_000_000_i64, 0..i64::MAX]),
             offset in 0..i64::MAX,
         ) {
-            let parts = Parts {
+            let message = MessageRef {
                 topic: Some("V"),
                 partition: Some(3),
                 offset: Some(offset),
@@ -72,21 +74,21 @@ mod tests {
             };
             let mut line = Vec::new();
             let borrowed = headers.iter().map(|(name, value)| (name.as_slice(), value.as_deref()));
-            Writer::default().write(&parts, borrowed, &mut line);
+            Writer::default().write(&message, borrowed, &mut line);
             prop_assert!(!line.contains(&b'\n') && !line.contains(&b'\r'));
-            let any: serde_json::Value = serde_json::from_slice(&line).unwrap();
-            prop_assert_eq!(any["record"].as_str(), Some("message"));
-            let read = read(&line).unwrap();
-            prop_assert_eq!(read.topic.as_deref(), Some("V"));
-            prop_assert_eq!((read.partition, read.offset, read.time_ms), (Some(3), Some(offset), time_ms));
-            prop_assert_eq!(read.key.as_deref(), key.as_deref());
-            prop_assert_eq!(read.value.as_deref(), value.as_deref());
-            let back: Vec<_> = read.headers.iter().map(|(name, value)| (name.to_vec(), value.as_deref().map(<[u8]>::to_vec))).collect();
-            prop_assert_eq!(back, headers);
+            let json: serde_json::Value = serde_json::from_slice(&line).unwrap();
+            prop_assert_eq!(json["record"].as_str(), Some("message"));
+            let decoded = read(&line).unwrap();
+            prop_assert_eq!(decoded.topic.as_deref(), Some("V"));
+            prop_assert_eq!((decoded.partition, decoded.offset, decoded.time_ms), (Some(3), Some(offset), time_ms));
+            prop_assert_eq!(decoded.key.as_deref(), key.as_deref());
+            prop_assert_eq!(decoded.value.as_deref(), value.as_deref());
+            let decoded_headers: Vec<_> = decoded.headers.iter().map(|(name, value)| (name.to_vec(), value.as_deref().map(<[u8]>::to_vec))).collect();
+            prop_assert_eq!(decoded_headers, headers);
         }
 
         #[test]
-        fn no_line_makes_it_stumble(line in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn arbitrary_lines_do_not_panic(line in prop::collection::vec(any::<u8>(), 0..60)) {
             let _ = (read(&line), read_kcat(&line));
         }
     }

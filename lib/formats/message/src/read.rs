@@ -1,142 +1,151 @@
-//! From a line to a message.
+//! Decodes a JSON line into a message.
 
 use std::borrow::Cow;
 
 use data_encoding::BASE64;
 use ndjson::{RawString, Value};
 
-/// The bytes of a name, key or value: the line's own where nothing was escaped.
-pub type Name<'a> = Cow<'a, [u8]>;
+/// The bytes of a key, value or header, borrowed from the line unless they had to be decoded.
+pub type MessageBytes<'a> = Cow<'a, [u8]>;
 
-/// What a line says; what it does not say is `None`.
+/// A decoded Kafka message. Fields that the line omits are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message<'a> {
-    /// The topic it came from.
+    /// The source topic.
     pub topic: Option<Cow<'a, str>>,
-    /// The partition it came from.
+    /// The source partition.
     pub partition: Option<i32>,
-    /// The offset it had there.
+    /// The offset in the source partition.
     pub offset: Option<i64>,
-    /// Its time, milliseconds since 1970.
+    /// The timestamp, in milliseconds since the Unix epoch.
     pub time_ms: Option<i64>,
-    /// Its key.
-    pub key: Option<Name<'a>>,
-    /// Its headers, in their order.
-    pub headers: Vec<(Name<'a>, Option<Name<'a>>)>,
-    /// Its value; `None` is a tombstone.
-    pub value: Option<Name<'a>>,
+    /// The message key.
+    pub key: Option<MessageBytes<'a>>,
+    /// The headers as name and value, in their original order.
+    pub headers: Vec<(MessageBytes<'a>, Option<MessageBytes<'a>>)>,
+    /// The message value; `None` is a tombstone.
+    pub value: Option<MessageBytes<'a>>,
 }
 
-/// Why a line is no message.
+/// The reason why a line is not a valid message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Wrong {
-    /// It is no JSON object.
+pub enum DecodeError {
+    /// The line is not a JSON object.
     #[error("{0}")]
-    Broken(#[from] ndjson::ScanError),
-    /// It is another record, or a user's row.
+    InvalidJson(#[from] ndjson::ScanError),
+    /// The line is a record of another type, or a plain row.
     #[error("not a record of type message")]
-    Other,
-    /// A field says something it cannot say.
+    NotAMessage,
+    /// A field is missing or invalid. Holds the field name and the reason.
     #[error("{0}: {1}")]
-    Field(&'static str, &'static str),
+    InvalidField(&'static str, &'static str),
 }
 
-impl Wrong {
-    /// The field that is wrong; `None` if it is the line as a whole.
+impl DecodeError {
+    /// Returns the name of the invalid field, or `None` if the error concerns the entire line.
     pub fn field(&self) -> Option<&'static str> {
         match self {
-            Self::Field(field, _) => Some(field),
+            Self::InvalidField(field, _) => Some(field),
             _ => None,
         }
     }
 }
 
-/// Reads a line; unknown fields are passed over.
+/// Decodes a `message` record. Unknown fields are ignored.
 ///
 /// # Errors
-/// Fails if the line is no message.
-pub fn read(line: &[u8]) -> Result<Message<'_>, Wrong> {
+/// Fails if the line is not a valid message.
+pub fn read(line: &[u8]) -> Result<Message<'_>, DecodeError> {
     let mut message = Message::default();
-    let mut record = false;
-    let mut value: Option<Option<Name>> = None;
-    let mut wrong = None;
-    ndjson::for_each_field(line, |name, found| {
-        let done = name.as_plain_str().map_or(Ok(()), |name| match name {
+    let mut is_message = false;
+    let mut value: Option<Option<MessageBytes>> = None;
+    let mut first_error = None;
+    ndjson::for_each_field(line, |name, field_value| {
+        let result = name.as_plain_str().map_or(Ok(()), |name| match name {
             "record" => {
-                record = found.text().as_deref() == Some("message");
+                is_message = field_value.text().as_deref() == Some("message");
                 Ok(())
             }
             "value" | "value_text" | "value_b64" if value.is_some() => {
-                Err(Wrong::Field("value", "only one of value, value_text, value_b64 is allowed"))
+                Err(DecodeError::InvalidField("value", "only one of value, value_text, value_b64 is allowed"))
             }
             "value" => {
-                value = Some(json(&found));
+                value = Some(raw_json(&field_value));
                 Ok(())
             }
-            "value_text" => text("value_text", &found).map(|text| value = Some(Some(text))),
-            "value_b64" => base64("value_b64", &found).map(|bytes| value = Some(Some(bytes))),
-            _ => field(&mut message, name, &found),
+            "value_text" => parse_string("value_text", &field_value).map(|text| value = Some(Some(text))),
+            "value_b64" => parse_base64("value_b64", &field_value).map(|bytes| value = Some(Some(bytes))),
+            _ => set_field(&mut message, name, &field_value),
         });
-        if let Err(error) = done {
-            wrong.get_or_insert(error);
+        if let Err(error) = result {
+            first_error.get_or_insert(error);
         }
     })?;
-    if !record {
-        return Err(Wrong::Other);
+    if !is_message {
+        return Err(DecodeError::NotAMessage);
     }
-    if let Some(wrong) = wrong {
-        return Err(wrong);
+    if let Some(error) = first_error {
+        return Err(error);
     }
-    message.value =
-        value.ok_or(Wrong::Field("value", "missing; use null for a message that deletes its key"))?;
+    message.value = value
+        .ok_or(DecodeError::InvalidField("value", "missing; use null for a message that deletes its key"))?;
     Ok(message)
 }
 
-fn field<'a>(message: &mut Message<'a>, name: &str, found: &Value<'a>) -> Result<(), Wrong> {
+fn set_field<'a>(message: &mut Message<'a>, name: &str, value: &Value<'a>) -> Result<(), DecodeError> {
     match name {
-        "topic" => message.topic = optional(found, Value::text, ("topic", "a string or null"))?,
+        "topic" => message.topic = parse_nullable(value, Value::text, ("topic", "a string or null"))?,
         "partition" => {
-            message.partition = optional(found, integer, ("partition", "a whole number or null"))?;
+            message.partition =
+                parse_nullable(value, parse_integer, ("partition", "a whole number or null"))?;
         }
-        "offset" => message.offset = optional(found, integer, ("offset", "a whole number or null"))?,
-        "ts" => message.time_ms = optional(found, time, ("ts", "a time in RFC 3339 format, or null"))?,
-        "key" => message.key = optional(found, |found| text("key", found).ok(), ("key", "a string or null"))?,
-        "key_b64" => message.key = Some(base64("key_b64", found)?),
-        "headers" => message.headers = headers(found)?,
+        "offset" => {
+            message.offset = parse_nullable(value, parse_integer, ("offset", "a whole number or null"))?;
+        }
+        "ts" => {
+            message.time_ms =
+                parse_nullable(value, parse_timestamp_ms, ("ts", "a time in RFC 3339 format, or null"))?;
+        }
+        "key" => {
+            message.key =
+                parse_nullable(value, |value| parse_string("key", value).ok(), ("key", "a string or null"))?;
+        }
+        "key_b64" => message.key = Some(parse_base64("key_b64", value)?),
+        "headers" => message.headers = parse_headers(value)?,
         _ => {}
     }
     Ok(())
 }
 
-fn optional<'a, T>(
-    found: &Value<'a>,
-    read: impl FnOnce(&Value<'a>) -> Option<T>,
-    (name, what): (&'static str, &'static str),
-) -> Result<Option<T>, Wrong> {
-    match found {
+fn parse_nullable<'a, T>(
+    value: &Value<'a>,
+    parse: impl FnOnce(&Value<'a>) -> Option<T>,
+    (name, expected): (&'static str, &'static str),
+) -> Result<Option<T>, DecodeError> {
+    match value {
         Value::Null => Ok(None),
-        found => read(found).map(Some).ok_or(Wrong::Field(name, what)),
+        value => parse(value).map(Some).ok_or(DecodeError::InvalidField(name, expected)),
     }
 }
 
-fn integer<T: std::str::FromStr>(found: &Value) -> Option<T> {
-    match found {
+fn parse_integer<T: std::str::FromStr>(value: &Value) -> Option<T> {
+    match value {
         Value::Number(digits) => digits.parse().ok(),
         _ => None,
     }
 }
 
-fn time(found: &Value) -> Option<i64> {
-    let time_ms = match found {
+fn parse_timestamp_ms(value: &Value) -> Option<i64> {
+    let time_ms = match value {
         Value::Text(text) => values::time::parse_micros(&text.decode())?.div_euclid(1000),
-        found => integer(found)?,
+        value => parse_integer(value)?,
     };
     (time_ms >= 0).then_some(time_ms)
 }
 
-/// The bytes of a JSON value as they stand in the line.
-fn json<'a>(found: &Value<'a>) -> Option<Name<'a>> {
-    let text = match found {
+/// Returns the bytes of a JSON value exactly as written in the line, or `None` for null.
+fn raw_json<'a>(value: &Value<'a>) -> Option<MessageBytes<'a>> {
+    let text = match value {
         Value::Missing | Value::Null => return None,
         Value::Bool(true) => "true",
         Value::Bool(false) => "false",
@@ -146,53 +155,57 @@ fn json<'a>(found: &Value<'a>) -> Option<Name<'a>> {
     Some(Cow::Borrowed(text.as_bytes()))
 }
 
-fn bytes(text: RawString<'_>) -> Name<'_> {
+fn string_bytes(text: RawString<'_>) -> MessageBytes<'_> {
     match text.decode() {
         Cow::Borrowed(text) => Cow::Borrowed(text.as_bytes()),
         Cow::Owned(text) => Cow::Owned(text.into_bytes()),
     }
 }
 
-fn text<'a>(name: &'static str, found: &Value<'a>) -> Result<Name<'a>, Wrong> {
-    match found {
-        Value::Text(text) => Ok(bytes(*text)),
-        _ => Err(Wrong::Field(name, "not a string")),
+fn parse_string<'a>(name: &'static str, value: &Value<'a>) -> Result<MessageBytes<'a>, DecodeError> {
+    match value {
+        Value::Text(text) => Ok(string_bytes(*text)),
+        _ => Err(DecodeError::InvalidField(name, "not a string")),
     }
 }
 
-fn base64<'a>(name: &'static str, found: &Value<'a>) -> Result<Name<'a>, Wrong> {
-    let text = text(name, found)?;
-    BASE64.decode(&text).map(Cow::Owned).map_err(|_| Wrong::Field(name, "not base64"))
+fn parse_base64<'a>(name: &'static str, value: &Value<'a>) -> Result<MessageBytes<'a>, DecodeError> {
+    let text = parse_string(name, value)?;
+    BASE64.decode(&text).map(Cow::Owned).map_err(|_| DecodeError::InvalidField(name, "not base64"))
 }
 
-/// `[["name","value"],["name",{"b64":"…"}],["name",null]]`.
-fn headers<'a>(found: &Value<'a>) -> Result<Vec<(Name<'a>, Option<Name<'a>>)>, Wrong> {
-    let list = match found {
+/// Parses a header list: `[["name","value"],["name",{"b64":"…"}],["name",null]]`.
+fn parse_headers<'a>(
+    json: &Value<'a>,
+) -> Result<Vec<(MessageBytes<'a>, Option<MessageBytes<'a>>)>, DecodeError> {
+    let list = match json {
         Value::Null | Value::Array("[]") => return Ok(Vec::new()),
         Value::Array(list) => list,
-        _ => return Err(Wrong::Field("headers", "not a list")),
+        _ => return Err(DecodeError::InvalidField("headers", "not a list")),
     };
-    let shape = Wrong::Field("headers", "each header must be a name and a value: [\"name\",\"value\"]");
+    let shape_error =
+        DecodeError::InvalidField("headers", "each header must be a name and a value: [\"name\",\"value\"]");
     let list: Vec<(serde_json::Value, serde_json::Value)> =
-        serde_json::from_str(list).map_err(|_| shape.clone())?;
-    let read = |value: serde_json::Value| match value {
+        serde_json::from_str(list).map_err(|_| shape_error.clone())?;
+    let decode_bytes = |value: serde_json::Value| match value {
         serde_json::Value::String(text) => Ok(Cow::Owned(text.into_bytes())),
         serde_json::Value::Object(object) => {
-            let text = object.get("b64").and_then(serde_json::Value::as_str).ok_or_else(|| shape.clone())?;
+            let text =
+                object.get("b64").and_then(serde_json::Value::as_str).ok_or_else(|| shape_error.clone())?;
             let bytes = BASE64.decode(text.as_bytes());
-            bytes.map(Cow::Owned).map_err(|_| Wrong::Field("headers", "not base64"))
+            bytes.map(Cow::Owned).map_err(|_| DecodeError::InvalidField("headers", "not base64"))
         }
-        _ => Err(shape.clone()),
+        _ => Err(shape_error.clone()),
     };
-    let header = |(name, value): (serde_json::Value, serde_json::Value)| {
-        let name: Name = read(name)?;
-        // Kafka's clients end a name there.
+    let decode_header = |(name, value): (serde_json::Value, serde_json::Value)| {
+        let name: MessageBytes = decode_bytes(name)?;
+        // Kafka clients treat a zero byte as the end of a header name.
         if name.contains(&0) {
-            return Err(Wrong::Field("headers", "a name with a zero byte"));
+            return Err(DecodeError::InvalidField("headers", "a name with a zero byte"));
         }
-        Ok((name, if value.is_null() { None } else { Some(read(value)?) }))
+        Ok((name, if value.is_null() { None } else { Some(decode_bytes(value)?) }))
     };
-    list.into_iter().map(header).collect()
+    list.into_iter().map(decode_header).collect()
 }
 
 #[cfg(test)]
@@ -200,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_keeps_its_bytes_and_text_is_told_from_a_json_string() {
+    fn keeps_json_verbatim_and_distinguishes_text_from_json_strings() {
         let value = |line: &str| {
             let line = format!("{{\"record\":\"message\",{line}}}");
             read(line.as_bytes())
@@ -215,20 +228,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_says_why() {
-        let told = |line: &str| read(line.as_bytes()).unwrap_err().to_string();
-        assert_eq!(told(r#"{"a":1}"#), "not a record of type message");
+    fn reports_why_a_line_is_not_a_message() {
+        let error_text = |line: &str| read(line.as_bytes()).unwrap_err().to_string();
+        assert_eq!(error_text(r#"{"a":1}"#), "not a record of type message");
         assert_eq!(
-            told(r#"{"record":"message"}"#),
+            error_text(r#"{"record":"message"}"#),
             "value: missing; use null for a message that deletes its key"
         );
-        assert_eq!(told(r#"{"record":"message","value":1,"key":2}"#), "key: a string or null");
-        assert_eq!(told(r#"{"record":"message","value_b64":"*"}"#), "value_b64: not base64");
+        assert_eq!(error_text(r#"{"record":"message","value":1,"key":2}"#), "key: a string or null");
+        assert_eq!(error_text(r#"{"record":"message","value_b64":"*"}"#), "value_b64: not base64");
         assert_eq!(
-            told(r#"{"record":"message","value":1,"ts":"soon"}"#),
+            error_text(r#"{"record":"message","value":1,"ts":"soon"}"#),
             "ts: a time in RFC 3339 format, or null"
         );
-        assert!(told(r#"{"record":"message","value":1,"value_text":""}"#).contains("only one of"));
-        assert!(told(r#"{"record":"message","value":1,"headers":[["a"]]}"#).starts_with("headers: "));
+        assert!(error_text(r#"{"record":"message","value":1,"value_text":""}"#).contains("only one of"));
+        assert!(error_text(r#"{"record":"message","value":1,"headers":[["a"]]}"#).starts_with("headers: "));
     }
 }

@@ -1,18 +1,18 @@
-//! From a message to a line.
+//! Encodes a message as a JSON line.
 
 use data_encoding::BASE64;
 use ndjson::{Value, quote};
 
-/// A message, borrowed.
+/// A borrowed message to encode, without its headers.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Parts<'a> {
+pub struct MessageRef<'a> {
     /// The topic.
     pub topic: Option<&'a str>,
     /// The partition.
     pub partition: Option<i32>,
     /// The offset.
     pub offset: Option<i64>,
-    /// The time, milliseconds since 1970.
+    /// The timestamp, in milliseconds since the Unix epoch.
     pub time_ms: Option<i64>,
     /// The key.
     pub key: Option<&'a [u8]>,
@@ -20,22 +20,22 @@ pub struct Parts<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// Writes messages; remembers what two that follow one another share.
+/// Encodes messages as JSON lines. Caches the formatted second, which consecutive messages often share.
 #[derive(Debug, Default)]
 pub struct Writer {
-    second: Option<i64>,
-    /// That second up to its point.
-    written: String,
+    cached_second: Option<i64>,
+    /// `cached_second` in RFC 3339 format, up to the decimal point.
+    cached_prefix: String,
 }
 
-/// Beyond the year 9999 a time is a number.
-const LAST_MS: i64 = 253_402_300_799_999;
+/// The last millisecond of the year 9999. Later timestamps are written as numbers.
+const MAX_RFC3339_MS: i64 = 253_402_300_799_999;
 
 impl Writer {
-    /// Puts the message's line behind `line`, without its end.
+    /// Appends the encoded message to `line`, without a trailing newline.
     pub fn write<'h>(
         &mut self,
-        message: &Parts,
+        message: &MessageRef,
         headers: impl IntoIterator<Item = (&'h [u8], Option<&'h [u8]>)>,
         line: &mut Vec<u8>,
     ) {
@@ -45,11 +45,11 @@ impl Writer {
             None => line.extend_from_slice(b"null"),
         }
         line.extend_from_slice(b",\"partition\":");
-        number(message.partition.map(i64::from), line);
+        write_integer(message.partition.map(i64::from), line);
         line.extend_from_slice(b",\"offset\":");
-        number(message.offset, line);
+        write_integer(message.offset, line);
         line.extend_from_slice(b",\"ts\":");
-        self.time(message.time_ms, line);
+        self.write_timestamp(message.time_ms, line);
         match message.key.map(std::str::from_utf8) {
             None => line.extend_from_slice(b",\"key\":null"),
             Some(Ok(key)) => {
@@ -58,77 +58,77 @@ impl Writer {
             }
             Some(Err(_)) => {
                 line.extend_from_slice(b",\"key_b64\":");
-                base64(message.key.unwrap_or_default(), line);
+                write_base64(message.key.unwrap_or_default(), line);
             }
         }
         line.extend_from_slice(b",\"headers\":[");
-        let mut first = true;
+        let mut is_first = true;
         for (name, value) in headers {
-            line.extend_from_slice(if first { b"[" } else { b",[" });
-            first = false;
-            either(name, line);
+            line.extend_from_slice(if is_first { b"[" } else { b",[" });
+            is_first = false;
+            write_string_or_base64(name, line);
             line.push(b',');
             match value {
                 None => line.extend_from_slice(b"null"),
-                Some(value) => either(value, line),
+                Some(value) => write_string_or_base64(value, line),
             }
             line.push(b']');
         }
         line.push(b']');
         match message.value {
             None => line.extend_from_slice(b",\"value\":null}"),
-            Some(value) => payload(value, line),
+            Some(value) => write_value(value, line),
         }
     }
 
-    fn time(&mut self, time_ms: Option<i64>, line: &mut Vec<u8>) {
-        let Some(time_ms) = time_ms.filter(|time_ms| (0..=LAST_MS).contains(time_ms)) else {
-            return number(time_ms, line);
+    fn write_timestamp(&mut self, time_ms: Option<i64>, line: &mut Vec<u8>) {
+        let Some(time_ms) = time_ms.filter(|time_ms| (0..=MAX_RFC3339_MS).contains(time_ms)) else {
+            return write_integer(time_ms, line);
         };
-        let (second, rest) = (time_ms / 1000, time_ms % 1000);
-        if self.second != Some(second) {
-            self.second = Some(second);
-            self.written.clear();
-            values::time::write_rfc3339(second * 1_000_000, &mut self.written);
-            self.written.pop();
+        let (second, millis) = (time_ms / 1000, time_ms % 1000);
+        if self.cached_second != Some(second) {
+            self.cached_second = Some(second);
+            self.cached_prefix.clear();
+            values::time::write_rfc3339(second * 1_000_000, &mut self.cached_prefix);
+            self.cached_prefix.pop();
         }
         line.push(b'"');
-        line.extend_from_slice(self.written.as_bytes());
+        line.extend_from_slice(self.cached_prefix.as_bytes());
         let digit = |value: i64| b'0' + u8::try_from(value % 10).unwrap_or_default();
-        line.extend_from_slice(&[b'.', digit(rest / 100), digit(rest / 10), digit(rest), b'Z', b'"']);
+        line.extend_from_slice(&[b'.', digit(millis / 100), digit(millis / 10), digit(millis), b'Z', b'"']);
     }
 }
 
-/// The value and the end of the line. Whether it is JSON is asked of who will
-/// read it: in the line, where its field stands.
-fn payload(value: &[u8], line: &mut Vec<u8>) {
-    let comma = line.len();
+/// Writes the value field and the closing brace. The value is validated as JSON in place, with the scanner
+/// that will later read it.
+fn write_value(value: &[u8], line: &mut Vec<u8>) {
+    let comma_index = line.len();
     if looks_like_json(value) && !value.contains(&b'\n') && !value.contains(&b'\r') {
         line.extend_from_slice(b",\"value\":");
         line.extend_from_slice(value);
         line.push(b'}');
-        line[comma] = b'{';
-        let mut whole = false;
-        let fine = ndjson::for_each_field(&line[comma..], |name, found| {
-            whole = name.quoted() == "\"value\"" && raw(&found) == Some(value.len());
+        line[comma_index] = b'{';
+        let mut is_single_value = false;
+        let scan_result = ndjson::for_each_field(&line[comma_index..], |name, scanned| {
+            is_single_value = name.quoted() == "\"value\"" && raw_len(&scanned) == Some(value.len());
         });
-        if fine.is_ok() && whole {
-            line[comma] = b',';
+        if scan_result.is_ok() && is_single_value {
+            line[comma_index] = b',';
             return;
         }
-        line.truncate(comma);
+        line.truncate(comma_index);
     }
     if let Ok(text) = std::str::from_utf8(value) {
         line.extend_from_slice(b",\"value_text\":");
         quote(text, line);
     } else {
         line.extend_from_slice(b",\"value_b64\":");
-        base64(value, line);
+        write_base64(value, line);
     }
     line.push(b'}');
 }
 
-/// Most of what is no JSON shows it at once.
+/// Checks only the first and last byte, which rules out most values that are not JSON.
 fn looks_like_json(value: &[u8]) -> bool {
     match (value.first(), value.last()) {
         (Some(b'{'), Some(b'}'))
@@ -139,48 +139,49 @@ fn looks_like_json(value: &[u8]) -> bool {
     }
 }
 
-/// How long the value is as it stands in the line.
-fn raw(value: &Value) -> Option<usize> {
+/// Returns the length of a value as written in the line, or `None` for null.
+fn raw_len(value: &Value) -> Option<usize> {
     match value {
         Value::Missing | Value::Null => None,
-        Value::Bool(yes) => Some(if *yes { 4 } else { 5 }),
+        Value::Bool(is_true) => Some(if *is_true { 4 } else { 5 }),
         Value::Number(text) | Value::Array(text) | Value::Object(text) => Some(text.len()),
         Value::Text(text) => Some(text.quoted().len()),
     }
 }
 
-fn number(number: Option<i64>, line: &mut Vec<u8>) {
+/// Writes an integer, or `null`.
+fn write_integer(number: Option<i64>, line: &mut Vec<u8>) {
     let Some(number) = number else { return line.extend_from_slice(b"null") };
     let mut digits = [0; 20];
-    let mut at = digits.len();
+    let mut start = digits.len();
     let mut rest = number.unsigned_abs();
     loop {
-        at -= 1;
-        digits[at] = b'0' + u8::try_from(rest % 10).unwrap_or_default();
+        start -= 1;
+        digits[start] = b'0' + u8::try_from(rest % 10).unwrap_or_default();
         rest /= 10;
         if rest == 0 {
             break;
         }
     }
     if number < 0 {
-        at -= 1;
-        digits[at] = b'-';
+        start -= 1;
+        digits[start] = b'-';
     }
-    line.extend_from_slice(&digits[at..]);
+    line.extend_from_slice(&digits[start..]);
 }
 
-/// A string, or `{"b64":…}`.
-fn either(bytes: &[u8], line: &mut Vec<u8>) {
+/// Writes the bytes as a JSON string if they are UTF-8, otherwise as `{"b64":…}`.
+fn write_string_or_base64(bytes: &[u8], line: &mut Vec<u8>) {
     if let Ok(text) = std::str::from_utf8(bytes) {
         quote(text, line);
     } else {
         line.extend_from_slice(b"{\"b64\":");
-        base64(bytes, line);
+        write_base64(bytes, line);
         line.push(b'}');
     }
 }
 
-fn base64(bytes: &[u8], line: &mut Vec<u8>) {
+fn write_base64(bytes: &[u8], line: &mut Vec<u8>) {
     line.push(b'"');
     let start = line.len();
     line.resize(start + BASE64.encode_len(bytes.len()), 0);

@@ -64,9 +64,11 @@ pub(crate) fn read(form: Form, line: &[u8]) -> Result<Load<'_>, Bad> {
         Form::Kcat => message::read_kcat(line),
     };
     let message = read.map_err(|wrong| match wrong {
-        message::Wrong::Field(field, why) => Bad::field(field, why),
-        message::Wrong::Other => Bad::whole("not a record of type message; use --raw for any line"),
-        wrong @ message::Wrong::Broken(_) => Bad::whole(wrong.to_string()),
+        message::DecodeError::InvalidField(field, why) => Bad::field(field, why),
+        message::DecodeError::NotAMessage => {
+            Bad::whole("not a record of type message; use --raw for any line")
+        }
+        wrong @ message::DecodeError::InvalidJson(_) => Bad::whole(wrong.to_string()),
     })?;
     Ok(Load {
         partition: message.partition,

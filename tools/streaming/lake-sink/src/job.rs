@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use lake::Schema;
-use message::change::PlainFields;
+use message::change::PlainRowGuard;
 use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink};
 
 use crate::Args;
@@ -153,7 +153,7 @@ fn step_of(file: &cli::Input, step: &str) -> cli::Result<Step> {
 
 impl Job {
     /// Returns the fields that folders and `--row-schema` name, to refuse change records.
-    pub(crate) fn plain_fields(&self) -> PlainFields {
+    pub(crate) fn plain_fields(&self) -> PlainRowGuard {
         let folders = self.folders.iter().filter_map(|folder| match &folder.source {
             PartitionSource::Topic => None,
             PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {

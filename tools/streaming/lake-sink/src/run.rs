@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cli::{Answer, Context, Error, Out, Rejects};
 use fault::FaultKind;
 use lake::{Bad, Commit, Lake, Limits, Sample, Stream, Table, Taken};
-use message::change::{NotPlain, PlainFields};
+use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::PartitionSource;
 use process::StopSignal;
 use records::Reject;
@@ -111,7 +111,7 @@ pub(crate) struct Run<'a> {
     limits: Limits,
     /// Whether somebody else has committed what we were about to.
     fenced: bool,
-    plain: PlainFields,
+    plain: PlainRowGuard,
 }
 
 /// A topic's columns, and an open stream for each of its partitions.
@@ -195,7 +195,7 @@ impl<'a> Whole<'a> {
         match self {
             Self::Line { bytes, .. } => Cow::Borrowed(bytes),
             Self::Message(message) => {
-                let parts = message::Parts {
+                let parts = message::MessageRef {
                     topic: Some(message.topic()),
                     partition: Some(message.partition()),
                     offset: Some(message.offset()),
@@ -247,9 +247,9 @@ impl Run<'_> {
 
     #[inline]
     pub(crate) fn row(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
-        self.plain
-            .check(row.value)
-            .map_err(|error| Error::invalid(row.location(topic, partition), error).hint(NotPlain::HINT))?;
+        self.plain.check(row.value).map_err(|error| {
+            Error::invalid(row.location(topic, partition), error).hint(UnexpectedChangeRecord::HINT)
+        })?;
         if self.since.is_none() {
             self.since = Some(Instant::now());
         }

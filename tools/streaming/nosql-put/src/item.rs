@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use message::change::{NotPlain, PlainFields};
+use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use ndjson::{FieldNameChecker, FieldSelector, Value};
 use records::RowError;
 use serde_json::value::RawValue;
@@ -61,7 +61,7 @@ pub(crate) struct Reading {
     sk: Option<(String, usize)>,
     /// None if a message's offset is the version.
     version: Option<(String, usize)>,
-    plain: PlainFields,
+    plain: PlainRowGuard,
 }
 
 impl Reading {
@@ -70,8 +70,8 @@ impl Reading {
     /// # Errors
     /// Fails if a path makes no sense.
     pub(crate) fn new(pk: &str, sk: Option<&str>, version: Option<&str>) -> Result<Self, ndjson::PathError> {
-        let mut plain = PlainFields::default();
-        [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain.add(path))?;
+        let mut plain = PlainRowGuard::default();
+        [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain.add_path(path))?;
         let mut fields = FieldSelector::new();
         let mut want = |path: &str| Ok((path.to_owned(), fields.select(path)?));
         let pk = want(pk)?;
@@ -100,7 +100,7 @@ impl Reading {
     }
 
     /// Fails for a change record that has a key or the version inside its row.
-    pub(crate) fn require_plain(&self, line: &[u8]) -> Result<(), NotPlain> {
+    pub(crate) fn require_plain(&self, line: &[u8]) -> Result<(), UnexpectedChangeRecord> {
         self.plain.check(line)
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cli::{Context, Error, Input, Rejects};
-use message::change::NotPlain;
+use message::change::UnexpectedChangeRecord;
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
 use records::RowError;
@@ -114,7 +114,7 @@ impl Run<'_> {
                 if let Err(error) = self.reading.require_plain(line.bytes) {
                     self.settle()?;
                     let doing = format!("{} line {}", self.doing, line.number);
-                    return Err(Error::invalid(doing, error).hint(NotPlain::HINT));
+                    return Err(Error::invalid(doing, error).hint(UnexpectedChangeRecord::HINT));
                 }
                 // Nothing behind a bad row is put without --reject, and all before it.
                 if self.rejects.is_none() {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use event_windows::{Plan, Windows};
-use message::change::{NotPlain, PlainFields};
+use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::{Aggregate, Span, UnknownZone, Weekday, Zone};
 use values::time::MICROS_PER_DAY;
 
@@ -21,7 +21,7 @@ pub(crate) struct Job {
     /// The fields it looks for in rows, each with what names it.
     pub(crate) named: ndjson::FieldNameChecker,
     /// The same fields, to refuse change records.
-    plain: PlainFields,
+    plain: PlainRowGuard,
     /// The names of keys and aggregates in the output, as JSON.
     pub(crate) keys: Vec<String>,
     pub(crate) aggregates: Vec<String>,
@@ -52,7 +52,9 @@ const OWN: [&str; 4] = ["window_start", "window_end", "rev", "final"];
 impl Job {
     /// Fails for a change record that has one of the fields inside its row.
     pub(crate) fn require_plain(&self, row: &[u8], doing: impl FnOnce() -> String) -> cli::Result<()> {
-        self.plain.check(row).map_err(|error| Error::invalid(doing(), error).hint(NotPlain::HINT))
+        self.plain
+            .check(row)
+            .map_err(|error| Error::invalid(doing(), error).hint(UnexpectedChangeRecord::HINT))
     }
 
     pub(crate) fn of(args: &Args) -> cli::Result<Self> {
@@ -259,7 +261,7 @@ struct Wanted {
     /// What names the next ones.
     by: &'static str,
     named: ndjson::FieldNameChecker,
-    plain: PlainFields,
+    plain: PlainRowGuard,
 }
 
 impl Wanted {
@@ -288,7 +290,7 @@ impl Wanted {
             (true, false) => format!("value.{path}"),
         };
         let slot = self.fields[side].select(&inside).invalid("reading arguments")?;
-        self.plain.add(path).invalid("reading arguments")?;
+        self.plain.add_path(path).invalid("reading arguments")?;
         if side == 0 {
             self.named.add_field(self.by, &inside).invalid("reading arguments")?;
         }

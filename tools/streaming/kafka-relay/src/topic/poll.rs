@@ -127,7 +127,7 @@ fn forward(
 
 /// Replaces the contents of `line` with the message as a JSON record.
 fn encode_json(message: &Message, writer: &mut message::Writer, line: &mut Vec<u8>) {
-    let parts = message::Parts {
+    let parts = message::MessageRef {
         topic: Some(message.topic()),
         partition: Some(message.partition()),
         offset: Some(message.offset()),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cli::{Error, Rejects};
 use database::load::{CopyIn, Session, Target};
-use message::change::{NotPlain, PlainFields};
+use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
@@ -40,7 +40,7 @@ pub(super) struct Loading<'a> {
     pub(super) rejected: u64,
     apart: Apart,
     /// The columns, to tell a change record from a bad row.
-    plain: PlainFields,
+    plain: PlainRowGuard,
 }
 
 /// All rows are sent.
@@ -154,7 +154,7 @@ impl<'a> Loading<'a> {
     fn reject(&mut self, line: &Line, bad: RowError) -> cli::Result<()> {
         if let Err(error) = self.plain.check(line.bytes) {
             let doing = format!("{}: line {}", self.doing, line.number);
-            return Err(Error::invalid(doing, error).hint(NotPlain::HINT));
+            return Err(Error::invalid(doing, error).hint(UnexpectedChangeRecord::HINT));
         }
         if self.puts_aside {
             self.rejected += 1;
