@@ -5,34 +5,38 @@ use std::io::{Cursor, Read};
 use std::sync::Arc;
 
 use libfuzzer_sys::fuzz_target;
-use oci::{Descriptor, Digest, Image, Limits, Outline, Overlay, Source, Store, media_type};
+use oci::{BlobStore, Descriptor, Digest, Image, ImageSource, LayerOutline, Limits, Overlay, media_type};
 
 #[derive(Debug)]
 struct Blobs(Vec<Vec<u8>>);
 
-impl Store for Blobs {
-    fn blob(&self, blob: &Descriptor, _offset: u64) -> oci::Result<Box<dyn Read + Send>> {
-        let found = self.0.iter().find(|bytes| Digest::of(bytes) == blob.digest).cloned();
+impl BlobStore for Blobs {
+    fn open_blob(&self, blob: &Descriptor, _offset: u64) -> oci::Result<Box<dyn Read + Send>> {
+        let found = self.0.iter().find(|bytes| Digest::sha256(bytes) == blob.digest).cloned();
         Ok(Box::new(Cursor::new(found.unwrap_or_default())))
     }
 }
 
 fuzz_target!(|bytes: &[u8]| {
-    let _ = Outline::from_bytes(bytes);
-    let as_manifest = Descriptor::of(media_type::MANIFEST, bytes);
+    let _ = LayerOutline::from_bytes(bytes);
+    let as_manifest = Descriptor::from_content(media_type::MANIFEST, bytes);
     let _ = open(as_manifest, vec![bytes.to_vec()]);
 
-    let layer = Descriptor::of(media_type::LAYER, bytes);
+    let layer = Descriptor::from_content(media_type::LAYER, bytes);
     let config = format!(r#"{{"rootfs":{{"diff_ids":["{}"]}}}}"#, layer.digest).into_bytes();
-    let config_at = Descriptor::of(media_type::CONFIG, &config);
-    let manifest = serde_json::json!({"schemaVersion": 2, "config": config_at, "layers": [layer]}).to_string();
-    let root = Descriptor::of(media_type::MANIFEST, manifest.as_bytes());
+    let config_at = Descriptor::from_content(media_type::CONFIG, &config);
+    let manifest =
+        serde_json::json!({"schemaVersion": 2, "config": config_at, "layers": [layer]}).to_string();
+    let root = Descriptor::from_content(media_type::MANIFEST, manifest.as_bytes());
     let image = open(root, vec![bytes.to_vec(), config, manifest.into_bytes()]).expect("a sound image");
 
-    let limits = Limits { bytes: 1 << 20, entries: 1000, ..Limits::default() };
+    let limits = Limits { max_bytes: 1 << 20, max_entries: 1000, ..Limits::default() };
     let mut paths = Vec::new();
     let walked = image.layers[0].walk(&limits, |entry, content| {
-        assert!(!entry.path.starts_with(b"/") && !entry.path.split(|&byte| byte == b'/').any(|part| part == b".."));
+        assert!(
+            !entry.path.starts_with(b"/")
+                && !entry.path.split(|&byte| byte == b'/').any(|part| part == b"..")
+        );
         let mut read = Vec::new();
         content.read_to_end(&mut read)?;
         assert!(read.len() <= 1 << 20);
@@ -40,15 +44,15 @@ fuzz_target!(|bytes: &[u8]| {
         Ok(())
     });
     if let Ok(outline) = walked {
-        assert_eq!(Outline::from_bytes(&outline.to_bytes()).expect("its own bytes"), outline);
+        assert_eq!(LayerOutline::from_bytes(&outline.to_bytes()).expect("its own bytes"), outline);
         let overlay = Overlay::new([&outline, &outline]);
         for path in paths {
-            let _ = (overlay.find(&path), overlay.is_visible(0, &path), overlay.linked(0, &path));
+            let _ = (overlay.find(&path), overlay.is_visible(0, &path), overlay.resolve_hard_link(0, &path));
         }
     }
 });
 
 fn open(root: Descriptor, blobs: Vec<Vec<u8>>) -> oci::Result<Image> {
     let store = Arc::new(Blobs(blobs));
-    Image::open(&Source { store, root, names: Vec::new(), made_up: false }, None)
+    Image::open(&ImageSource { store, root, names: Vec::new(), is_synthesized: false }, None)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http_client::Response;
-use oci::{DOCUMENT_BYTES, Digest};
+use oci::{Digest, MAX_DOCUMENT_BYTES};
 
 /// What the headers say that matter here, and the body.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ pub(crate) struct Answer {
 impl Answer {
     /// Reads the body, of at most 4 MiB.
     pub(crate) fn read(answer: Response) -> http_client::Result<Self> {
-        Self::read_long(answer, DOCUMENT_BYTES)
+        Self::read_long(answer, MAX_DOCUMENT_BYTES)
     }
 
     /// Reads a body of at most so many bytes.

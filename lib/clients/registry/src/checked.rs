@@ -41,7 +41,7 @@ impl<'a> Checked<'a> {
         if self.hashed < self.blob.size {
             return Err(oci::Error::Truncated(self.blob.digest.to_string()));
         }
-        let found = self.hasher.clone().digest();
+        let found = self.hasher.clone().finalize();
         if found != self.blob.digest || self.hashed > self.blob.size {
             return Err(oci::Error::DigestMismatch { expected: self.blob.digest.clone(), found });
         }
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn what_is_read_twice_is_hashed_once() {
-        let blob = Descriptor::of("text/plain", b"hello world");
+        let blob = Descriptor::from_content("text/plain", b"hello world");
         let moved = AtomicU64::new(0);
         let content = |at| Ok(Box::new(&b"hello world"[usize::try_from(at).unwrap()..]) as Box<dyn Read>);
         let mut checked = Checked::new(&blob, &content, &moved);
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn another_content_is_found_out_before_the_upload_ends() {
-        let blob = Descriptor::of("text/plain", b"hello");
+        let blob = Descriptor::from_content("text/plain", b"hello");
         let moved = AtomicU64::new(0);
         for (wrong, word) in
             [("HELLO", "digest_mismatch"), ("hell", "truncated"), ("hello!", "digest_mismatch")]
@@ -97,7 +97,7 @@ mod tests {
             let content = |_| Ok(Box::new(wrong.as_bytes()) as Box<dyn Read>);
             let mut checked = Checked::new(&blob, &content, &moved);
             io::copy(&mut checked.from(0).unwrap(), &mut io::sink()).unwrap();
-            assert_eq!(checked.check().unwrap_err().word(), word);
+            assert_eq!(checked.check().unwrap_err().code(), word);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use oci::{Descriptor, Digest, Index, Layout, Manifest, Sink, Source};
+use oci::{Descriptor, Digest, ImageSink, ImageSource, Index, Layout, Manifest};
 
 use crate::{Error, Given, Repository, Result};
 
@@ -21,7 +21,7 @@ pub enum Target<'a> {
     /// To a layout; a blob that was cut off goes on where it was.
     Layout(&'a Layout),
     /// To anything else, blob after blob.
-    Other(&'a dyn Sink),
+    Other(&'a dyn ImageSink),
 }
 
 /// What a copy came to: blobs, each counted once.
@@ -50,7 +50,7 @@ struct Parts {
 /// Fails if a part cannot be read, written, or is not what its digest says; the
 /// name is then what it was.
 pub fn copy(
-    source: &Source,
+    source: &ImageSource,
     target: Target,
     name: Option<&str>,
     jobs: usize,
@@ -80,13 +80,13 @@ pub fn copy(
 
 /// Gives an image that was there already its name, unless it has it, and asks
 /// the registry what it has now.
-fn publish(repository: &Repository, source: &Source, name: Option<&str>, parts: &Parts) -> Result<()> {
+fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, parts: &Parts) -> Result<()> {
     let root = &source.root;
     let version = name.unwrap_or(root.digest.as_str());
     let mut found = repository.digest(version)?;
     let is_new = parts.documents.iter().any(|(document, _)| document.digest == root.digest);
     if !is_new && found.as_ref() != Some(&root.digest) {
-        repository.push_manifest(root, &source.document(root)?, version, None)?;
+        repository.push_manifest(root, &source.read_document(root)?, version, None)?;
         found = repository.digest(version)?;
     }
     let what = format!("{repository:?} {version}");
@@ -103,7 +103,7 @@ impl Parts {
     /// Looks for what is missing at the target. A registry that has a manifest has all it names.
     fn collect(
         &mut self,
-        source: &Source,
+        source: &ImageSource,
         document: &Descriptor,
         target: Target,
         seen: &mut BTreeSet<Digest>,
@@ -112,7 +112,7 @@ impl Parts {
         if !seen.insert(document.digest.clone()) {
             return Ok(());
         }
-        let bytes = source.document(document)?;
+        let bytes = source.read_document(document)?;
         let is_there = match target {
             Target::Registry(repository) => repository.digest(document.digest.as_str())?.is_some(),
             _ => false,
@@ -140,20 +140,20 @@ impl Parts {
 }
 
 impl Target<'_> {
-    fn give(self, source: &Source, blob: &Descriptor, moved: &Arc<AtomicU64>) -> Result<Given> {
-        let content = |at| source.store.blob(blob, at);
+    fn give(self, source: &ImageSource, blob: &Descriptor, moved: &Arc<AtomicU64>) -> Result<Given> {
+        let content = |at| source.store.open_blob(blob, at);
         match self {
             Self::Registry(repository) => {
                 repository.give(blob, &|at| Ok(content(at)? as Box<dyn Read>), moved)
             }
-            Self::Layout(layout) if layout.has(blob)? => Ok(Given::Skipped),
+            Self::Layout(layout) if layout.has_blob(blob)? => Ok(Given::Skipped),
             Self::Layout(layout) => {
-                layout.resume(blob, |at| {
+                layout.put_resumable(blob, |at| {
                     Ok(Box::new(Counted { inner: content(at)?, moved: Arc::clone(moved) }))
                 })?;
                 Ok(Given::Uploaded)
             }
-            Self::Other(sink) if sink.has(blob)? => Ok(Given::Skipped),
+            Self::Other(sink) if sink.has_blob(blob)? => Ok(Given::Skipped),
             Self::Other(sink) => {
                 sink.put(blob, &mut Counted { inner: content(0)?, moved: Arc::clone(moved) })?;
                 Ok(Given::Uploaded)

@@ -66,7 +66,7 @@ impl Error {
             Self::Call { source: Http::Status { status: 404, .. }, .. } => "not_found",
             Self::Call { .. } | Self::Nonsense { .. } => "remote",
             Self::Mismatch { .. } => "digest_mismatch",
-            Self::Image(error) => error.word(),
+            Self::Image(error) => error.code(),
         }
     }
 
@@ -103,7 +103,7 @@ impl From<Error> for oci::Error {
         match error {
             Error::Image(error) => error,
             Error::Mismatch { expected, found, .. } => Self::DigestMismatch { expected, found },
-            error => Self::Elsewhere { word: error.word(), kind: error.kind(), source: Box::new(error) },
+            error => Self::External { code: error.word(), kind: error.kind(), source: Box::new(error) },
         }
     }
 }

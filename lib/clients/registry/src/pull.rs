@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use http_client::BodyReader;
-use oci::{Descriptor, Source, Store};
+use oci::{BlobStore, Descriptor, ImageSource};
 use url::Url;
 
 use crate::answer::Answer;
@@ -27,12 +27,12 @@ impl Repository {
     ///
     /// # Errors
     /// As [`Repository::manifest`].
-    pub fn source(&self, version: &str) -> Result<Option<Source>> {
+    pub fn source(&self, version: &str) -> Result<Option<ImageSource>> {
         let Some(root) = self.manifest(version)? else { return Ok(None) };
         let names = if version.contains(':') { Vec::new() } else { vec![version.to_owned()] };
         let found = root.0.clone();
         let store = Arc::new(Remote { repository: self.clone(), root });
-        Ok(Some(Source { store, root: found, names, made_up: false }))
+        Ok(Some(ImageSource { store, root: found, names, is_synthesized: false }))
     }
 
     /// The bytes of a blob from `offset` on. Never more than its descriptor
@@ -57,12 +57,12 @@ impl Repository {
     }
 }
 
-impl Store for Remote {
-    fn blob(&self, blob: &Descriptor, offset: u64) -> oci::Result<Box<dyn Read + Send>> {
+impl BlobStore for Remote {
+    fn open_blob(&self, blob: &Descriptor, offset: u64) -> oci::Result<Box<dyn Read + Send>> {
         Ok(Box::new(self.repository.blob(blob, offset)?))
     }
 
-    fn manifest(&self, manifest: &Descriptor) -> oci::Result<Box<dyn Read + Send>> {
+    fn open_manifest(&self, manifest: &Descriptor) -> oci::Result<Box<dyn Read + Send>> {
         if manifest.digest == self.root.0.digest {
             return Ok(Box::new(io::Cursor::new(self.root.1.clone())));
         }

@@ -71,7 +71,7 @@ impl Repository {
             index.manifests.retain(|known| known.digest != entry.digest && Some(&known.digest) != gone);
             index.manifests.push(entry.clone());
             let bytes = to_json(&index)?;
-            self.put_manifest(&Descriptor::of(media_type::INDEX, &bytes), &bytes, &tag(image))?;
+            self.put_manifest(&Descriptor::from_content(media_type::INDEX, &bytes), &bytes, &tag(image))?;
             // The next round looks whether it stayed there.
         }
         let why = "other writers keep changing it".to_owned();

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::login::Access;
 use http_client::Trust;
-use oci::{Image, Place, Platform, Reference, Source};
+use oci::{Image, ImageLocation, ImageSource, Platform, Reference};
 
 use crate::clients::Clients;
 use crate::host::Host;
@@ -26,8 +26,10 @@ impl Registries {
     /// Fails if the certificates cannot be used.
     pub fn new(access: Access) -> Result<Self> {
         let trust = access.authorities.clone().map_or(Trust::System, Trust::Ca);
-        let clients =
-            Arc::new(Clients::new(http_client::Options { trust, ..http_client::Options::default() }, access.rate));
+        let clients = Arc::new(Clients::new(
+            http_client::Options { trust, ..http_client::Options::default() },
+            access.rate,
+        ));
         // Certificates that are none are known now, not after the first blob.
         drop(clients.idle().map_err(crate::error::asking("using the certificates"))?);
         Ok(Self { access: Arc::new(access), clients, hosts: Arc::default() })
@@ -53,11 +55,11 @@ impl Registries {
     ///
     /// # Errors
     /// Fails if it is not there, or cannot be read.
-    pub fn source(&self, place: &Place) -> Result<Source> {
-        let Some(reference) = reference(place) else { return Ok(place.source()?) };
+    pub fn source(&self, place: &ImageLocation) -> Result<ImageSource> {
+        let Some(reference) = reference(place) else { return Ok(place.open_source()?) };
         let repository = self.repository(&reference, Aim::Pull)?;
         let missing = || Error::Image(oci::Error::Unreadable(format!("{reference}: no such image")));
-        repository.source(reference.version())?.ok_or_else(missing)
+        repository.source(reference.digest_or_tag())?.ok_or_else(missing)
     }
 
     /// Finds an image for one platform: the one asked for, the only one there
@@ -65,20 +67,20 @@ impl Registries {
     ///
     /// # Errors
     /// As [`Registries::source`]; fails if there is none for the platform.
-    pub fn image(&self, place: &Place, platform: Option<&Platform>) -> Result<Image> {
+    pub fn image(&self, place: &ImageLocation, platform: Option<&Platform>) -> Result<Image> {
         match reference(place) {
             Some(_) => Ok(Image::open(&self.source(place)?, platform)?),
-            None => Ok(place.image(platform)?),
+            None => Ok(place.open_image(platform)?),
         }
     }
 }
 
 /// The reference a place stands for, if it is in a registry: `docker://…`, or
 /// a name that begins with a registry (`registry.lan/app:1`) where there is no such file.
-pub fn reference(place: &Place) -> Option<Reference> {
+pub fn reference(place: &ImageLocation) -> Option<Reference> {
     match place {
-        Place::Registry(reference) => Some(reference.clone()),
-        Place::Path(path) if place.settled().is_err() => {
+        ImageLocation::Registry(reference) => Some(reference.clone()),
+        ImageLocation::Path(path) if place.resolve_transport().is_err() => {
             let text = path.to_str()?;
             let (registry, _) = text.split_once('/')?;
             let named =

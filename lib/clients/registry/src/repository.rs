@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::login::Login;
 use http_client::{Client, Request, Response};
-use oci::{Algorithm, DOCUMENT_BYTES, Descriptor, Digest, Hasher, media_type};
+use oci::{Algorithm, Descriptor, Digest, Hasher, MAX_DOCUMENT_BYTES, media_type};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use url::Url;
@@ -69,7 +69,7 @@ pub(crate) struct Call<'a> {
 
 impl<'a> Call<'a> {
     pub(crate) fn new(method: &'a str, url: Url) -> Self {
-        Self { method, url, headers: Vec::new(), body: Vec::new(), most: DOCUMENT_BYTES }
+        Self { method, url, headers: Vec::new(), body: Vec::new(), most: MAX_DOCUMENT_BYTES }
     }
 
     pub(crate) fn header(mut self, name: &'a str, value: impl Into<String>) -> Self {
@@ -227,7 +227,7 @@ impl Repository {
         let wanted = version.parse::<Digest>().ok();
         let mut hasher = Hasher::new(wanted.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
         hasher.update(&answer.body);
-        let found = hasher.digest();
+        let found = hasher.finalize();
         // The digest of the header is of the registry's choice: one of another algorithm tells nothing.
         let said = answer.digest.filter(|said| said.algorithm() == found.algorithm());
         if let Some(expected) = wanted.or(said).filter(|expected| *expected != found) {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use fault::{Fault, FaultKind};
-use oci::{Descriptor, Digest, Index, Layout, Manifest, Sink, Verified, media_type, to_json};
+use oci::{Descriptor, Digest, ImageSink, Index, Layout, Manifest, VerifyingReader, media_type, to_json};
 use registry::login::{Login, Logins};
 use registry::{Error, Given, Repository, Target};
 
@@ -23,7 +23,7 @@ fn content() -> Vec<u8> {
 }
 
 fn give(repository: &Repository, content: &[u8]) -> (registry::Result<Given>, u64) {
-    let blob = Descriptor::of(media_type::LAYER, content);
+    let blob = Descriptor::from_content(media_type::LAYER, content);
     let moved = AtomicU64::new(0);
     let source = |at| Ok(Box::new(&content[usize::try_from(at).unwrap()..]) as Box<dyn Read>);
     let given = repository.give(&blob, &source, &moved);
@@ -33,7 +33,7 @@ fn give(repository: &Repository, content: &[u8]) -> (registry::Result<Given>, u6
 /// Reads a blob as everybody does who wants to be sure.
 fn read(repository: &Repository, blob: &Descriptor) -> Result<Vec<u8>, oci::Error> {
     let mut found = Vec::new();
-    Verified::new(repository.blob(blob, 0)?, blob).read_to_end(&mut found)?;
+    VerifyingReader::new(repository.blob(blob, 0)?, blob).read_to_end(&mut found)?;
     Ok(found)
 }
 
@@ -56,14 +56,14 @@ fn first(
 #[test]
 fn a_manifest_that_is_another_is_refused() {
     let stand = Stand::new(|asked, _| asked.path.contains("/manifests/").then(|| say(200).text("{}")));
-    let wanted = Digest::of(b"{ }");
+    let wanted = Digest::sha256(b"{ }");
     let error = open(&stand).manifest(wanted.as_str()).unwrap_err();
     assert!(matches!(error, Error::Mismatch { expected, .. } if expected == wanted));
     let liar = Stand::new(move |asked, _| {
         asked
             .path
             .contains("/manifests/")
-            .then(|| say(200).with("docker-content-digest", Digest::of(b"x").to_string()).text("{}"))
+            .then(|| say(200).with("docker-content-digest", Digest::sha256(b"x").to_string()).text("{}"))
     });
     assert_eq!(open(&liar).manifest("1").unwrap_err().word(), "digest_mismatch");
 }
@@ -80,7 +80,7 @@ fn a_blob_that_breaks_off_goes_on_where_it_was() {
         Some(Reply::Cut { head, body: whole[from..from + 500_000].to_vec() })
     }));
     let content = content();
-    let blob = Descriptor::of(media_type::LAYER, &content);
+    let blob = Descriptor::from_content(media_type::LAYER, &content);
     stand.state().blobs.insert(blob.digest.to_string(), content.clone());
     assert_eq!(read(&open(&stand), &blob).unwrap(), content);
     assert_eq!(stand.asked("GET /v2/team/app/blobs"), 3);
@@ -93,7 +93,7 @@ fn a_registry_without_ranges_sends_it_all_again() {
         Some(say(200).text(whole.clone()))
     });
     let content = content();
-    let blob = Descriptor::of(media_type::LAYER, &content);
+    let blob = Descriptor::from_content(media_type::LAYER, &content);
     stand.state().blobs.insert(blob.digest.to_string(), content.clone());
     let mut rest = Vec::new();
     open(&stand).blob(&blob, 1_000_000).unwrap().read_to_end(&mut rest).unwrap();
@@ -106,21 +106,21 @@ fn a_blob_that_never_gets_further_ends() {
         let head = "HTTP/1.1 200 .\r\ncontent-length: 5\r\n\r\n".to_owned();
         asked.path.contains("sha256").then_some(Reply::Cut { head, body: Vec::new() })
     });
-    let error = read(&open(&stand), &Descriptor::of(media_type::LAYER, b"hello")).unwrap_err();
-    assert_eq!((error.word(), error.kind()), ("remote", FaultKind::Unavailable), "{error}");
+    let error = read(&open(&stand), &Descriptor::from_content(media_type::LAYER, b"hello")).unwrap_err();
+    assert_eq!((error.code(), error.kind()), ("remote", FaultKind::Unavailable), "{error}");
     assert!(stand.asked("GET /v2/team/app/blobs") <= 8);
 }
 
 #[test]
 fn a_blob_of_another_size_or_content_is_refused() {
-    let blob = Descriptor::of(media_type::LAYER, b"hello");
+    let blob = Descriptor::from_content(media_type::LAYER, b"hello");
     let absurd = Stand::new(|asked, _| {
         let head = "HTTP/1.1 200 .\r\ncontent-length: 1000000000000\r\n\r\n".to_owned();
         asked.path.contains("sha256").then_some(Reply::Cut { head, body: b"hello".to_vec() })
     });
     assert!(read(&open(&absurd), &blob).unwrap_err().to_string().contains("instead of 5"));
     let other = Stand::new(|asked, _| asked.path.contains("sha256").then(|| say(200).text("HELLO")));
-    assert_eq!(read(&open(&other), &blob).unwrap_err().word(), "digest_mismatch");
+    assert_eq!(read(&open(&other), &blob).unwrap_err().code(), "digest_mismatch");
     // Without a length it could go on for ever.
     let endless = Stand::new(|asked, _| {
         let head = "HTTP/1.1 200 .\r\ntransfer-encoding: chunked\r\n\r\n".to_owned();
@@ -146,7 +146,7 @@ fn a_store_elsewhere_does_not_get_our_password() {
     });
     let mut access = stand.access();
     access.logins.add(&stand.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
-    let blob = Descriptor::of(media_type::LAYER, b"hello");
+    let blob = Descriptor::from_content(media_type::LAYER, b"hello");
     assert_eq!(read(&stand.repository(access).unwrap(), &blob).unwrap(), b"hello");
 }
 
@@ -159,7 +159,7 @@ fn a_manifest_may_be_elsewhere() {
         asked.path.contains("/manifests/").then(|| say(307).with("location", &there))
     });
     let repository = open(&stand);
-    assert_eq!(repository.digest("1").unwrap(), Some(Digest::of(b"{}")));
+    assert_eq!(repository.digest("1").unwrap(), Some(Digest::sha256(b"{}")));
     assert_eq!(repository.manifest("1").unwrap().unwrap().1, b"{}");
 }
 
@@ -170,7 +170,7 @@ fn addresses_that_lead_in_circles_end() {
             .then(|| say(302).with("location", "?again"))
     });
     assert!(open(&stand).digest("1").unwrap_err().to_string().contains("redirects too often"));
-    let error = read(&open(&stand), &Descriptor::of(media_type::LAYER, b"hello")).unwrap_err();
+    let error = read(&open(&stand), &Descriptor::from_content(media_type::LAYER, b"hello")).unwrap_err();
     assert!(error.to_string().contains("redirects too often"), "{error}");
 }
 
@@ -329,7 +329,8 @@ fn a_registry_that_counts_wrongly_does_not_get_half_a_blob() {
 fn what_is_sent_is_checked_before_the_registry_has_it() {
     for size in [5, LARGE] {
         let stand = Stand::new(|_, _| None);
-        let blob = Descriptor { size: size as u64, ..Descriptor::of(media_type::LAYER, b"another") };
+        let blob =
+            Descriptor { size: size as u64, ..Descriptor::from_content(media_type::LAYER, b"another") };
         let moved = AtomicU64::new(0);
         let given = open(&stand).give(&blob, &|_| Ok(Box::new(io::repeat(7))), &moved);
         assert_eq!(given.unwrap_err().word(), "digest_mismatch");
@@ -339,13 +340,13 @@ fn what_is_sent_is_checked_before_the_registry_has_it() {
 
 /// What refers to an image.
 fn page(names: &[&str]) -> Vec<u8> {
-    let one = |name: &&str| Descriptor::of(media_type::MANIFEST, name.as_bytes());
+    let one = |name: &&str| Descriptor::from_content(media_type::MANIFEST, name.as_bytes());
     to_json(&Index::new(names.iter().map(one).collect())).unwrap()
 }
 
 #[test]
 fn pages_without_end_are_left() {
-    let list = |stand: &Stand| open(stand).referrers(&Digest::of(b"image"));
+    let list = |stand: &Stand| open(stand).referrers(&Digest::sha256(b"image"));
     let stand = Stand::new(|asked, _| {
         let number = asked.query.len();
         asked.path.contains("referrers").then(|| {
@@ -368,7 +369,7 @@ fn pages_without_end_are_left() {
 }
 
 /// A layout with an image of one large layer, under the name `1`.
-fn layout() -> (tempfile::TempDir, oci::Source) {
+fn layout() -> (tempfile::TempDir, oci::ImageSource) {
     let folder = tempfile::tempdir().unwrap();
     let layout = Layout::create(folder.path()).unwrap();
     let (config, layer) = (br#"{"rootfs":{"type":"layers","diff_ids":[]}}"#.to_vec(), content());
@@ -376,19 +377,19 @@ fn layout() -> (tempfile::TempDir, oci::Source) {
         schema_version: 2,
         media_type: Some(media_type::MANIFEST.to_owned()),
         artifact_type: None,
-        config: Descriptor::of(media_type::CONFIG, &config),
-        layers: vec![Descriptor::of(media_type::LAYER, &layer)],
+        config: Descriptor::from_content(media_type::CONFIG, &config),
+        layers: vec![Descriptor::from_content(media_type::LAYER, &layer)],
         subject: None,
         annotations: std::collections::BTreeMap::new(),
     };
     layout.put(&manifest.config, &mut &*config).unwrap();
     layout.put(&manifest.layers[0], &mut &*layer).unwrap();
     let bytes = to_json(&manifest).unwrap();
-    let root = Descriptor::of(media_type::MANIFEST, &bytes);
+    let root = Descriptor::from_content(media_type::MANIFEST, &bytes);
     layout.put_manifest(&root, &bytes).unwrap();
     layout.publish(&root, Some("1")).unwrap();
-    let place = format!("oci:{}:1", folder.path().display()).parse::<oci::Place>().unwrap();
-    (folder, place.source().unwrap())
+    let place = format!("oci:{}:1", folder.path().display()).parse::<oci::ImageLocation>().unwrap();
+    (folder, place.open_source().unwrap())
 }
 
 #[test]
@@ -413,7 +414,7 @@ fn an_image_is_pushed_once_and_its_tag_comes_last() {
 fn a_registry_that_has_another_image_afterwards_is_found_out() {
     let stand = Stand::new(|asked, _| {
         let is_tag = asked.method == "HEAD" && asked.path.ends_with("/manifests/1");
-        is_tag.then(|| say(200).with("docker-content-digest", Digest::of(b"another").to_string()))
+        is_tag.then(|| say(200).with("docker-content-digest", Digest::sha256(b"another").to_string()))
     });
     let (_folder, source) = layout();
     let pushed = registry::copy(&source, Target::Registry(&open(&stand)), Some("1"), 3, &Arc::default());
@@ -425,9 +426,9 @@ fn what_refers_to_an_image_is_kept_where_the_registry_does_not() {
     // A wrong call to some, nothing there to others.
     let stand = Stand::new(first(1, |asked, _| asked.path.contains("/referrers/").then(|| say(400))));
     let repository = open(&stand);
-    let image = Descriptor::of(media_type::MANIFEST, b"{}");
+    let image = Descriptor::from_content(media_type::MANIFEST, b"{}");
     let push = |name: &str, instead_of: Option<&Digest>| {
-        let config = Descriptor::of(media_type::EMPTY, b"{}");
+        let config = Descriptor::from_content(media_type::EMPTY, b"{}");
         let manifest = Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
@@ -438,7 +439,7 @@ fn what_refers_to_an_image_is_kept_where_the_registry_does_not() {
             annotations: [("name".to_owned(), name.to_owned())].into(),
         };
         let bytes = to_json(&manifest).unwrap();
-        let manifest = Descriptor::of(media_type::MANIFEST, &bytes);
+        let manifest = Descriptor::from_content(media_type::MANIFEST, &bytes);
         repository.push_manifest(&manifest, &bytes, manifest.digest.as_str(), instead_of).unwrap();
         manifest.digest
     };

@@ -1,5 +1,4 @@
-//! Walks the layers of an image, or only unpacks them: tests/bench/images
-//! compares the two.
+//! Walks the layers of an image, or only decompresses them. `tests/bench/images` compares the two.
 //!
 //! ```sh
 //! cargo run --release -p oci --example layers -- walk oci:build:1
@@ -9,33 +8,35 @@
 use std::io::{self, BufReader, Read, Write};
 
 use flate2::bufread::MultiGzDecoder;
-use oci::{Error, Image, Limits, Overlay, Place, Result};
+use oci::{Error, Image, ImageLocation, Limits, Overlay, Result};
 
 fn main() -> Result<()> {
-    let words: Vec<_> = std::env::args().collect();
-    let [_, what, place] = words.as_slice() else {
+    let args: Vec<_> = std::env::args().collect();
+    let [_, mode, location] = args.as_slice() else {
         return Err(Error::Unreadable("layers walk|unpack IMG".into()));
     };
-    let source = place.parse::<Place>()?.source()?;
+    let source = location.parse::<ImageLocation>()?.open_source()?;
     let image = Image::open(&source, None)?;
-    let count: u64 = if what == "walk" {
-        let outlines = oci::each(&image.layers, |layer| layer.walk(&Limits::default(), |_, _| Ok(())))?;
+    let count: u64 = if mode == "walk" {
+        let outlines =
+            oci::par_map_layers(&image.layers, |layer| layer.walk(&Limits::default(), |_, _| Ok(())))?;
         let overlay = Overlay::new(&outlines);
         debug_assert!(overlay.find(b"").is_none());
         outlines.iter().map(|outline| outline.len() as u64).sum()
     } else {
         let unpack = |layer: &oci::Layer| -> Result<u64> {
             let Some(blob) = &layer.blob else { return Ok(0) };
-            let packed = BufReader::with_capacity(256 << 10, source.store.blob(blob, 0)?);
-            let (mut stream, mut piece, mut sum) = (MultiGzDecoder::new(packed), vec![0; 256 << 10], 0);
+            let compressed = BufReader::with_capacity(256 << 10, source.store.open_blob(blob, 0)?);
+            let (mut stream, mut buffer, mut total) =
+                (MultiGzDecoder::new(compressed), vec![0; 256 << 10], 0);
             loop {
-                match stream.read(&mut piece)? {
-                    0 => return Ok(sum),
-                    read => sum += read as u64,
+                match stream.read(&mut buffer)? {
+                    0 => return Ok(total),
+                    read => total += read as u64,
                 }
             }
         };
-        oci::each(&image.layers, unpack)?.iter().sum()
+        oci::par_map_layers(&image.layers, unpack)?.iter().sum()
     };
     Ok(writeln!(io::stdout(), "{count}")?)
 }

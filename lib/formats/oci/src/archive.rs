@@ -1,4 +1,4 @@
-//! Images in tar files, read in place: nothing is unpacked.
+//! Reads images in tar archives in place, without extracting them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs;
@@ -9,82 +9,85 @@ use std::path::{Path, PathBuf};
 use files::{AtomicFile, Attributes, Lock};
 
 use crate::entry::Limits;
-use crate::layout::hold;
-use crate::seek::Seekable;
-use crate::tar::{BLOCK, Tar};
-use crate::walk::{clean, too_large};
-use crate::writer::header;
-use crate::{DOCUMENT_BYTES, Descriptor, Error, Index, Result, Store};
+use crate::layout::lock_with_retries;
+use crate::seekable::SeekableFile;
+use crate::tar::{BLOCK_BYTES, TarReader};
+use crate::walk::{normalize_path, too_large};
+use crate::writer::ustar_header;
+use crate::{BlobStore, Descriptor, Error, Index, MAX_DOCUMENT_BYTES, Result};
 
-/// More files than any archive of images has.
-const MOST: usize = 100_000;
+/// The maximum number of files and links in an image archive; far more than any real archive has.
+const MAX_FILES: usize = 100_000;
 
-/// Keeps others from writing an archive anew from the one that is there now.
-pub(crate) fn lock(path: &Path) -> Result<Lock> {
-    let number = || fs::metadata(path).map(|found| found.ino()).map_err(Error::io(path));
+/// Locks an archive against concurrent rewrites.
+pub(crate) fn lock_archive(path: &Path) -> Result<Lock> {
+    let inode = || fs::metadata(path).map(|metadata| metadata.ino()).map_err(Error::io(path));
     loop {
-        let before = number()?;
-        let lock = hold(path)?;
-        // Who has just written it anew has put another file in its place.
-        if number()? == before {
+        let before = inode()?;
+        let lock = lock_with_retries(path)?;
+        // The previous lock holder may have replaced the file. In that case, lock the new one.
+        if inode()? == before {
             return Ok(lock);
         }
     }
 }
 
-/// A tar file, and where everything in it is.
+/// A tar archive with an index of its files.
 #[derive(Clone, Debug)]
 pub(crate) struct Archive {
     path: PathBuf,
-    bytes: Seekable,
+    reader: SeekableFile,
+    /// The offset and size of each regular file, by path.
     files: HashMap<Vec<u8>, (u64, u64)>,
     links: HashMap<Vec<u8>, Vec<u8>>,
 }
 
 impl Archive {
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let bytes = Seekable::open(path)?;
-        let mut archive = Self { path: path.to_owned(), bytes, files: HashMap::new(), links: HashMap::new() };
-        let mut tar = Tar::new(archive.bytes.scan()?);
+        let reader = SeekableFile::open(path)?;
+        let mut archive =
+            Self { path: path.to_owned(), reader, files: HashMap::new(), links: HashMap::new() };
+        let mut tar = TarReader::new(archive.reader.scan()?);
         let limits = Limits::default();
-        let named = |error: Error| match error {
-            Error::Unreadable(why) => Error::Unreadable(format!("{}: {why}", path.display())),
+        let add_path = |error: Error| match error {
+            Error::Unreadable(reason) => Error::Unreadable(format!("{}: {reason}", path.display())),
             Error::Truncated(_) => Error::Truncated(path.display().to_string()),
             other => other,
         };
-        while let Some(member) = tar.next().map_err(named)? {
+        while let Some(member) = tar.next_entry().map_err(add_path)? {
             let mut name = Vec::new();
-            clean(&tar.path, &mut name, &limits)?;
-            match member.flag {
-                b'0' if member.segments.is_none() => {
-                    archive.files.insert(name, (tar.input.at, member.size));
+            normalize_path(&tar.path, &mut name, &limits)?;
+            match member.type_flag {
+                b'0' if member.sparse_map.is_none() => {
+                    archive.files.insert(name, (tar.input.pos, member.size));
                 }
-                // Docker has a layer that comes twice only once, and links to it.
+                // Docker stores a repeated layer only once and links to it.
                 b'1' | b'2' => {
-                    let from = name.iter().rposition(|&byte| byte == b'/').filter(|_| member.flag == b'2');
-                    let written = [&name[..from.map_or(0, |slash| slash + 1)], &tar.link].concat();
+                    let last_slash =
+                        name.iter().rposition(|&byte| byte == b'/').filter(|_| member.type_flag == b'2');
+                    let raw_target = [&name[..last_slash.map_or(0, |slash| slash + 1)], &tar.link].concat();
                     let mut target = Vec::new();
-                    clean(&written, &mut target, &limits)?;
+                    normalize_path(&raw_target, &mut target, &limits)?;
                     archive.links.insert(name, target);
                 }
                 _ => {}
             }
-            if archive.files.len() + archive.links.len() > MOST {
-                return Err(too_large("an archive of images", format!("{MOST} files")));
+            if archive.files.len() + archive.links.len() > MAX_FILES {
+                return Err(too_large("an archive of images", format!("{MAX_FILES} files")));
             }
         }
         Ok(archive)
     }
 
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.find(name).is_ok()
     }
 
     fn find(&self, name: &str) -> Result<(u64, u64)> {
         let mut name = name.as_bytes();
         for _ in 0..8 {
-            if let Some(place) = self.files.get(name) {
-                return Ok(*place);
+            if let Some(extent) = self.files.get(name) {
+                return Ok(*extent);
             }
             match self.links.get(name) {
                 Some(target) => name = target,
@@ -95,80 +98,81 @@ impl Archive {
         Err(Error::Unreadable(format!("{}: no {name} in it", self.path.display())))
     }
 
-    /// Where a file begins, if what is before it has to be unpacked first.
+    /// Returns the offset of a file in a compressed archive, where the read order matters; otherwise 0.
     pub(crate) fn position_of(&self, name: &str) -> u64 {
-        if self.bytes.is_packed() { self.find(name).map_or(0, |(start, _)| start) } else { 0 }
+        if self.reader.is_compressed() { self.find(name).map_or(0, |(start, _)| start) } else { 0 }
     }
 
     pub(crate) fn size(&self, name: &str) -> Result<u64> {
         Ok(self.find(name)?.1)
     }
 
-    /// A file of the archive, from `offset` on.
-    pub(crate) fn file(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>> {
+    /// Opens a file of the archive for reading from `offset`.
+    pub(crate) fn open_file(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>> {
         let (start, size) = self.find(name)?;
         let offset = offset.min(size);
-        self.bytes.read(start + offset, size - offset)
+        self.reader.read_range(start + offset, size - offset)
     }
 
-    /// A document of the archive, whole.
-    pub(crate) fn document(&self, name: &str) -> Result<Vec<u8>> {
-        if self.size(name)? > DOCUMENT_BYTES {
+    /// Reads an entire manifest, index or config file.
+    pub(crate) fn read_document(&self, name: &str) -> Result<Vec<u8>> {
+        if self.size(name)? > MAX_DOCUMENT_BYTES {
             return Err(too_large(name, "4 MiB".to_owned()));
         }
         let mut bytes = Vec::new();
-        io::copy(&mut self.file(name, 0)?, &mut bytes)?;
+        io::copy(&mut self.open_file(name, 0)?, &mut bytes)?;
         Ok(bytes)
     }
 
-    /// Writes the archive anew: some files gone or with another content, which
-    /// then come last, and everything else bit for bit.
+    /// Rewrites the archive. A change with content replaces or adds a file at the end, and `None` removes it.
+    /// All other entries are copied byte for byte.
     pub(crate) fn rewrite(&self, changes: &BTreeMap<String, Option<Vec<u8>>>) -> Result<()> {
-        let old = self.bytes.plain_file()?;
+        let original = self.reader.uncompressed_file()?;
         let mut draft = AtomicFile::create(&self.path, &Attributes::from_path(&self.path)?)?;
-        let mut tar = Tar::new(self.bytes.scan()?);
+        let mut tar = TarReader::new(self.reader.scan()?);
         let mut copied = 0;
         let mut name = Vec::new();
-        while let Some(member) = tar.next()? {
-            clean(&tar.path, &mut name, &Limits::default())?;
-            let end = (tar.input.at + tar.rest()).next_multiple_of(BLOCK as u64);
-            let stays = member.flag != b'0' || !changes.keys().any(|other| other.as_bytes() == name);
-            if stays {
-                (&*old).seek(SeekFrom::Start(copied))?;
-                let length = io::copy(&mut (&*old).take(end - copied), &mut draft.file())?;
-                // The padding of the last one may be missing.
+        while let Some(member) = tar.next_entry()? {
+            normalize_path(&tar.path, &mut name, &Limits::default())?;
+            let end = (tar.input.pos + tar.remaining_bytes()).next_multiple_of(BLOCK_BYTES as u64);
+            let is_unchanged = member.type_flag != b'0'
+                || !changes.keys().any(|changed_name| changed_name.as_bytes() == name);
+            if is_unchanged {
+                (&*original).seek(SeekFrom::Start(copied))?;
+                let length = io::copy(&mut (&*original).take(end - copied), &mut draft.file())?;
+                // The last entry's padding may be missing from the original.
                 io::copy(&mut io::repeat(0).take(end - copied - length), &mut draft.file())?;
             }
             copied = end;
         }
         for (name, content) in changes {
             if let Some(content) = content {
-                draft.write_all(&header(name, content.len() as u64)?)?;
+                draft.write_all(&ustar_header(name, content.len() as u64)?)?;
                 draft.write_all(content)?;
-                draft.write_all(&[0; BLOCK][..content.len().wrapping_neg() % BLOCK])?;
+                draft.write_all(&[0; BLOCK_BYTES][..content.len().wrapping_neg() % BLOCK_BYTES])?;
             }
         }
-        draft.write_all(&[0; 2 * BLOCK])?;
+        draft.write_all(&[0; 2 * BLOCK_BYTES])?;
         Ok(draft.commit()?)
     }
 
-    /// What an OCI layout in it says is there.
+    /// Reads the `index.json` of the OCI layout in the archive.
     pub(crate) fn index(&self) -> Result<Index> {
-        Index::parse(&self.document("index.json")?)
+        Index::parse(&self.read_document("index.json")?)
     }
 }
 
-/// An OCI layout in a tar file.
-impl Store for Archive {
-    fn blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>> {
-        self.file(&blob.digest.place(), offset)
+/// Serves the blobs of an OCI layout in a tar archive.
+impl BlobStore for Archive {
+    fn open_blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>> {
+        self.open_file(&blob.digest.blob_path(), offset)
     }
 
     fn position(&self, blob: &Descriptor) -> u64 {
-        self.position_of(&blob.digest.place())
+        self.position_of(&blob.digest.blob_path())
     }
 
-    fn lacks(&self, blob: &Descriptor) -> bool {
-        !self.has(&blob.digest.place())
+    fn is_known_missing(&self, blob: &Descriptor) -> bool {
+        !self.contains(&blob.digest.blob_path())
     }
 }

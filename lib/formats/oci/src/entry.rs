@@ -1,63 +1,63 @@
-//! What a layer is made of.
+//! The entries of a layer, and the limits for reading them.
 
 use std::io::{self, BufRead, Read};
 
 /// An entry of a layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
-    /// Its path from the root, without a slash at either end, `.` and `..`
-    /// worked out; the root itself is empty. Any bytes but 0.
+    /// The normalized path from the root: no leading or trailing slash, with `.` and `..` resolved. The root
+    /// itself is empty. May contain any byte except NUL.
     pub path: &'a [u8],
-    /// What is there.
-    pub kind: Kind<'a>,
-    /// Its permission bits, a directory's as well.
+    /// The type of the entry.
+    pub kind: EntryKind<'a>,
+    /// The permission bits, also for directories.
     pub mode: u32,
-    /// The numbers of its user and group.
+    /// The user ID and group ID.
     pub owner: (u32, u32),
 }
 
-/// What is at a path.
+/// The type of a layer entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind<'a> {
+pub enum EntryKind<'a> {
     /// A regular file.
     File {
-        /// Its size, bytes.
+        /// The size in bytes.
         size: u64,
-        /// Its permission bits.
+        /// The permission bits.
         mode: u32,
     },
     /// A directory.
     Directory,
     /// A symbolic link.
     Symlink {
-        /// Where it leads, as written.
+        /// The link target, exactly as stored.
         target: &'a [u8],
     },
-    /// Another name of a file of this layer or a lower one; it has no content of its own.
+    /// A hard link to a file in this or a lower layer. It has no content of its own.
     HardLink {
-        /// The path of that file, as in [`Entry::path`].
+        /// The path of the linked file, normalized like [`Entry::path`].
         target: &'a [u8],
     },
     /// A device, pipe or socket.
     Special,
-    /// Nothing: what lower layers have at this path is gone.
+    /// A whiteout, which deletes this path from the lower layers.
     Whiteout,
-    /// A directory; what lower layers have inside is gone.
+    /// An opaque directory, which hides the directory's content in the lower layers.
     Opaque,
 }
 
-/// The content of a file, as it streams by. What is not read is passed over.
-pub struct Content<'a> {
+/// A streaming reader for the content of an entry. Unread content is skipped.
+pub struct EntryContent<'a> {
     pub(crate) inner: &'a mut dyn BufRead,
 }
 
-impl Read for Content<'_> {
+impl Read for EntryContent<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.inner.read(buffer)
     }
 }
 
-impl BufRead for Content<'_> {
+impl BufRead for EntryContent<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         self.inner.fill_buf()
     }
@@ -67,33 +67,39 @@ impl BufRead for Content<'_> {
     }
 }
 
-/// How much a reader of layers puts up with, a layer.
+/// Resource limits for reading one layer, which protect against decompression bombs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Uncompressed bytes.
-    pub bytes: u64,
-    /// Uncompressed bytes for each compressed one, beyond the first 4 GiB.
-    pub ratio: u64,
-    /// Entries.
-    pub entries: u64,
-    /// Bytes of a path.
-    pub path_bytes: usize,
-    /// Names of a path.
-    pub depth: usize,
+    /// The maximum uncompressed size in bytes.
+    pub max_bytes: u64,
+    /// The maximum ratio of uncompressed to compressed size. It applies only above 4 GiB uncompressed.
+    pub compression_ratio: u64,
+    /// The maximum number of entries.
+    pub max_entries: u64,
+    /// The maximum length of a path in bytes.
+    pub max_path_bytes: usize,
+    /// The maximum number of components in a path.
+    pub max_path_depth: usize,
 }
 
-/// So much may come of a few bytes before it is suspicious.
-const UNSUSPICIOUS: u64 = 4 << 30;
+/// The uncompressed size up to which any compression ratio is accepted.
+const RATIO_EXEMPT_BYTES: u64 = 4 << 30;
 
 impl Limits {
-    /// How much may come of so many compressed bytes.
-    pub(crate) fn unpacked(&self, packed: u64) -> u64 {
-        self.bytes.min(packed.saturating_mul(self.ratio).max(UNSUSPICIOUS))
+    /// Returns the maximum uncompressed size allowed for a compressed size.
+    pub(crate) fn max_uncompressed_bytes(&self, compressed_bytes: u64) -> u64 {
+        self.max_bytes.min(compressed_bytes.saturating_mul(self.compression_ratio).max(RATIO_EXEMPT_BYTES))
     }
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { bytes: 256 << 30, ratio: 200, entries: 20_000_000, path_bytes: 4096, depth: 512 }
+        Self {
+            max_bytes: 256 << 30,
+            compression_ratio: 200,
+            max_entries: 20_000_000,
+            max_path_bytes: 4096,
+            max_path_depth: 512,
+        }
     }
 }

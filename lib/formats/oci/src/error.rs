@@ -1,4 +1,4 @@
-//! What went wrong with an image.
+//! The error type for reading and writing images.
 
 use std::error::Error as StdError;
 use std::io;
@@ -8,70 +8,70 @@ use fault::{Fault, FaultKind};
 
 use crate::Digest;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why an image could not be read or written.
+/// The reason why an image could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It is not there, or not what it should be.
+    /// The image or a part of it is missing or malformed.
     #[error("{0}")]
     Unreadable(String),
-    /// Content is not what its digest says.
+    /// The content does not match its digest.
     #[error("{expected}: its content is {found}")]
     DigestMismatch {
-        /// What it should be.
+        /// The digest that the content should have.
         expected: Digest,
-        /// What it is.
+        /// The digest of the actual content.
         found: Digest,
     },
-    /// Larger than this reader is prepared to take.
-    #[error("{what}: more than {limit}")]
+    /// A size or count exceeds a limit.
+    #[error("{subject}: more than {limit}")]
     TooLarge {
-        /// What is too large.
-        what: String,
-        /// The bound, with its unit.
+        /// The item that exceeds the limit.
+        subject: String,
+        /// The limit, with its unit.
         limit: String,
     },
-    /// It ends too early.
+    /// The named stream ends too early.
     #[error("{0}: ends too early")]
     Truncated(String),
-    /// It may well be right, but this reader does not know its like.
+    /// The input may be valid, but uses a feature that this crate does not support.
     #[error("{0}")]
     Unsupported(String),
-    /// The system refused.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file concerned.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// A file could not be written or locked.
     #[error(transparent)]
     Files(#[from] files::Error),
-    /// A store outside this crate failed: a registry.
+    /// An external store, such as a registry, failed.
     #[error("{source}")]
-    Elsewhere {
-        /// The lower-case word for records: `remote`, `timeout`, …
-        word: &'static str,
-        /// Whether another try could help.
+    External {
+        /// The lower-case error code for records: `remote`, `timeout`, …
+        code: &'static str,
+        /// The error category, which determines whether a retry could help.
         kind: FaultKind,
-        /// What it said.
+        /// The underlying error.
         source: Box<dyn StdError + Send + Sync>,
     },
 }
 
 impl Error {
-    /// The lower-case word records carry in `error`.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lower-case error code for the `error` field of records.
+    pub fn code(&self) -> &'static str {
         match self {
             Self::Unreadable(_) | Self::Io { .. } | Self::Files(_) => "unreadable",
             Self::DigestMismatch { .. } => "digest_mismatch",
             Self::TooLarge { .. } => "too_large",
             Self::Truncated(_) => "truncated",
             Self::Unsupported(_) => "unsupported",
-            Self::Elsewhere { word, .. } => word,
+            Self::External { code, .. } => code,
         }
     }
 
@@ -85,13 +85,13 @@ impl Fault for Error {
         match self {
             Self::Io { source, .. } => Fault::kind(source),
             Self::Files(error) => error.kind(),
-            Self::Elsewhere { kind, .. } => *kind,
+            Self::External { kind, .. } => *kind,
             _ => FaultKind::Invalid,
         }
     }
 }
 
-/// Streams speak [`io::Error`]: ours travels inside it and comes out whole.
+/// Wraps the error so that it passes through `Read` and `Write` and can be recovered unchanged.
 impl From<Error> for io::Error {
     fn from(error: Error) -> Self {
         Self::other(error)
@@ -101,10 +101,10 @@ impl From<Error> for io::Error {
 impl From<io::Error> for Error {
     fn from(error: io::Error) -> Self {
         match error.downcast::<Self>() {
-            Ok(ours) => ours,
+            Ok(original) => original,
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Self::Truncated("a stream".into()),
             Err(error) => {
-                Self::Elsewhere { word: "unreadable", kind: Fault::kind(&error), source: Box::new(error) }
+                Self::External { code: "unreadable", kind: Fault::kind(&error), source: Box::new(error) }
             }
         }
     }
@@ -115,14 +115,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_error_comes_out_of_a_stream_as_it_went_in() {
-        let inside = io::Error::from(Error::Truncated("layer 3".into()));
-        assert!(matches!(Error::from(inside), Error::Truncated(what) if what == "layer 3"));
+    fn an_error_round_trips_through_io_error() {
+        let wrapped = io::Error::from(Error::Truncated("layer 3".into()));
+        assert!(matches!(Error::from(wrapped), Error::Truncated(subject) if subject == "layer 3"));
     }
 
     #[test]
-    fn a_connection_that_broke_is_worth_another_try() {
-        let broken = Error::from(io::Error::from(io::ErrorKind::ConnectionReset));
-        assert_eq!(broken.kind(), FaultKind::Unavailable);
+    fn a_connection_reset_is_retryable() {
+        let error = Error::from(io::Error::from(io::ErrorKind::ConnectionReset));
+        assert_eq!(error.kind(), FaultKind::Unavailable);
     }
 }

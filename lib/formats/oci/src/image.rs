@@ -1,4 +1,4 @@
-//! One image: its documents and its layers.
+//! A single-platform image: its manifest, config and layers.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
@@ -6,16 +6,16 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use crate::entry::{Content, Entry, Limits};
+use crate::entry::{Entry, EntryContent, Limits};
 use crate::{
-    Config, Descriptor, Digest, Error, Index, Manifest, Outline, Platform, Result, Source, Store, flow,
-    media_type, tree,
+    BlobStore, Config, Descriptor, Digest, Error, ImageSource, Index, LayerOutline, Manifest, Platform,
+    Result, layer_stream, media_type, tree,
 };
 
-/// An image for one platform, or a root directory that is taken for one.
+/// An image for one platform, or a root file system directory (a tree) treated as an image.
 #[derive(Clone, Debug)]
 pub struct Image {
-    /// The manifest's digest; `None` if there is no manifest: a tree, an archive of Docker's.
+    /// The manifest's digest; `None` for a tree or a `docker save` archive, which have no manifest.
     pub digest: Option<Digest>,
     /// The manifest; `None` for a tree.
     pub manifest: Option<Manifest>,
@@ -23,51 +23,51 @@ pub struct Image {
     pub config: Option<Config>,
     /// The layers, the lowest first.
     pub layers: Vec<Layer>,
-    /// What the manifest is stored as.
-    stored: Option<Descriptor>,
+    /// The descriptor of the manifest.
+    manifest_descriptor: Option<Descriptor>,
 }
 
 /// A layer of an image.
 #[derive(Clone, Debug)]
 pub struct Layer {
-    /// Its place, from 0 at the bottom.
+    /// The position in the image; 0 is the bottom layer.
     pub index: usize,
-    /// The digest of its tar file, uncompressed; `None` for a tree.
+    /// The digest of the uncompressed tar stream; `None` for a tree.
     pub diff_id: Option<Digest>,
-    /// Its blob; `None` for a tree.
+    /// The descriptor of the stored blob; `None` for a tree.
     pub blob: Option<Descriptor>,
-    /// The step that made it; `None` if the image does not say.
+    /// The build command that created the layer; `None` if the history does not record it.
     pub created_by: Option<String>,
-    origin: Origin,
+    origin: LayerOrigin,
 }
 
-/// Where a layer is read from.
+/// The storage that a layer is read from.
 #[derive(Clone, Debug)]
-enum Origin {
-    Store(Arc<dyn Store>),
+enum LayerOrigin {
+    Store(Arc<dyn BlobStore>),
     Tree(PathBuf),
 }
 
 impl Image {
-    /// The image for one platform: the one asked for, the only one there is, or this machine's.
+    /// Opens the image for `platform`. Without a platform, selects the only image, or else the host's.
     ///
     /// # Errors
-    /// Fails if there is none, or if what is there is no image.
-    pub fn open(source: &Source, platform: Option<&Platform>) -> Result<Self> {
-        let found = manifest_for(source, platform)?;
-        let manifest = Manifest::parse(&source.document(&found)?)?;
+    /// Fails if no image matches, or if the manifest is not that of a container image.
+    pub fn open(source: &ImageSource, platform: Option<&Platform>) -> Result<Self> {
+        let descriptor = resolve_manifest(source, platform)?;
+        let manifest = Manifest::parse(&source.read_document(&descriptor)?)?;
         if ![media_type::CONFIG, media_type::DOCKER_CONFIG].contains(&manifest.config.media_type.as_str()) {
             let kind = manifest.artifact_type.as_ref().unwrap_or(&manifest.config.media_type);
-            return Err(Error::Unsupported(format!("{}: not an image, but {kind}", found.digest)));
+            return Err(Error::Unsupported(format!("{}: not an image, but {kind}", descriptor.digest)));
         }
-        let config = Config::parse(&source.document(&manifest.config)?)?;
-        if let Some(wanted) = platform.filter(|wanted| !config.platform.suits(wanted)) {
-            return Err(Error::Unreadable(format!("no image for {wanted}, only for {}", config.platform)));
+        let config = Config::parse(&source.read_document(&manifest.config)?)?;
+        if let Some(requested) = platform.filter(|requested| !config.platform.satisfies(requested)) {
+            return Err(Error::Unreadable(format!("no image for {requested}, only for {}", config.platform)));
         }
         let (blobs, diff_ids) = (&manifest.layers, &config.rootfs.diff_ids);
         if blobs.len() != diff_ids.len() {
-            let why = format!("{} layers, but {} in its config", blobs.len(), diff_ids.len());
-            return Err(Error::Unreadable(format!("{}: {why}", found.digest)));
+            let reason = format!("{} layers, but {} in its config", blobs.len(), diff_ids.len());
+            return Err(Error::Unreadable(format!("{}: {reason}", descriptor.digest)));
         }
         let layer =
             |((index, (blob, diff_id)), step): ((usize, (&Descriptor, &Digest)), Option<&str>)| Layer {
@@ -75,25 +75,31 @@ impl Image {
                 diff_id: Some(diff_id.clone()),
                 blob: Some(blob.clone()),
                 created_by: step.map(str::to_owned),
-                origin: Origin::Store(source.store.clone()),
+                origin: LayerOrigin::Store(source.store.clone()),
             };
-        let layers = blobs.iter().zip(diff_ids).enumerate().zip(config.steps()).map(layer).collect();
-        let digest = (!source.made_up).then(|| found.digest.clone());
-        Ok(Self { digest, manifest: Some(manifest), config: Some(config), layers, stored: Some(found) })
+        let layers = blobs.iter().zip(diff_ids).enumerate().zip(config.layer_commands()).map(layer).collect();
+        let digest = (!source.is_synthesized).then(|| descriptor.digest.clone());
+        Ok(Self {
+            digest,
+            manifest: Some(manifest),
+            config: Some(config),
+            layers,
+            manifest_descriptor: Some(descriptor),
+        })
     }
 
-    /// A root directory as an image of one layer.
-    pub fn tree(folder: &Path) -> Self {
-        let origin = Origin::Tree(folder.to_owned());
+    /// Treats a root file system directory as an image with one layer.
+    pub fn from_tree(directory: &Path) -> Self {
+        let origin = LayerOrigin::Tree(directory.to_owned());
         let layer = Layer { index: 0, diff_id: None, blob: None, created_by: None, origin };
-        Self { digest: None, manifest: None, config: None, layers: vec![layer], stored: None }
+        Self { digest: None, manifest: None, config: None, layers: vec![layer], manifest_descriptor: None }
     }
 
-    /// What it is, as a record: `target` is how somebody named it, `tags` are the
-    /// names it has there. `None` for a tree.
-    pub fn record(&self, target: &str, tags: &[String]) -> Option<image_records::Image> {
-        let (manifest, config, stored) =
-            (self.manifest.as_ref()?, self.config.as_ref()?, self.stored.as_ref()?);
+    /// Builds the `image` output record, or returns `None` for a tree. `target` is the location as the user
+    /// wrote it, and `tags` are the image's names at that location.
+    pub fn to_record(&self, target: &str, tags: &[String]) -> Option<image_records::Image> {
+        let (manifest, config, descriptor) =
+            (self.manifest.as_ref()?, self.config.as_ref()?, self.manifest_descriptor.as_ref()?);
         let layer = |(blob, diff_id): (&Descriptor, &Digest)| image_records::ImageLayer {
             digest: blob.digest.to_string(),
             diff_id: diff_id.to_string(),
@@ -104,110 +110,114 @@ impl Image {
             target: target.to_owned(),
             digest: self.digest.as_ref().map(Digest::to_string),
             config_digest: manifest.config.digest.to_string(),
-            media_type: stored.media_type.clone(),
+            media_type: descriptor.media_type.clone(),
             platform: Some(config.platform.to_string()).filter(|_| !config.platform.os.is_empty()),
-            size_bytes: manifest.size().saturating_add(stored.size),
+            size_bytes: manifest.size().saturating_add(descriptor.size),
             layers: manifest.layers.iter().zip(&config.rootfs.diff_ids).map(layer).collect(),
             tags: tags.to_owned(),
         })
     }
 }
 
-/// The manifest for one platform; an index may stand in another.
-pub(crate) fn manifest_for(source: &Source, platform: Option<&Platform>) -> Result<Descriptor> {
-    let mut found = source.root.clone();
+/// Resolves the manifest for a platform, following nested indexes.
+pub(crate) fn resolve_manifest(source: &ImageSource, platform: Option<&Platform>) -> Result<Descriptor> {
+    let mut descriptor = source.root.clone();
     for _ in 0..4 {
-        if !found.is_index() {
-            return Ok(found);
+        if !descriptor.is_index() {
+            return Ok(descriptor);
         }
-        found = select(Index::parse(&source.document(&found)?)?.manifests, platform)?;
+        descriptor = select_platform(Index::parse(&source.read_document(&descriptor)?)?.manifests, platform)?;
     }
     Err(Error::Unreadable(format!("{}: indexes nested too deeply", source.root.digest)))
 }
 
-fn select(manifests: Vec<Descriptor>, platform: Option<&Platform>) -> Result<Descriptor> {
-    // BuildKit puts what it knows of an image beside it, for an unknown platform.
+fn select_platform(manifests: Vec<Descriptor>, platform: Option<&Platform>) -> Result<Descriptor> {
+    // BuildKit lists attestations next to the image, with the platform `unknown`.
     let mut images: Vec<_> = manifests
         .into_iter()
         .filter(|image| image.is_index() || image.is_manifest())
         .filter(|image| image.platform.as_ref().is_none_or(|platform| platform.os != "unknown"))
         .collect();
-    // One that does not say what it is for has a config that does.
+    // If the descriptor has no platform, the caller checks the one in the config.
     if images.len() == 1 && (platform.is_none() || images[0].platform.is_none()) {
         return Ok(images.remove(0));
     }
-    let own = Platform::own();
-    let wanted = platform.unwrap_or(&own);
-    let suits = |image: &Descriptor| image.platform.as_ref().is_some_and(|platform| platform.suits(wanted));
-    if let Some(place) = images.iter().position(suits) {
-        return Ok(images.swap_remove(place));
+    let host = Platform::host();
+    let requested = platform.unwrap_or(&host);
+    let is_match =
+        |image: &Descriptor| image.platform.as_ref().is_some_and(|platform| platform.satisfies(requested));
+    if let Some(index) = images.iter().position(is_match) {
+        return Ok(images.swap_remove(index));
     }
-    let mut there: Vec<_> =
+    let mut available: Vec<_> =
         images.iter().filter_map(|image| image.platform.as_ref()).map(Platform::to_string).collect();
-    there.dedup();
-    let there = if there.is_empty() { "none that says what it is for".to_owned() } else { there.join(", ") };
-    Err(Error::Unreadable(format!("no image for {wanted}, only for {there}")))
+    available.dedup();
+    let available =
+        if available.is_empty() { "none that says what it is for".to_owned() } else { available.join(", ") };
+    Err(Error::Unreadable(format!("no image for {requested}, only for {available}")))
 }
 
 impl Layer {
-    /// When it is best read: in the order of a compressed archive, else the largest first.
-    fn turn(&self) -> (u64, Reverse<u64>) {
+    /// Returns the sort key for reading: archive order in a compressed archive, otherwise largest first.
+    fn read_order(&self) -> (u64, Reverse<u64>) {
         match (&self.origin, &self.blob) {
-            (Origin::Store(store), Some(blob)) => (store.position(blob), Reverse(blob.size)),
+            (LayerOrigin::Store(store), Some(blob)) => (store.position(blob), Reverse(blob.size)),
             _ => (0, Reverse(0)),
         }
     }
 
-    /// Shows every entry to `visit`, with its content to read from or not, while
-    /// the layer streams by once. Tells what the layer has where.
+    /// Streams the layer once and calls `visit` with each entry and a reader for its content. Returns the
+    /// layer's outline.
     ///
-    /// Both digests are checked at the end: what was seen counts only if this
-    /// gives no error. A path may come twice; the later one counts.
+    /// The blob digest and the diff ID are verified at the end, so the caller may trust the visited entries
+    /// only on success. A path may occur twice; the later entry wins.
     ///
     /// # Errors
-    /// Fails if the layer cannot be read, is not what its digests say, or goes
-    /// beyond a limit; or if `visit` fails.
+    /// Fails if the layer cannot be read, does not match its digests or exceeds a limit, or if `visit` fails.
     pub fn walk(
         &self,
         limits: &Limits,
-        visit: impl FnMut(&Entry<'_>, &mut Content<'_>) -> Result<()>,
-    ) -> Result<Outline> {
+        visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
+    ) -> Result<LayerOutline> {
         match (&self.origin, &self.blob, &self.diff_id) {
-            (Origin::Store(store), Some(blob), Some(diff_id)) => {
-                flow::walk_blob(store.as_ref(), blob, diff_id, limits, visit)
+            (LayerOrigin::Store(store), Some(blob), Some(diff_id)) => {
+                layer_stream::walk_blob(store.as_ref(), blob, diff_id, limits, visit)
             }
-            (Origin::Tree(folder), ..) => tree::walk_tree(folder, limits, visit),
+            (LayerOrigin::Tree(directory), ..) => tree::walk_tree(directory, limits, visit),
             _ => Err(Error::Unsupported("a layer without a digest".to_owned())),
         }
     }
 }
 
-/// Does something with each layer, as many at a time as there are processors. What comes back is in the order of the layers.
+/// Runs `work` on the layers in parallel, with one thread per CPU. Returns the results in layer order.
 ///
 /// # Errors
-/// That of the lowest layer that failed; what has not begun by then is left.
-pub fn each<T: Send>(layers: &[Layer], work: impl Fn(&Layer) -> Result<T> + Sync) -> Result<Vec<T>> {
+/// Returns the error of the lowest failed layer. Layers that had not started by then are skipped.
+pub fn par_map_layers<T: Send>(
+    layers: &[Layer],
+    work: impl Fn(&Layer) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
     let mut order: Vec<usize> = (0..layers.len()).collect();
-    order.sort_by_key(|&layer| layers[layer].turn());
-    let (next, failed) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let done = Mutex::new(Vec::with_capacity(layers.len()));
-    let hand = || {
-        while let Some(&layer) = order.get(next.fetch_add(1, Ordering::Relaxed))
-            && !failed.load(Ordering::Relaxed)
+    order.sort_by_key(|&layer| layers[layer].read_order());
+    let (next_index, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let results = Mutex::new(Vec::with_capacity(layers.len()));
+    let worker = || {
+        while let Some(&layer) = order.get(next_index.fetch_add(1, Ordering::Relaxed))
+            && !has_failed.load(Ordering::Relaxed)
         {
             let result = work(&layers[layer]);
-            failed.fetch_or(result.is_err(), Ordering::Relaxed);
-            done.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((layer, result));
+            has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
+            results.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((layer, result));
         }
     };
-    let hands = thread::available_parallelism().map_or(1, usize::from).min(layers.len());
+    let worker_count = thread::available_parallelism().map_or(1, usize::from).min(layers.len());
     thread::scope(|scope| {
-        for _ in 1..hands {
-            scope.spawn(hand);
+        for _ in 1..worker_count {
+            scope.spawn(worker);
         }
-        hand();
+        worker();
     });
-    let mut done = done.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
-    done.sort_by_key(|(layer, _)| *layer);
-    done.into_iter().map(|(_, result)| result).collect()
+    let mut results = results.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+    results.sort_by_key(|(layer, _)| *layer);
+    results.into_iter().map(|(_, result)| result).collect()
 }

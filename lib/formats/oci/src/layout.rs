@@ -1,4 +1,4 @@
-//! An OCI layout: a folder of blobs, and an index of what they are.
+//! Reads and writes an OCI image layout: a directory of blobs with an index.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
@@ -10,59 +10,60 @@ use std::time::Duration;
 use files::{AtomicFile, Attributes, Lock};
 use serde_json::Value;
 
-use crate::named::{REF_NAME, names};
+use crate::image_names::{REF_NAME, annotated_names};
 use crate::{
-    DOCUMENT_BYTES, Descriptor, Error, Hasher, Index, Result, Sink, Store, Verified, to_edit, to_json,
+    BlobStore, Descriptor, Error, Hasher, ImageSink, Index, MAX_DOCUMENT_BYTES, Result, VerifyingReader,
+    parse_json, to_json,
 };
 
-/// What `oci-layout` holds.
-pub(crate) const VERSION: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
+/// The content of the `oci-layout` file.
+pub(crate) const OCI_LAYOUT_JSON: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
 
-/// A folder with `oci-layout`, `index.json` and `blobs/ALGORITHM/HEX`.
+/// An OCI image layout: a directory with `oci-layout`, `index.json` and `blobs/ALGORITHM/HEX`.
 ///
 /// [OCI image specification, image-layout.md](https://github.com/opencontainers/image-spec/blob/main/image-layout.md).
 #[derive(Clone, Debug)]
 pub struct Layout {
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl Layout {
-    /// An existing layout.
+    /// Opens an existing layout.
     ///
     /// # Errors
-    /// Fails if the folder is none.
-    pub fn open(folder: &Path) -> Result<Self> {
-        let layout = Self { folder: folder.to_owned() };
+    /// Fails if the directory has no `index.json`.
+    pub fn open(directory: &Path) -> Result<Self> {
+        let layout = Self { directory: directory.to_owned() };
         if !layout.index_file().is_file() {
             return Err(Error::Unreadable(format!(
                 "{}: not an OCI layout: it has no index.json",
-                folder.display()
+                directory.display()
             )));
         }
         Ok(layout)
     }
 
-    /// A layout that is made if there is none.
+    /// Opens a layout, creating it if necessary.
     ///
     /// # Errors
-    /// Fails if the folder cannot be made, or holds something else.
-    pub fn create(folder: &Path) -> Result<Self> {
-        let layout = Self { folder: folder.to_owned() };
+    /// Fails if the directory cannot be created, or contains unrelated files.
+    pub fn create(directory: &Path) -> Result<Self> {
+        let layout = Self { directory: directory.to_owned() };
         if layout.index_file().is_file() {
             return Ok(layout);
         }
-        fs::create_dir_all(folder).map_err(Error::io(folder))?;
-        for entry in fs::read_dir(folder).map_err(Error::io(folder))? {
-            let name = entry.map_err(Error::io(folder))?.file_name();
+        fs::create_dir_all(directory).map_err(Error::io(directory))?;
+        for entry in fs::read_dir(directory).map_err(Error::io(directory))? {
+            let name = entry.map_err(Error::io(directory))?.file_name();
             let name = name.to_string_lossy();
             if !["blobs", "oci-layout", "index.json"].contains(&&*name) && !name.starts_with('.') {
                 return Err(Error::Unreadable(format!(
                     "{}: neither an OCI layout nor empty",
-                    folder.display()
+                    directory.display()
                 )));
             }
         }
-        fs::create_dir_all(folder.join("blobs/sha256")).map_err(Error::io(folder))?;
+        fs::create_dir_all(directory.join("blobs/sha256")).map_err(Error::io(directory))?;
         let _lock = layout.lock()?;
         if !layout.index_file().is_file() {
             layout.write_index(&to_json(&Index::new(Vec::new()))?)?;
@@ -70,22 +71,21 @@ impl Layout {
         Ok(layout)
     }
 
-    /// What is in it.
+    /// Reads the layout's index.
     ///
     /// # Errors
     /// Fails if `index.json` cannot be read.
     pub fn index(&self) -> Result<Index> {
-        Index::parse(&files::read(&self.index_file(), DOCUMENT_BYTES)?)
+        Index::parse(&files::read(&self.index_file(), MAX_DOCUMENT_BYTES)?)
     }
 
-    /// Changes `index.json`, alone among all who do so through here. Tells
-    /// whether anything changed; if not, nothing is written.
+    /// Edits `index.json` under the layout's lock. Returns whether it changed; if not, nothing is written.
     ///
     /// # Errors
-    /// Fails if it cannot be read or written, or `edit` fails.
+    /// Fails if the index cannot be read or written, or if `edit` fails.
     pub fn edit_index(&self, edit: impl FnOnce(&mut Value) -> Result<()>) -> Result<bool> {
         let _lock = self.lock()?;
-        let before = to_edit(&files::read(&self.index_file(), DOCUMENT_BYTES)?)?;
+        let before = parse_json(&files::read(&self.index_file(), MAX_DOCUMENT_BYTES)?)?;
         let mut after = before.clone();
         edit(&mut after)?;
         if after == before {
@@ -95,29 +95,28 @@ impl Layout {
         Ok(true)
     }
 
-    /// Puts a blob there as [`Sink::put`] does, but goes on where a run before
-    /// was cut off: `content` is asked for what comes after so many bytes.
+    /// Stores a blob like [`ImageSink::put`], but resumes an interrupted download. `open_at` returns the
+    /// content from the given byte offset on.
     ///
     /// # Errors
-    /// As [`Sink::put`]; what is there by then is kept for the next run,
-    /// unless it is not what the descriptor says. If that may be the fault of what
-    /// a run before has left, it begins anew.
-    pub fn resume(
+    /// Same as [`ImageSink::put`]. The partial file is kept for the next run, unless it does not match the
+    /// descriptor. If data from an earlier run may have caused the mismatch, the download restarts from zero.
+    pub fn put_resumable(
         &self,
         blob: &Descriptor,
-        mut content: impl FnMut(u64) -> Result<Box<dyn Read + Send>>,
+        mut open_at: impl FnMut(u64) -> Result<Box<dyn Read + Send>>,
     ) -> Result<()> {
-        let target = self.place(blob)?;
-        let beside = |ending| target.with_file_name(format!(".{}.{ending}", blob.digest.hex()));
-        let (part, lock) = (beside("part"), beside("lock"));
-        let _held = Lock::acquire(&lock)?;
-        if !self.has(blob)? {
+        let target = self.prepare_blob_file(blob)?;
+        let sibling_path = |extension| target.with_file_name(format!(".{}.{extension}", blob.digest.hex()));
+        let (partial_path, lock_path) = (sibling_path("part"), sibling_path("lock"));
+        let _lock = Lock::acquire(&lock_path)?;
+        if !self.has_blob(blob)? {
             loop {
-                let goes_on = fs::metadata(&part).is_ok_and(|left| left.len() > 0);
-                match go_on(&part, blob, &mut content) {
+                let is_resumed = fs::metadata(&partial_path).is_ok_and(|metadata| metadata.len() > 0);
+                match complete_partial_blob(&partial_path, blob, &mut open_at) {
                     Err(error @ (Error::DigestMismatch { .. } | Error::TooLarge { .. })) => {
-                        files::remove(&part)?;
-                        if !goes_on {
+                        files::remove(&partial_path)?;
+                        if !is_resumed {
                             return Err(error);
                         }
                     }
@@ -125,26 +124,26 @@ impl Layout {
                     Ok(()) => break,
                 }
             }
-            fs::rename(&part, &target).map_err(Error::io(&target))?;
+            fs::rename(&partial_path, &target).map_err(Error::io(&target))?;
             files::sync_directory(&target)?;
         }
-        // Who opened it before finds the blob whole when it gets the lock.
-        Ok(files::remove(&lock)?)
+        // Removing the lock file is safe: a process that already opened it will find the complete blob.
+        Ok(files::remove(&lock_path)?)
     }
 
     fn index_file(&self) -> PathBuf {
-        self.folder.join("index.json")
+        self.directory.join("index.json")
     }
 
-    fn path_of(&self, blob: &Descriptor) -> PathBuf {
-        self.folder.join(blob.digest.place())
+    fn blob_file(&self, blob: &Descriptor) -> PathBuf {
+        self.directory.join(blob.digest.blob_path())
     }
 
-    /// Where a blob goes; its folder is there.
-    fn place(&self, blob: &Descriptor) -> Result<PathBuf> {
-        let path = self.path_of(blob);
-        let folder = path.parent().unwrap_or(&self.folder);
-        fs::create_dir_all(folder).map_err(Error::io(folder))?;
+    /// Returns the path of a blob and creates its parent directory.
+    fn prepare_blob_file(&self, blob: &Descriptor) -> Result<PathBuf> {
+        let path = self.blob_file(blob);
+        let directory = path.parent().unwrap_or(&self.directory);
+        fs::create_dir_all(directory).map_err(Error::io(directory))?;
         Ok(path)
     }
 
@@ -152,92 +151,96 @@ impl Layout {
         Ok(files::replace(&self.index_file(), bytes, &Attributes::mode(0o644))?)
     }
 
-    /// The lock of `oci-layout`, which is always there and never changes.
+    /// Locks the layout through the `oci-layout` file, which always exists and never changes.
     fn lock(&self) -> Result<Lock> {
-        let path = self.folder.join("oci-layout");
-        let lock = hold(&path)?;
-        // Made by the lock itself: the same file has to get its content.
+        let path = self.directory.join("oci-layout");
+        let lock = lock_with_retries(&path)?;
+        // An empty file was just created by locking it. Write in place, so that the lock stays valid.
         if fs::metadata(&path).map_err(Error::io(&path))?.len() == 0 {
-            fs::write(&path, VERSION).map_err(Error::io(&path))?;
+            fs::write(&path, OCI_LAYOUT_JSON).map_err(Error::io(&path))?;
             fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).map_err(Error::io(&path))?;
         }
         Ok(lock)
     }
 }
 
-/// Takes a lock that others hold for moments.
-pub(crate) fn hold(path: &Path) -> Result<Lock> {
-    let mut tries = 0;
+/// Acquires a lock that other processes hold only briefly, retrying for up to 10 seconds.
+pub(crate) fn lock_with_retries(path: &Path) -> Result<Lock> {
+    let mut retries = 0;
     loop {
         match Lock::acquire(path) {
-            Err(files::Error::Locked { .. }) if tries < 200 => thread::sleep(Duration::from_millis(50)),
-            taken => return Ok(taken?),
+            Err(files::Error::Locked { .. }) if retries < 200 => thread::sleep(Duration::from_millis(50)),
+            result => return Ok(result?),
         }
-        tries += 1;
+        retries += 1;
     }
 }
 
-/// Reads what is there of a blob, and adds what is missing.
-fn go_on(
-    part: &Path,
+/// Hashes the partial file, appends the missing bytes and verifies the result.
+fn complete_partial_blob(
+    partial_path: &Path,
     blob: &Descriptor,
-    content: impl FnOnce(u64) -> Result<Box<dyn Read + Send>>,
+    open_at: impl FnOnce(u64) -> Result<Box<dyn Read + Send>>,
 ) -> Result<()> {
-    let at = Error::io;
+    let io_error = Error::io;
     let mut file = OpenOptions::new()
         .create(true)
         .truncate(false)
         .read(true)
         .write(true)
-        .open(part)
-        .map_err(at(part))?;
+        .open(partial_path)
+        .map_err(io_error(partial_path))?;
     let mut hasher = Hasher::new(blob.digest.algorithm());
-    let mut length =
-        io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher).map_err(at(part))?;
+    let mut length = io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher)
+        .map_err(io_error(partial_path))?;
     if length > blob.size {
         (length, hasher) = (0, Hasher::new(blob.digest.algorithm()));
-        file.set_len(0).map_err(at(part))?;
+        file.set_len(0).map_err(io_error(partial_path))?;
     }
-    file.seek(SeekFrom::Start(length)).map_err(at(part))?;
+    file.seek(SeekFrom::Start(length)).map_err(io_error(partial_path))?;
     if length < blob.size {
-        let mut content = content(length)?.take(blob.size - length + 1);
+        let mut open_at = open_at(length)?.take(blob.size - length + 1);
         let mut buffer = vec![0; 1 << 18];
         loop {
-            let read = match content.read(&mut buffer) {
+            let read = match open_at.read(&mut buffer) {
                 Ok(0) => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 read => read?,
             };
-            file.write_all(&buffer[..read]).map_err(at(part))?;
+            file.write_all(&buffer[..read]).map_err(io_error(partial_path))?;
             hasher.update(&buffer[..read]);
             length += read as u64;
         }
     }
-    file.sync_all().map_err(at(part))?;
+    file.sync_all().map_err(io_error(partial_path))?;
     match length.cmp(&blob.size) {
         std::cmp::Ordering::Less => return Err(Error::Truncated(blob.digest.to_string())),
         std::cmp::Ordering::Greater => {
             return Err(Error::TooLarge {
-                what: blob.digest.to_string(),
+                subject: blob.digest.to_string(),
                 limit: "its descriptor says".into(),
             });
         }
         std::cmp::Ordering::Equal => {}
     }
-    let found = hasher.digest();
-    if found == blob.digest {
+    let actual = hasher.finalize();
+    if actual == blob.digest {
         Ok(())
     } else {
-        Err(Error::DigestMismatch { expected: blob.digest.clone(), found })
+        Err(Error::DigestMismatch { expected: blob.digest.clone(), found: actual })
     }
 }
 
-impl Store for Layout {
-    fn blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>> {
-        let path = self.path_of(blob);
+impl BlobStore for Layout {
+    fn open_blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>> {
+        let path = self.blob_file(blob);
         let mut file = match File::open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(Error::Unreadable(format!("{}: not in {}", blob.digest, self.folder.display())));
+                return Err(Error::Unreadable(format!(
+                    "{}: not in {}",
+                    blob.digest,
+                    self.directory.display()
+                )));
             }
             file => file.map_err(Error::io(&path))?,
         };
@@ -245,35 +248,37 @@ impl Store for Layout {
         Ok(Box::new(file))
     }
 
-    fn lacks(&self, blob: &Descriptor) -> bool {
-        matches!(self.path_of(blob).try_exists(), Ok(false))
+    fn is_known_missing(&self, blob: &Descriptor) -> bool {
+        matches!(self.blob_file(blob).try_exists(), Ok(false))
     }
 }
 
-impl Sink for Layout {
-    fn has(&self, blob: &Descriptor) -> Result<bool> {
-        Ok(fs::metadata(self.path_of(blob)).is_ok_and(|found| found.is_file() && found.len() == blob.size))
+impl ImageSink for Layout {
+    fn has_blob(&self, blob: &Descriptor) -> Result<bool> {
+        Ok(fs::metadata(self.blob_file(blob))
+            .is_ok_and(|metadata| metadata.is_file() && metadata.len() == blob.size))
     }
 
     fn put(&self, blob: &Descriptor, content: &mut dyn Read) -> Result<()> {
-        if self.has(blob)? {
+        if self.has_blob(blob)? {
             return Ok(());
         }
-        let mut draft = AtomicFile::create(&self.place(blob)?, &Attributes::mode(0o644))?;
-        io::copy(&mut BufReader::with_capacity(1 << 18, Verified::new(content, blob)), &mut draft)?;
+        let mut draft = AtomicFile::create(&self.prepare_blob_file(blob)?, &Attributes::mode(0o644))?;
+        io::copy(&mut BufReader::with_capacity(1 << 18, VerifyingReader::new(content, blob)), &mut draft)?;
         Ok(draft.commit()?)
     }
 
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()> {
-        let entry = entry(root, name)?;
+        let entry = index_entry(root, name)?;
         self.edit_index(|index| {
-            let manifests = manifests(index)?;
-            let same = |there: &Value| {
-                serde_json::from_value(there.clone())
-                    .is_ok_and(|there: Descriptor| names(&there).first().map(String::as_str) == name)
+            let manifests = manifests_mut(index)?;
+            let has_same_name = |existing: &Value| {
+                serde_json::from_value(existing.clone()).is_ok_and(|existing: Descriptor| {
+                    annotated_names(&existing).first().map(String::as_str) == name
+                })
             };
-            match manifests.iter_mut().find(|there| same(there)) {
-                Some(there) => *there = entry,
+            match manifests.iter_mut().find(|existing| has_same_name(existing)) {
+                Some(existing) => *existing = entry,
                 None => manifests.push(entry),
             }
             Ok(())
@@ -282,18 +287,18 @@ impl Sink for Layout {
     }
 }
 
-/// What `index.json` names; Go writes null for nothing.
-pub(crate) fn manifests(index: &mut Value) -> Result<&mut Vec<Value>> {
-    let wrong = || Error::Unreadable("index.json: `manifests` is not a list".to_owned());
-    let list = index.as_object_mut().ok_or_else(wrong)?.entry("manifests").or_insert(Value::Null);
+/// Returns the `manifests` list of an index. A missing or null list, as Go writes it, becomes an empty one.
+pub(crate) fn manifests_mut(index: &mut Value) -> Result<&mut Vec<Value>> {
+    let invalid = || Error::Unreadable("index.json: `manifests` is not a list".to_owned());
+    let list = index.as_object_mut().ok_or_else(invalid)?.entry("manifests").or_insert(Value::Null);
     if list.is_null() {
         *list = Value::Array(Vec::new());
     }
-    list.as_array_mut().ok_or_else(wrong)
+    list.as_array_mut().ok_or_else(invalid)
 }
 
-/// An image as an index names it.
-pub(crate) fn entry(root: &Descriptor, name: Option<&str>) -> Result<Value> {
+/// Builds the `index.json` entry for an image, with its name as an annotation.
+pub(crate) fn index_entry(root: &Descriptor, name: Option<&str>) -> Result<Value> {
     let mut root = root.clone();
     root.annotations.retain(|key, _| key != "io.containerd.image.name" && key != REF_NAME);
     root.annotations.extend(name.map(|name| (REF_NAME.to_owned(), name.to_owned())));
@@ -304,93 +309,93 @@ pub(crate) fn entry(root: &Descriptor, name: Option<&str>) -> Result<Value> {
 mod tests {
     use super::*;
 
-    fn layout() -> (tempfile::TempDir, Layout) {
+    fn temp_layout() -> (tempfile::TempDir, Layout) {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::create(&dir.path().join("l")).unwrap();
         (dir, layout)
     }
 
-    fn read(layout: &Layout, blob: &Descriptor) -> Vec<u8> {
+    fn read_blob(layout: &Layout, blob: &Descriptor) -> Vec<u8> {
         let mut bytes = Vec::new();
-        layout.blob(blob, 0).unwrap().read_to_end(&mut bytes).unwrap();
+        layout.open_blob(blob, 0).unwrap().read_to_end(&mut bytes).unwrap();
         bytes
     }
 
     #[test]
-    fn a_blob_is_there_whole_or_not_at_all() {
-        let (_dir, layout) = layout();
-        let blob = Descriptor::of("text/plain", b"hello");
-        assert_eq!(layout.put(&blob, &mut &b"hell"[..]).unwrap_err().word(), "truncated");
-        assert_eq!(layout.put(&blob, &mut &b"HELLO"[..]).unwrap_err().word(), "digest_mismatch");
-        assert!(!layout.has(&blob).unwrap());
+    fn put_is_atomic_and_verified() {
+        let (_dir, layout) = temp_layout();
+        let blob = Descriptor::from_content("text/plain", b"hello");
+        assert_eq!(layout.put(&blob, &mut &b"hell"[..]).unwrap_err().code(), "truncated");
+        assert_eq!(layout.put(&blob, &mut &b"HELLO"[..]).unwrap_err().code(), "digest_mismatch");
+        assert!(!layout.has_blob(&blob).unwrap());
         layout.put(&blob, &mut &b"hello"[..]).unwrap();
-        assert_eq!(read(&layout, &blob), b"hello");
-        assert_eq!(fs::read_dir(layout.folder.join("blobs/sha256")).unwrap().count(), 1);
+        assert_eq!(read_blob(&layout, &blob), b"hello");
+        assert_eq!(fs::read_dir(layout.directory.join("blobs/sha256")).unwrap().count(), 1);
     }
 
     #[test]
-    fn a_name_is_moved_to_the_new_image_and_another_one_stays() {
-        let (_dir, layout) = layout();
-        let image = |text: &str| Descriptor::of(crate::media_type::MANIFEST, text.as_bytes());
+    fn publishing_moves_one_name_and_keeps_the_others() {
+        let (_dir, layout) = temp_layout();
+        let image = |text: &str| Descriptor::from_content(crate::media_type::MANIFEST, text.as_bytes());
         layout.publish(&image("a"), Some("1")).unwrap();
         layout.publish(&image("a"), Some("2")).unwrap();
         layout.publish(&image("b"), Some("1")).unwrap();
-        let written = fs::metadata(layout.index_file()).unwrap().modified().unwrap();
+        let modified_at = fs::metadata(layout.index_file()).unwrap().modified().unwrap();
         layout.publish(&image("b"), Some("1")).unwrap();
-        assert_eq!(fs::metadata(layout.index_file()).unwrap().modified().unwrap(), written);
-        let there: Vec<_> = layout
+        assert_eq!(fs::metadata(layout.index_file()).unwrap().modified().unwrap(), modified_at);
+        let entries: Vec<_> = layout
             .index()
             .unwrap()
             .manifests
             .iter()
-            .map(|one| (names(one).concat(), one.digest.clone()))
+            .map(|entry| (annotated_names(entry).concat(), entry.digest.clone()))
             .collect();
-        assert_eq!(there, [("1".into(), image("b").digest), ("2".into(), image("a").digest)]);
+        assert_eq!(entries, [("1".into(), image("b").digest), ("2".into(), image("a").digest)]);
     }
 
     #[test]
-    fn a_layout_of_others_takes_an_image_or_says_why_not() {
-        let (_dir, layout) = layout();
-        let image = Descriptor::of(crate::media_type::MANIFEST, b"a");
+    fn publish_accepts_null_manifests_and_rejects_a_malformed_index() {
+        let (_dir, layout) = temp_layout();
+        let image = Descriptor::from_content(crate::media_type::MANIFEST, b"a");
         fs::write(layout.index_file(), r#"{"schemaVersion":2,"manifests":null}"#).unwrap();
         layout.publish(&image, Some("1")).unwrap();
         assert_eq!(layout.index().unwrap().manifests.len(), 1);
         fs::write(layout.index_file(), "[]").unwrap();
-        assert_eq!(layout.publish(&image, Some("1")).unwrap_err().word(), "unreadable");
+        assert_eq!(layout.publish(&image, Some("1")).unwrap_err().code(), "unreadable");
     }
 
     #[test]
-    fn a_blob_goes_on_where_it_was_cut_off() {
-        let (_dir, layout) = layout();
-        let blob = Descriptor::of("text/plain", b"hello");
-        let give = |bytes: &'static [u8]| -> Result<Box<dyn Read + Send>> { Ok(Box::new(bytes)) };
-        assert_eq!(layout.resume(&blob, |_| give(b"hel")).unwrap_err().word(), "truncated");
-        let mut asked = 0;
+    fn resumes_an_interrupted_blob() {
+        let (_dir, layout) = temp_layout();
+        let blob = Descriptor::from_content("text/plain", b"hello");
+        let reader = |bytes: &'static [u8]| -> Result<Box<dyn Read + Send>> { Ok(Box::new(bytes)) };
+        assert_eq!(layout.put_resumable(&blob, |_| reader(b"hel")).unwrap_err().code(), "truncated");
+        let mut requested_offset = 0;
         layout
-            .resume(&blob, |from| {
-                asked = from;
-                give(b"lo")
+            .put_resumable(&blob, |offset| {
+                requested_offset = offset;
+                reader(b"lo")
             })
             .unwrap();
-        assert_eq!((asked, read(&layout, &blob).as_slice()), (3, &b"hello"[..]));
-        layout.resume(&blob, |_| unreachable!("it is set")).unwrap();
-        assert_eq!(fs::read_dir(layout.folder.join("blobs/sha256")).unwrap().count(), 1);
+        assert_eq!((requested_offset, read_blob(&layout, &blob).as_slice()), (3, &b"hello"[..]));
+        layout.put_resumable(&blob, |_| unreachable!("it is set")).unwrap();
+        assert_eq!(fs::read_dir(layout.directory.join("blobs/sha256")).unwrap().count(), 1);
 
-        let blob = Descriptor::of("text/plain", b"world");
-        assert_eq!(layout.resume(&blob, |_| give(b"WORLD")).unwrap_err().word(), "digest_mismatch");
-        layout.resume(&blob, |_| give(b"WO")).unwrap_err();
-        let mut asked = Vec::new();
+        let blob = Descriptor::from_content("text/plain", b"world");
+        assert_eq!(layout.put_resumable(&blob, |_| reader(b"WORLD")).unwrap_err().code(), "digest_mismatch");
+        layout.put_resumable(&blob, |_| reader(b"WO")).unwrap_err();
+        let mut requested_offsets = Vec::new();
         layout
-            .resume(&blob, |from| {
-                asked.push(from);
-                give(if from == 0 { &b"world"[..] } else { &b"rld"[..] })
+            .put_resumable(&blob, |offset| {
+                requested_offsets.push(offset);
+                reader(if offset == 0 { &b"world"[..] } else { &b"rld"[..] })
             })
             .unwrap();
-        assert_eq!((asked, read(&layout, &blob).as_slice()), (vec![2, 0], &b"world"[..]));
+        assert_eq!((requested_offsets, read_blob(&layout, &blob).as_slice()), (vec![2, 0], &b"world"[..]));
     }
 
     #[test]
-    fn a_folder_of_something_else_does_not_become_a_layout() {
+    fn rejects_a_directory_with_unrelated_files() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "").unwrap();
         assert!(Layout::create(dir.path()).is_err());
@@ -399,12 +404,12 @@ mod tests {
     }
 
     #[test]
-    fn many_may_publish_at_once() {
-        let (_dir, layout) = layout();
+    fn concurrent_publishes_all_succeed() {
+        let (_dir, layout) = temp_layout();
         thread::scope(|scope| {
             for name in 0..8 {
                 let layout = &layout;
-                let image = Descriptor::of(crate::media_type::MANIFEST, &[name]);
+                let image = Descriptor::from_content(crate::media_type::MANIFEST, &[name]);
                 scope.spawn(move || layout.publish(&image, Some(&name.to_string())).unwrap());
             }
         });

@@ -1,7 +1,7 @@
-//! The documents of an image: index, manifest, config.
+//! The JSON documents of an image: index, manifest and config.
 //!
-//! The types hold what is needed here, and take Docker's documents as well as
-//! OCI's. Who rewrites a document edits its JSON, so that fields unknown here stay.
+//! The types accept both OCI and Docker documents, and have only the fields that the tools need. To rewrite a
+//! document, edit its JSON value instead, so that unknown fields are preserved.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use serde_json::{Map, Value};
 
 use crate::{Digest, Error, Platform, Result};
 
-/// The largest manifest, index or config: 4 MiB, as registries have it.
-pub const DOCUMENT_BYTES: u64 = 4 << 20;
+/// The maximum size of a manifest, index or config: 4 MiB, the limit that registries use.
+pub const MAX_DOCUMENT_BYTES: u64 = 4 << 20;
 
-/// What is read of a manifest or an index, and of what they describe.
-const OF_MANIFESTS: [&str; 15] = [
+/// The field names that are read from manifests, indexes and their descriptors.
+const MANIFEST_FIELDS: [&str; 15] = [
     "schemaVersion",
     "mediaType",
     "artifactType",
@@ -32,8 +32,8 @@ const OF_MANIFESTS: [&str; 15] = [
     "os.version",
     "variant",
 ];
-/// What is read of a config.
-const OF_CONFIGS: [&str; 13] = [
+/// The field names that are read from configs.
+const CONFIG_FIELDS: [&str; 13] = [
     "created",
     "architecture",
     "os",
@@ -59,7 +59,7 @@ pub mod media_type {
     pub const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
     /// An OCI layer; compressed ones end in `+gzip` or `+zstd`.
     pub const LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
-    /// Docker's index.
+    /// Docker's manifest list, the equivalent of an index.
     pub const DOCKER_INDEX: &str = "application/vnd.docker.distribution.manifest.list.v2+json";
     /// Docker's manifest, version 2, schema 2.
     pub const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
@@ -67,38 +67,38 @@ pub mod media_type {
     pub const DOCKER_CONFIG: &str = "application/vnd.docker.container.image.v1+json";
     /// Docker's layer, gzipped.
     pub const DOCKER_LAYER: &str = "application/vnd.docker.image.rootfs.diff.tar.gzip";
-    /// Nothing: the config of what is no image.
+    /// The empty JSON object, used as the config of artifacts.
     pub const EMPTY: &str = "application/vnd.oci.empty.v1+json";
 }
 
-/// What a content is: type, digest, size.
+/// An OCI content descriptor: the media type, digest and size of a blob.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Descriptor {
-    /// Its media type.
+    /// The media type of the content.
     pub media_type: String,
-    /// Its digest.
+    /// The digest of the content.
     pub digest: Digest,
-    /// Its size, bytes.
+    /// The size of the content in bytes.
     pub size: u64,
-    /// What is said about it.
-    #[serde(default, deserialize_with = "or_nothing", skip_serializing_if = "BTreeMap::is_empty")]
+    /// The OCI annotations of the content.
+    #[serde(default, deserialize_with = "null_as_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// The type of an artifact that is no image.
+    /// The artifact type, if the content is not an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
-    /// What it runs on; in an index.
+    /// The platform of the image; set in index entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<Platform>,
 }
 
 impl Descriptor {
-    /// Describes a content.
-    pub fn of(media_type: &str, content: &[u8]) -> Self {
-        Self::new(media_type, Digest::of(content), content.len() as u64)
+    /// Creates the descriptor of `content`, with its SHA-256 digest.
+    pub fn from_content(media_type: &str, content: &[u8]) -> Self {
+        Self::new(media_type, Digest::sha256(content), content.len() as u64)
     }
 
-    /// Describes a content by its digest and size.
+    /// Creates a descriptor from a known digest and size.
     pub fn new(media_type: &str, digest: Digest, size: u64) -> Self {
         Self {
             media_type: media_type.to_owned(),
@@ -110,87 +110,88 @@ impl Descriptor {
         }
     }
 
-    /// Whether it describes an index, of OCI or Docker.
+    /// Returns whether the content is an OCI index or a Docker manifest list.
     pub fn is_index(&self) -> bool {
         [media_type::INDEX, media_type::DOCKER_INDEX].contains(&self.media_type.as_str())
     }
 
-    /// Whether it describes a manifest, of OCI or Docker.
+    /// Returns whether the content is an OCI or Docker manifest.
     pub fn is_manifest(&self) -> bool {
         [media_type::MANIFEST, media_type::DOCKER_MANIFEST].contains(&self.media_type.as_str())
     }
 
-    /// Whether it is a layer that is fetched from its maker alone, and pushed nowhere (Windows).
+    /// Returns whether the content is a non-distributable layer (Windows), which is fetched only from its
+    /// vendor and never pushed.
     pub fn is_foreign(&self) -> bool {
         self.media_type.contains(".foreign.") || self.media_type.contains(".nondistributable.")
     }
 }
 
-/// One image, or an artifact such as a signature.
+/// The manifest of one image, or of an artifact such as a signature.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
     /// Always 2.
     pub schema_version: u32,
-    /// Its own media type; OCI's may leave it out.
+    /// The media type of the manifest; optional in OCI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub media_type: Option<String>,
-    /// The type of an artifact that is no image.
+    /// The artifact type, if this is not an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
     /// The config.
     pub config: Descriptor,
     /// The layers, the lowest first.
-    #[serde(default, deserialize_with = "or_nothing")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub layers: Vec<Descriptor>,
-    /// The manifest this one is about.
+    /// The manifest that this one refers to, such as the image of a signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<Descriptor>,
-    /// What is said about it.
-    #[serde(default, deserialize_with = "or_nothing", skip_serializing_if = "BTreeMap::is_empty")]
+    /// The OCI annotations of the manifest.
+    #[serde(default, deserialize_with = "null_as_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
 impl Manifest {
-    /// Reads a manifest.
+    /// Parses a manifest.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if it is none, or could be taken for an index as well.
+    /// [`Error::Unreadable`] if it is malformed, or could also be parsed as an index.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
-        parse("manifest", bytes, &OF_MANIFESTS, &["manifests"])
+        parse_document("manifest", bytes, &MANIFEST_FIELDS, &["manifests"])
     }
 
-    /// What a pull transfers without the manifest itself: config and layers, bytes.
+    /// Returns the size in bytes of the config and layers, without the manifest itself.
     pub fn size(&self) -> u64 {
         self.layers.iter().fold(self.config.size, |sum, layer| sum.saturating_add(layer.size))
     }
 }
 
-/// Several manifests: one image for several platforms, or all that is in a layout.
+/// A list of manifests: a multi-platform image, or the content of a layout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Index {
     /// Always 2.
     pub schema_version: u32,
-    /// Its own media type; OCI's may leave it out.
+    /// The media type of the index; optional in OCI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub media_type: Option<String>,
-    /// The type of an artifact that is no image.
+    /// The artifact type, if this is not an image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub artifact_type: Option<String>,
     /// The manifests.
-    #[serde(default, deserialize_with = "or_nothing")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub manifests: Vec<Descriptor>,
-    /// The manifest this one is about.
+    /// The manifest that this index refers to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<Descriptor>,
-    /// What is said about it.
-    #[serde(default, deserialize_with = "or_nothing", skip_serializing_if = "BTreeMap::is_empty")]
+    /// The OCI annotations of the index.
+    #[serde(default, deserialize_with = "null_as_default", skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
 impl Index {
-    /// An OCI index of these manifests.
+    /// Creates an OCI index of these manifests.
     pub fn new(manifests: Vec<Descriptor>) -> Self {
         Self {
             schema_version: 2,
@@ -202,120 +203,129 @@ impl Index {
         }
     }
 
-    /// Reads an index.
+    /// Parses an index.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if it is none, or could be taken for a manifest as well.
+    /// [`Error::Unreadable`] if it is malformed, or could also be parsed as a manifest.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
-        parse("index", bytes, &OF_MANIFESTS, &["config", "layers"])
+        parse_document("index", bytes, &MANIFEST_FIELDS, &["config", "layers"])
     }
 }
 
-/// How an image runs, and what its layers are.
+/// An image config: the platform, runtime settings, layer diff IDs and build history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Config {
-    /// When it was made, RFC 3339.
+    /// The creation time, in RFC 3339 format.
     #[serde(default)]
     pub created: Option<String>,
-    /// What it runs on.
+    /// The platform that the image runs on.
     #[serde(flatten)]
     pub platform: Platform,
-    /// How it is started.
-    #[serde(default, deserialize_with = "or_nothing")]
-    pub config: Runtime,
-    /// Its layers.
+    /// The runtime settings.
+    #[serde(default, deserialize_with = "null_as_default")]
+    pub config: RuntimeConfig,
+    /// The diff IDs of the layers.
     pub rootfs: RootFs,
-    /// The steps it was made in, the first one first.
-    #[serde(default, deserialize_with = "or_nothing")]
+    /// The build steps, oldest first.
+    #[serde(default, deserialize_with = "null_as_default")]
     pub history: Vec<History>,
 }
 
-/// How an image is started: the part of it that is needed here.
+/// The subset of an image's runtime settings that the tools need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Runtime {
-    /// Its labels.
-    #[serde(default, deserialize_with = "or_nothing")]
+pub struct RuntimeConfig {
+    /// The image labels.
+    #[serde(default, deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
-    /// The user it runs as.
-    #[serde(default, deserialize_with = "or_nothing")]
+    /// The user that the container runs as.
+    #[serde(default, deserialize_with = "null_as_default")]
     pub user: String,
 }
 
-/// The layers by what they hold.
+/// The `rootfs` section of a config, which identifies the layers by their uncompressed content.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct RootFs {
     /// The digests of the uncompressed tar files, the lowest first.
-    #[serde(default, deserialize_with = "or_nothing")]
+    #[serde(default, deserialize_with = "null_as_default")]
     pub diff_ids: Vec<Digest>,
 }
 
-/// A step in which an image was made.
+/// One build step in the history of an image.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct History {
-    /// The command.
+    /// The command of the step.
     #[serde(default)]
     pub created_by: Option<String>,
-    /// Whether it made no layer.
+    /// Whether the step created no layer.
     #[serde(default)]
     pub empty_layer: bool,
 }
 
 impl Config {
-    /// Reads a config.
+    /// Parses a config.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if it is none.
+    /// [`Error::Unreadable`] if it is malformed.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
-        parse("config", bytes, &OF_CONFIGS, &[])
+        parse_document("config", bytes, &CONFIG_FIELDS, &[])
     }
 
-    /// The steps that made a layer, one a layer; nothing if the history does not fit the layers.
-    pub fn steps(&self) -> Vec<Option<&str>> {
-        let steps: Vec<_> = self
+    /// Returns the build command of each layer. All are `None` if the history does not match the layer count.
+    pub fn layer_commands(&self) -> Vec<Option<&str>> {
+        let commands: Vec<_> = self
             .history
             .iter()
             .filter(|step| !step.empty_layer)
             .map(|step| step.created_by.as_deref())
             .collect();
-        if steps.len() == self.rootfs.diff_ids.len() { steps } else { vec![None; self.rootfs.diff_ids.len()] }
+        if commands.len() == self.rootfs.diff_ids.len() {
+            commands
+        } else {
+            vec![None; self.rootfs.diff_ids.len()]
+        }
     }
 }
 
-/// Reads a document that must not have the fields of another kind: two readers
-/// could take it for two things (CVE-2021-41190).
-fn parse<T: DeserializeOwned>(what: &str, bytes: &[u8], known: &[&str], foreign: &[&str]) -> Result<T> {
-    if bytes.len() as u64 > DOCUMENT_BYTES {
-        return Err(Error::TooLarge { what: what.to_owned(), limit: "4 MiB".to_owned() });
+/// Parses a document, rejecting the fields of other document types: different tools could otherwise read it
+/// as different types (CVE-2021-41190).
+fn parse_document<T: DeserializeOwned>(
+    kind: &str,
+    bytes: &[u8],
+    known_fields: &[&str],
+    forbidden_fields: &[&str],
+) -> Result<T> {
+    if bytes.len() as u64 > MAX_DOCUMENT_BYTES {
+        return Err(Error::TooLarge { subject: kind.to_owned(), limit: "4 MiB".to_owned() });
     }
-    let wrong = |error: serde_json::Error| Error::Unreadable(format!("not {what}: {error}"));
-    // A map takes a field that comes twice, as Go does.
-    let fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(wrong)?;
-    if foreign.iter().any(|name| fields.get(*name).is_some_and(|field| !field.is_null())) {
-        return Err(Error::Unreadable(format!("not {what}: it also has fields of another document")));
+    let invalid = |error: serde_json::Error| Error::Unreadable(format!("not {kind}: {error}"));
+    // A map accepts duplicate fields, as Go does.
+    let fields: Map<String, Value> = serde_json::from_slice(bytes).map_err(invalid)?;
+    if forbidden_fields.iter().any(|name| fields.get(*name).is_some_and(|field| !field.is_null())) {
+        return Err(Error::Unreadable(format!("not {kind}: it also has fields of another document")));
     }
-    in_one_case(&Value::Object(fields), known)?;
-    serde_json::from_slice(bytes).map_err(wrong)
+    reject_case_variants(&Value::Object(fields), known_fields)?;
+    serde_json::from_slice(bytes).map_err(invalid)
 }
 
-/// Refuses fields that are known here, but in another case. Go, which runs images,
-/// takes them in any: where `Layers` follows `layers`, it is what counts.
-pub(crate) fn in_one_case(document: &Value, known: &[&str]) -> Result<()> {
+/// Rejects known fields that are written in a different letter case. Container runtimes are written in Go,
+/// whose JSON parser ignores case: a `Layers` after `layers` would win there.
+pub(crate) fn reject_case_variants(document: &Value, known_fields: &[&str]) -> Result<()> {
     match document {
-        Value::Array(values) => values.iter().try_for_each(|value| in_one_case(value, known)),
+        Value::Array(values) => values.iter().try_for_each(|value| reject_case_variants(value, known_fields)),
         Value::Object(fields) => fields.iter().try_for_each(|(name, value)| {
-            // What is in these has names of people's own.
+            // The keys of these maps are user-defined.
             if ["annotations", "Labels"].contains(&name.as_str()) {
                 return Ok(());
             }
-            if known.contains(&name.as_str()) {
-                return in_one_case(value, known);
+            if known_fields.contains(&name.as_str()) {
+                return reject_case_variants(value, known_fields);
             }
-            // To Go the long s and the sign of Kelvin are letters like any other.
-            let plain = name.replace('\u{17f}', "s").replace('\u{212a}', "k");
-            if known.iter().any(|known| known.eq_ignore_ascii_case(&plain)) {
-                let why = "a field with wrong upper or lower case: other tools may read another image";
-                return Err(Error::Unreadable(format!("`{name}`: {why}")));
+            // Go's case folding also maps the long s to `s` and the Kelvin sign to `k`.
+            let folded = name.replace('\u{17f}', "s").replace('\u{212a}', "k");
+            if known_fields.iter().any(|field| field.eq_ignore_ascii_case(&folded)) {
+                let reason = "a field with wrong upper or lower case: other tools may read another image";
+                return Err(Error::Unreadable(format!("`{name}`: {reason}")));
             }
             Ok(())
         }),
@@ -323,26 +333,26 @@ pub(crate) fn in_one_case(document: &Value, known: &[&str]) -> Result<()> {
     }
 }
 
-/// Go writes null for a list or map that is not there.
-fn or_nothing<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    from: D,
+/// Deserializes null as the default value, because Go writes null for a nil slice or map.
+fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
 ) -> std::result::Result<T, D::Error> {
-    Ok(Option::deserialize(from)?.unwrap_or_default())
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// Writes a document as it is hashed and stored: compact, fields in their order.
+/// Serializes a document as it is hashed and stored: compact, with the field order preserved.
 ///
 /// # Errors
-/// [`Error::Unreadable`] if it has no form in JSON.
+/// [`Error::Unreadable`] if it cannot be serialized as JSON.
 pub fn to_json(document: &impl Serialize) -> Result<Vec<u8>> {
     serde_json::to_vec(document).map_err(|error| Error::Unreadable(error.to_string()))
 }
 
-/// Reads any document for editing: every field stays, in its order.
+/// Parses any document for editing, preserving all fields and their order.
 ///
 /// # Errors
-/// [`Error::Unreadable`] if it is no JSON.
-pub fn to_edit(bytes: &[u8]) -> Result<Value> {
+/// [`Error::Unreadable`] if it is not JSON.
+pub fn parse_json(bytes: &[u8]) -> Result<Value> {
     serde_json::from_slice(bytes).map_err(|error| Error::Unreadable(format!("not JSON: {error}")))
 }
 
@@ -350,55 +360,55 @@ pub fn to_edit(bytes: &[u8]) -> Result<Value> {
 mod tests {
     use super::*;
 
-    fn manifest(more: &str) -> String {
-        let digest = Digest::of(b"");
+    fn manifest_json(extra_fields: &str) -> String {
+        let digest = Digest::sha256(b"");
         format!(
-            r#"{{"schemaVersion":2,"config":{{"mediaType":"{}","digest":"{digest}","size":7}},"layers":null{more}}}"#,
+            r#"{{"schemaVersion":2,"config":{{"mediaType":"{}","digest":"{digest}","size":7}},"layers":null{extra_fields}}}"#,
             media_type::CONFIG
         )
     }
 
     #[test]
-    fn go_writes_null_for_nothing() {
-        let read = Manifest::parse(manifest(r#","annotations":null"#).as_bytes()).unwrap();
-        assert_eq!((read.layers.len(), read.annotations.len(), read.size()), (0, 0, 7));
+    fn accepts_null_for_empty_lists_and_maps() {
+        let parsed = Manifest::parse(manifest_json(r#","annotations":null"#).as_bytes()).unwrap();
+        assert_eq!((parsed.layers.len(), parsed.annotations.len(), parsed.size()), (0, 0, 7));
         let config = r#"{"architecture":"amd64","os":"linux","config":{"Labels":null},"rootfs":{"diff_ids":[]},"history":null}"#;
         assert!(Config::parse(config.as_bytes()).unwrap().config.labels.is_empty());
     }
 
     #[test]
-    fn what_could_be_taken_for_two_things_is_refused() {
-        assert!(Manifest::parse(manifest(r#","manifests":[]"#).as_bytes()).is_err());
+    fn rejects_ambiguous_documents() {
+        assert!(Manifest::parse(manifest_json(r#","manifests":[]"#).as_bytes()).is_err());
         assert!(Index::parse(br#"{"schemaVersion":2,"manifests":[],"layers":[]}"#).is_err());
-        // serde takes a list for the fields in their order.
+        // serde would accept an array as the struct's fields in order.
         assert!(Index::parse(br"[2,null,null,[],null,{}]").is_err());
-        assert!(Manifest::parse(manifest(r#","manifests":[],"manifests":[]"#).as_bytes()).is_err());
+        assert!(Manifest::parse(manifest_json(r#","manifests":[],"manifests":[]"#).as_bytes()).is_err());
     }
 
     #[test]
-    fn a_field_in_another_case_is_refused_because_go_would_take_it() {
-        for more in [r#","Layers":[]"#, r#","Manifests":[]"#, ",\"layer\u{17f}\":[]"] {
-            assert!(Manifest::parse(manifest(more).as_bytes()).is_err(), "{more}");
+    fn rejects_known_fields_in_another_letter_case() {
+        for extra_fields in [r#","Layers":[]"#, r#","Manifests":[]"#, ",\"layer\u{17f}\":[]"] {
+            assert!(Manifest::parse(manifest_json(extra_fields).as_bytes()).is_err(), "{extra_fields}");
         }
         assert!(Config::parse(br#"{"rootfs":{"diff_ids":[],"Diff_IDs":[]}}"#).is_err());
-        // Labels are people's own, and a config of Docker's may have a `Size`.
-        assert!(Manifest::parse(manifest(r#","annotations":{"Size":"1"}"#).as_bytes()).is_ok());
+        // Label and annotation keys are user-defined, and a Docker config may have a `Size`.
+        assert!(Manifest::parse(manifest_json(r#","annotations":{"Size":"1"}"#).as_bytes()).is_ok());
         let config = br#"{"Size":7,"config":{"Labels":{"OS":"a"}},"rootfs":{"diff_ids":[]}}"#;
         assert!(Config::parse(config).is_ok());
     }
 
     #[test]
-    fn a_document_of_more_than_4_mib_is_refused() {
-        let long = manifest(&format!(r#","annotations":{{"a":"{}"}}"#, "x".repeat(4 << 20)));
-        assert_eq!(Manifest::parse(long.as_bytes()).unwrap_err().word(), "too_large");
+    fn rejects_a_document_over_4_mib() {
+        let long = manifest_json(&format!(r#","annotations":{{"a":"{}"}}"#, "x".repeat(4 << 20)));
+        assert_eq!(Manifest::parse(long.as_bytes()).unwrap_err().code(), "too_large");
     }
 
     #[test]
-    fn steps_without_a_layer_are_passed_over() {
-        let digest = Digest::of(b"");
+    fn layer_commands_skip_empty_layers() {
+        let digest = Digest::sha256(b"");
         let config = format!(
             r#"{{"rootfs":{{"diff_ids":["{digest}"]}},"history":[{{"created_by":"ENV a=b","empty_layer":true}},{{"created_by":"COPY"}}]}}"#
         );
-        assert_eq!(Config::parse(config.as_bytes()).unwrap().steps(), [Some("COPY")]);
+        assert_eq!(Config::parse(config.as_bytes()).unwrap().layer_commands(), [Some("COPY")]);
     }
 }

@@ -1,39 +1,39 @@
-//! What a layer has where.
+//! A compact index of the paths in a layer.
 //!
-//! A layer may have millions of entries, and what is asked for are a few
-//! thousand paths. So of each entry only eight bytes remain: a hash of its
-//! path, and in the lowest bits what it does to the layers below.
+//! A layer may have millions of entries, while callers look up only a few thousand paths. Each entry is
+//! therefore reduced to eight bytes: a hash of its path, with flags in the lowest bits that describe its
+//! effect on the lower layers.
 
 use sha2::{Digest as _, Sha256};
 
-use crate::entry::{Entry, Kind, Limits};
+use crate::entry::{Entry, EntryKind, Limits};
 use crate::walk::too_large;
 use crate::{Error, Result};
 
-/// What is at the path itself: nothing, a directory, something else, or a link.
-pub(crate) const AT: u64 = 0b011;
+/// The flag bits for the entry type: none, directory, file (or special file), or link.
+pub(crate) const TYPE_MASK: u64 = 0b011;
 const DIRECTORY: u64 = 0b001;
 pub(crate) const FILE: u64 = 0b010;
 pub(crate) const LINK: u64 = 0b011;
-/// What lower layers have there and below is gone.
-pub(crate) const COVERS: u64 = 0b100;
-const MARKS: u64 = 0b111;
+/// The flag for an entry that hides this path, and everything under it, in the lower layers.
+pub(crate) const HIDES_LOWER: u64 = 0b100;
+const FLAGS_MASK: u64 = 0b111;
 
-/// The text of all links of a layer.
-const LINK_BYTES: usize = 64 << 20;
-/// The first bytes of a kept outline; the digit is the version of its form.
+/// The maximum total length of the link targets in a layer.
+const MAX_LINK_TARGET_BYTES: usize = 64 << 20;
+/// The magic bytes of a serialized outline; the digit is the format version.
 const MAGIC: &[u8; 8] = b"outline1";
 
-/// What a layer has where, without contents: eight bytes an entry, and the links.
+/// A compact index of a layer's paths, without content: eight bytes per entry, plus the links.
 ///
-/// It can be kept with what else is known of the layer, by its `diff_id`.
+/// It can be cached under the layer's `diff_id`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outline {
-    /// Hash and marks of each path, in order.
+pub struct LayerOutline {
+    /// The hash and flags of each path, sorted.
     entries: Vec<u64>,
-    /// The links, in order of their paths' hashes.
+    /// The links, sorted by the hash of their path.
     links: Vec<Link>,
-    /// Their targets, one after the other.
+    /// The concatenated link targets.
     targets: Vec<u8>,
 }
 
@@ -41,98 +41,100 @@ pub struct Outline {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Link {
     hash: u64,
-    /// Where its target is among all targets.
+    /// The offset of the target in `LayerOutline::targets`.
     start: u32,
     length: u32,
-    hard: bool,
+    is_hard: bool,
 }
 
-/// An outline in the making.
+/// Builds a [`LayerOutline`] from the entries of a layer.
 #[derive(Debug)]
-pub(crate) struct Sketch {
-    outline: Outline,
-    most: u64,
+pub(crate) struct OutlineBuilder {
+    outline: LayerOutline,
+    max_entries: u64,
 }
 
-impl Sketch {
+impl OutlineBuilder {
     pub(crate) fn new(limits: &Limits) -> Self {
-        Self { outline: Outline::default(), most: limits.entries }
+        Self { outline: LayerOutline::default(), max_entries: limits.max_entries }
     }
 
     pub(crate) fn add(&mut self, entry: &Entry<'_>) -> Result<()> {
-        let hash = hash(entry.path);
+        let hash = path_hash(entry.path);
         let outline = &mut self.outline;
-        if outline.entries.len() as u64 == self.most {
-            return Err(too_large("a layer", format!("{} entries", self.most)));
+        if outline.entries.len() as u64 == self.max_entries {
+            return Err(too_large("a layer", format!("{} entries", self.max_entries)));
         }
         outline.entries.push(match entry.kind {
-            Kind::File { .. } | Kind::Special => hash | FILE | COVERS,
-            Kind::Directory => hash | DIRECTORY,
-            Kind::Symlink { .. } | Kind::HardLink { .. } => hash | LINK | COVERS,
-            Kind::Whiteout => hash | COVERS,
-            Kind::Opaque => hash | DIRECTORY | COVERS,
+            EntryKind::File { .. } | EntryKind::Special => hash | FILE | HIDES_LOWER,
+            EntryKind::Directory => hash | DIRECTORY,
+            EntryKind::Symlink { .. } | EntryKind::HardLink { .. } => hash | LINK | HIDES_LOWER,
+            EntryKind::Whiteout => hash | HIDES_LOWER,
+            EntryKind::Opaque => hash | DIRECTORY | HIDES_LOWER,
         });
-        if let Kind::Symlink { target } | Kind::HardLink { target } = entry.kind {
-            let hard = matches!(entry.kind, Kind::HardLink { .. });
+        if let EntryKind::Symlink { target } | EntryKind::HardLink { target } = entry.kind {
+            let is_hard = matches!(entry.kind, EntryKind::HardLink { .. });
             let start = u32::try_from(outline.targets.len()).unwrap_or(u32::MAX);
             let length = u32::try_from(target.len()).unwrap_or(u32::MAX);
             outline.targets.extend_from_slice(target);
-            outline.links.push(Link { hash, start, length, hard });
-            if outline.targets.len() > LINK_BYTES {
+            outline.links.push(Link { hash, start, length, is_hard });
+            if outline.targets.len() > MAX_LINK_TARGET_BYTES {
                 return Err(too_large("the links of a layer", "64 MiB".to_owned()));
             }
         }
         Ok(())
     }
 
-    pub(crate) fn finish(self) -> Outline {
+    pub(crate) fn finish(self) -> LayerOutline {
         let mut outline = self.outline;
-        // Stable: of several entries at one path the last one counts.
-        outline.entries.sort_by_key(|entry| entry & !MARKS);
-        outline.entries.dedup_by(|later, kept| {
-            let same = *later & !MARKS == *kept & !MARKS;
-            if same {
-                let at = if *later & AT == 0 { *kept & AT } else { *later & AT };
-                *kept = (*kept & !AT) | at | (*later & COVERS);
+        // The sort is stable, so the last of several entries for one path wins.
+        outline.entries.sort_by_key(|entry| entry & !FLAGS_MASK);
+        outline.entries.dedup_by(|later, earlier| {
+            let is_same_path = *later & !FLAGS_MASK == *earlier & !FLAGS_MASK;
+            if is_same_path {
+                let entry_type =
+                    if *later & TYPE_MASK == 0 { *earlier & TYPE_MASK } else { *later & TYPE_MASK };
+                *earlier = (*earlier & !TYPE_MASK) | entry_type | (*later & HIDES_LOWER);
             }
-            same
+            is_same_path
         });
         outline.links.sort_by_key(|link| link.hash);
-        outline.links.dedup_by(|later, kept| {
-            let same = later.hash == kept.hash;
-            if same {
-                *kept = *later;
+        outline.links.dedup_by(|later, earlier| {
+            let is_same_path = later.hash == earlier.hash;
+            if is_same_path {
+                *earlier = *later;
             }
-            same
+            is_same_path
         });
         outline.entries.shrink_to_fit();
         outline
     }
 }
 
-impl Outline {
-    /// How many paths there are.
+impl LayerOutline {
+    /// Returns the number of distinct paths.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether the layer holds nothing.
+    /// Returns whether the layer has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    pub(crate) fn marks(&self, hash: u64) -> u64 {
-        let found = self.entries.binary_search_by_key(&hash, |entry| entry & !MARKS);
-        found.map_or(0, |place| self.entries[place] & MARKS)
+    pub(crate) fn flags(&self, hash: u64) -> u64 {
+        let search = self.entries.binary_search_by_key(&hash, |entry| entry & !FLAGS_MASK);
+        search.map_or(0, |index| self.entries[index] & FLAGS_MASK)
     }
 
+    /// Returns the target of a link and whether it is a hard link.
     pub(crate) fn link(&self, hash: u64) -> Option<(&[u8], bool)> {
         let link = self.links[self.links.binary_search_by_key(&hash, |link| link.hash).ok()?];
         let start = link.start as usize;
-        Some((self.targets.get(start..start + link.length as usize)?, link.hard))
+        Some((self.targets.get(start..start + link.length as usize)?, link.is_hard))
     }
 
-    /// Its bytes, to be kept.
+    /// Serializes the outline for caching.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = MAGIC.to_vec();
         for count in [self.entries.len(), self.links.len(), self.targets.len()] {
@@ -140,7 +142,7 @@ impl Outline {
         }
         bytes.extend(self.entries.iter().flat_map(|entry| entry.to_le_bytes()));
         for link in &self.links {
-            bytes.extend_from_slice(&(link.hash | u64::from(link.hard)).to_le_bytes());
+            bytes.extend_from_slice(&(link.hash | u64::from(link.is_hard)).to_le_bytes());
             bytes.extend_from_slice(&link.start.to_le_bytes());
             bytes.extend_from_slice(&link.length.to_le_bytes());
         }
@@ -148,38 +150,46 @@ impl Outline {
         bytes
     }
 
-    /// Reads what [`Outline::to_bytes`] wrote.
+    /// Deserializes the output of [`LayerOutline::to_bytes`].
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if the bytes are no outline, or one of another version.
+    /// [`Error::Unreadable`] if the bytes are malformed or of another format version.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self> {
-        Self::read(bytes).ok_or_else(|| Error::Unreadable("no outline of a layer".to_owned()))
+        Self::decode(bytes).ok_or_else(|| Error::Unreadable("no outline of a layer".to_owned()))
     }
 
-    fn read(bytes: &[u8]) -> Option<Self> {
+    fn decode(bytes: &[u8]) -> Option<Self> {
         let rest = bytes.strip_prefix(MAGIC)?;
         let (counts, rest) = rest.split_at_checked(24)?;
         let counts: Vec<usize> =
-            words(counts).map(|count| usize::try_from(count).ok()).collect::<Option<_>>()?;
+            le_words(counts).map(|count| usize::try_from(count).ok()).collect::<Option<_>>()?;
         let (entries, rest) = rest.split_at_checked(counts[0].checked_mul(8)?)?;
         let (links, targets) = rest.split_at_checked(counts[1].checked_mul(16)?)?;
         let links = links.chunks_exact(16).map(|link| {
-            let hash = words(link).next().unwrap_or_default();
-            let half = |at| link[at..].first_chunk().copied().map_or(0, u32::from_le_bytes);
-            Link { hash: hash & !MARKS, start: half(8), length: half(12), hard: hash & 1 == 1 }
+            let hash = le_words(link).next().unwrap_or_default();
+            let read_u32 = |offset| link[offset..].first_chunk().copied().map_or(0, u32::from_le_bytes);
+            Link {
+                hash: hash & !FLAGS_MASK,
+                start: read_u32(8),
+                length: read_u32(12),
+                is_hard: hash & 1 == 1,
+            }
         });
-        let outline =
-            Self { entries: words(entries).collect(), links: links.collect(), targets: targets.to_owned() };
-        let in_order = outline.entries.is_sorted() && outline.links.is_sorted_by_key(|link| link.hash);
-        (in_order && outline.targets.len() == counts[2]).then_some(outline)
+        let outline = Self {
+            entries: le_words(entries).collect(),
+            links: links.collect(),
+            targets: targets.to_owned(),
+        };
+        let is_sorted = outline.entries.is_sorted() && outline.links.is_sorted_by_key(|link| link.hash);
+        (is_sorted && outline.targets.len() == counts[2]).then_some(outline)
     }
 }
 
-fn words(bytes: &[u8]) -> impl Iterator<Item = u64> {
+fn le_words(bytes: &[u8]) -> impl Iterator<Item = u64> {
     bytes.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word))
 }
 
-/// Of a cryptographic hash, so that it is the same everywhere and in all versions.
-pub(crate) fn hash(path: &[u8]) -> u64 {
-    Sha256::digest(path).first_chunk().copied().map_or(0, u64::from_le_bytes) & !MARKS
+/// Hashes a path with SHA-256, so that cached outlines are valid across platforms and versions.
+pub(crate) fn path_hash(path: &[u8]) -> u64 {
+    Sha256::digest(path).first_chunk().copied().map_or(0, u64::from_le_bytes) & !FLAGS_MASK
 }

@@ -1,246 +1,267 @@
-//! What is seen through the layers from the top.
+//! Resolves paths in the merged file system of an image's layers.
 
-use crate::outline::{AT, COVERS, FILE, LINK, Outline, hash};
+use crate::outline::{FILE, HIDES_LOWER, LINK, LayerOutline, TYPE_MASK, path_hash};
 
-/// So many links one path may lead through, as in the kernel.
-const LINKS: usize = 40;
+/// The maximum number of links followed for one path, as in the Linux kernel.
+const MAX_LINKS_FOLLOWED: usize = 40;
 
-/// The layers of an image, one on the other.
+/// The merged view of an image's layers, with whiteouts applied.
 ///
 /// The rules are those of the
 /// [OCI image specification, layer.md](https://github.com/opencontainers/image-spec/blob/main/layer.md).
 #[derive(Clone, Debug)]
 pub struct Overlay<'a> {
-    layers: Vec<&'a Outline>,
+    layers: Vec<&'a LayerOutline>,
 }
 
-/// Where the content of a file is.
+/// The layer and path that hold the content of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
-    /// The layer, from 0 at the bottom.
+pub struct FileLocation {
+    /// The layer index; 0 is the bottom layer.
     pub layer: usize,
-    /// The path there of the entry with the content.
+    /// The path of the entry with the content in that layer.
     pub path: Vec<u8>,
 }
 
 impl<'a> Overlay<'a> {
-    /// The layers, the lowest first.
-    pub fn new(layers: impl IntoIterator<Item = &'a Outline>) -> Self {
+    /// Creates an overlay from the outlines of the layers, lowest first.
+    pub fn new(layers: impl IntoIterator<Item = &'a LayerOutline>) -> Self {
         Self { layers: layers.into_iter().collect() }
     }
 
-    /// Whether what `layer` has at `path` is seen from the top: no higher layer
-    /// replaces or removes it, or a directory on the way to it.
+    /// Returns whether the entry at `path` in `layer` is visible in the merged file system: no higher layer
+    /// replaces or removes it or one of its parent directories.
     pub fn is_visible(&self, layer: usize, path: &[u8]) -> bool {
-        let (own, above) = hashes(path);
-        self.layers.iter().skip(layer + 1).all(|higher| higher.marks(own) == 0 && !covers(higher, &above))
+        let (hash, ancestors) = path_and_ancestor_hashes(path);
+        self.layers
+            .iter()
+            .skip(layer + 1)
+            .all(|higher| higher.flags(hash) == 0 && !hides_any(higher, &ancestors))
     }
 
-    /// The file at a path, links followed as from inside the image; `None` if there is none.
-    pub fn find(&self, path: &[u8]) -> Option<Found> {
-        let mut links = 0;
-        self.follow(self.layers.len(), path, &mut links)
+    /// Finds the file at `path`, following links as from inside the image. Returns `None` if there is no such
+    /// file.
+    pub fn find(&self, path: &[u8]) -> Option<FileLocation> {
+        let mut links_followed = 0;
+        self.resolve(self.layers.len(), path, &mut links_followed)
     }
 
-    /// The file a hard link of `layer` means, which is what was at its target
-    /// when that layer was made; `None` if there is none.
-    pub fn linked(&self, layer: usize, target: &[u8]) -> Option<Found> {
-        let mut links = 0;
-        // A layer that moves a file may link to what it takes away itself.
-        let seen = self.follow((layer + 1).min(self.layers.len()), target, &mut links);
-        seen.or_else(|| self.follow(layer.min(self.layers.len()), target, &mut links))
+    /// Finds the file that a hard link in `layer` refers to: the file at `target` when that layer was
+    /// created. Returns `None` if there was none.
+    pub fn resolve_hard_link(&self, layer: usize, target: &[u8]) -> Option<FileLocation> {
+        let mut links_followed = 0;
+        // A layer that moves a file may link to a path that it also deletes.
+        let location = self.resolve((layer + 1).min(self.layers.len()), target, &mut links_followed);
+        location.or_else(|| self.resolve(layer.min(self.layers.len()), target, &mut links_followed))
     }
 
-    /// The topmost of the lowest `count` layers that has something at a path, and what.
-    fn top(&self, count: usize, path: &[u8]) -> Option<(usize, u64)> {
-        let (own, above) = hashes(path);
-        for (layer, outline) in self.layers[..count].iter().enumerate().rev() {
-            let marks = outline.marks(own);
-            if marks & AT != 0 {
-                return Some((layer, marks & AT));
+    /// Returns the topmost of the lowest `layer_count` layers with a visible entry at `path`, and the entry's
+    /// type.
+    fn topmost_entry(&self, layer_count: usize, path: &[u8]) -> Option<(usize, u64)> {
+        let (hash, ancestors) = path_and_ancestor_hashes(path);
+        for (layer, outline) in self.layers[..layer_count].iter().enumerate().rev() {
+            let flags = outline.flags(hash);
+            if flags & TYPE_MASK != 0 {
+                return Some((layer, flags & TYPE_MASK));
             }
-            if marks & COVERS != 0 || covers(outline, &above) {
+            if flags & HIDES_LOWER != 0 || hides_any(outline, &ancestors) {
                 return None;
             }
         }
         None
     }
 
-    /// The file at a path in the lowest `count` layers.
-    fn follow(&self, count: usize, path: &[u8], links: &mut usize) -> Option<Found> {
-        let mut place = Vec::new();
-        let mut ahead: Vec<Vec<u8>> = parts(path);
-        while let Some(part) = ahead.pop() {
-            if part == b".." {
-                place.truncate(place.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
+    /// Resolves `path` to a file, using only the lowest `layer_count` layers.
+    fn resolve(&self, layer_count: usize, path: &[u8], links_followed: &mut usize) -> Option<FileLocation> {
+        let mut resolved = Vec::new();
+        let mut pending: Vec<Vec<u8>> = reversed_components(path);
+        while let Some(component) = pending.pop() {
+            if component == b".." {
+                resolved.truncate(resolved.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
                 continue;
             }
-            let parent = place.len();
-            if parent > 0 {
-                place.push(b'/');
+            let parent_len = resolved.len();
+            if parent_len > 0 {
+                resolved.push(b'/');
             }
-            place.extend_from_slice(&part);
-            let Some((layer, LINK)) = self.top(count, &place) else { continue };
-            let (target, hard) = self.layers[layer].link(hash(&place))?;
-            *links += 1;
-            if *links > LINKS {
+            resolved.extend_from_slice(&component);
+            let Some((layer, LINK)) = self.topmost_entry(layer_count, &resolved) else { continue };
+            let (target, is_hard) = self.layers[layer].link(path_hash(&resolved))?;
+            *links_followed += 1;
+            if *links_followed > MAX_LINKS_FOLLOWED {
                 return None;
             }
-            if hard {
-                return if ahead.is_empty() { self.hard(layer, target, links) } else { None };
+            if is_hard {
+                return if pending.is_empty() {
+                    self.follow_hard_link(layer, target, links_followed)
+                } else {
+                    None
+                };
             }
-            place.truncate(if target.starts_with(b"/") { 0 } else { parent });
-            ahead.extend(parts(target));
+            resolved.truncate(if target.starts_with(b"/") { 0 } else { parent_len });
+            pending.extend(reversed_components(target));
         }
-        // A layer made from names alone may have it behind a link that is a
-        // directory's: `lib/x` over `lib -> usr/lib`.
-        let found = |path: &[u8]| match self.top(count, path)? {
-            (layer, FILE) => Some(Found { layer, path: path.to_owned() }),
+        // A layer built from bare paths may store a file under a symlinked directory, such as `lib/x` over
+        // `lib -> usr/lib`. Try the unresolved path too.
+        let file_at = |path: &[u8]| match self.topmost_entry(layer_count, path)? {
+            (layer, FILE) => Some(FileLocation { layer, path: path.to_owned() }),
             _ => None,
         };
-        found(&place).or_else(|| found(path))
+        file_at(&resolved).or_else(|| file_at(path))
     }
 
-    fn hard(&self, layer: usize, target: &[u8], links: &mut usize) -> Option<Found> {
-        self.follow(layer + 1, target, links).or_else(|| self.follow(layer, target, links))
+    fn follow_hard_link(
+        &self,
+        layer: usize,
+        target: &[u8],
+        links_followed: &mut usize,
+    ) -> Option<FileLocation> {
+        self.resolve(layer + 1, target, links_followed)
+            .or_else(|| self.resolve(layer, target, links_followed))
     }
 }
 
-/// The hash of a path, and those of the directories it is in, the root among them.
-fn hashes(path: &[u8]) -> (u64, Vec<u64>) {
+/// Returns the hash of a path and the hashes of its ancestors, including the root.
+fn path_and_ancestor_hashes(path: &[u8]) -> (u64, Vec<u64>) {
     let slashes = path.iter().enumerate().filter(|(_, byte)| **byte == b'/');
-    let above = slashes.map(|(end, _)| hash(&path[..end])).chain((!path.is_empty()).then(|| hash(b"")));
-    (hash(path), above.collect())
+    let ancestors =
+        slashes.map(|(end, _)| path_hash(&path[..end])).chain((!path.is_empty()).then(|| path_hash(b"")));
+    (path_hash(path), ancestors.collect())
 }
 
-fn covers(outline: &Outline, directories: &[u64]) -> bool {
-    directories.iter().any(|directory| outline.marks(*directory) & COVERS != 0)
+fn hides_any(outline: &LayerOutline, directories: &[u64]) -> bool {
+    directories.iter().any(|directory| outline.flags(*directory) & HIDES_LOWER != 0)
 }
 
-/// The names of a path, the last one first.
-fn parts(path: &[u8]) -> Vec<Vec<u8>> {
-    let names = path.split(|&byte| byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
-    names.rev().map(<[u8]>::to_owned).collect()
+/// Returns the components of a path in reverse order.
+fn reversed_components(path: &[u8]) -> Vec<Vec<u8>> {
+    let components = path.split(|&byte| byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
+    components.rev().map(<[u8]>::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::{Entry, Kind, Limits};
-    use crate::outline::Sketch;
+    use crate::entry::{Entry, EntryKind, Limits};
+    use crate::outline::OutlineBuilder;
 
-    fn outline(entries: &[(&str, Kind<'_>)]) -> Outline {
-        let mut sketch = Sketch::new(&Limits::default());
+    fn outline(entries: &[(&str, EntryKind<'_>)]) -> LayerOutline {
+        let mut builder = OutlineBuilder::new(&Limits::default());
         for (path, kind) in entries {
-            sketch.add(&Entry { path: path.as_bytes(), kind: *kind, mode: 0o644, owner: (0, 0) }).unwrap();
+            builder.add(&Entry { path: path.as_bytes(), kind: *kind, mode: 0o644, owner: (0, 0) }).unwrap();
         }
-        sketch.finish()
+        builder.finish()
     }
 
-    const A_FILE: Kind<'_> = Kind::File { size: 1, mode: 0o644 };
+    const A_FILE: EntryKind<'_> = EntryKind::File { size: 1, mode: 0o644 };
 
-    fn to(target: &str) -> Kind<'_> {
-        Kind::Symlink { target: target.as_bytes() }
+    fn symlink(target: &str) -> EntryKind<'_> {
+        EntryKind::Symlink { target: target.as_bytes() }
     }
 
-    fn hard(target: &str) -> Kind<'_> {
-        Kind::HardLink { target: target.as_bytes() }
+    fn hard_link(target: &str) -> EntryKind<'_> {
+        EntryKind::HardLink { target: target.as_bytes() }
     }
 
-    fn found(overlay: &Overlay<'_>, path: &str) -> Option<(usize, String)> {
+    fn locate(overlay: &Overlay<'_>, path: &str) -> Option<(usize, String)> {
         overlay.find(path.as_bytes()).map(|found| (found.layer, String::from_utf8(found.path).unwrap()))
     }
 
     #[test]
-    fn whiteouts_opaque_directories_and_replacements_hide_what_is_below() {
+    fn whiteouts_opaque_directories_and_replacements_hide_lower_entries() {
         let base =
             outline(&[("a/b/c", A_FILE), ("d", A_FILE), ("e/f", A_FILE), ("g", A_FILE), ("h/i", A_FILE)]);
         let top = outline(&[
-            ("a/b", Kind::Whiteout),
-            ("d", Kind::Directory),
-            ("e", Kind::Opaque),
+            ("a/b", EntryKind::Whiteout),
+            ("d", EntryKind::Directory),
+            ("e", EntryKind::Opaque),
             ("e/f2", A_FILE),
-            ("h", Kind::Directory),
+            ("h", EntryKind::Directory),
         ]);
         let overlay = Overlay::new([&base, &top]);
-        let seen = ["a/b/c", "d", "e/f", "g", "h/i"].map(|path| overlay.is_visible(0, path.as_bytes()));
-        assert_eq!(seen, [false, false, false, true, true]);
-        assert_eq!(found(&overlay, "e/f2"), Some((1, "e/f2".into())));
-        assert_eq!(found(&overlay, "e/f"), None);
-        assert_eq!(found(&overlay, "h/i"), Some((0, "h/i".into())));
+        let visible = ["a/b/c", "d", "e/f", "g", "h/i"].map(|path| overlay.is_visible(0, path.as_bytes()));
+        assert_eq!(visible, [false, false, false, true, true]);
+        assert_eq!(locate(&overlay, "e/f2"), Some((1, "e/f2".into())));
+        assert_eq!(locate(&overlay, "e/f"), None);
+        assert_eq!(locate(&overlay, "h/i"), Some((0, "h/i".into())));
     }
 
     #[test]
-    fn a_directory_replaced_by_a_file_takes_what_was_inside() {
+    fn replacing_a_directory_with_a_file_hides_its_content() {
         let (base, top) = (outline(&[("a/b", A_FILE)]), outline(&[("a", A_FILE)]));
         assert!(!Overlay::new([&base, &top]).is_visible(0, b"a/b"));
-        // Put back above that, only the new one is seen.
-        let last = outline(&[("a", Kind::Directory), ("a/c", A_FILE)]);
+        // If a higher layer recreates the directory, only the new content is visible.
+        let last = outline(&[("a", EntryKind::Directory), ("a/c", A_FILE)]);
         let overlay = Overlay::new([&base, &top, &last]);
-        assert_eq!((found(&overlay, "a/b"), found(&overlay, "a")), (None, None));
-        assert_eq!(found(&overlay, "a/c"), Some((2, "a/c".into())));
+        assert_eq!((locate(&overlay, "a/b"), locate(&overlay, "a")), (None, None));
+        assert_eq!(locate(&overlay, "a/c"), Some((2, "a/c".into())));
     }
 
     #[test]
     fn the_whole_root_can_be_opaque() {
-        let (base, top) = (outline(&[("a", A_FILE)]), outline(&[("", Kind::Opaque), ("b", A_FILE)]));
+        let (base, top) = (outline(&[("a", A_FILE)]), outline(&[("", EntryKind::Opaque), ("b", A_FILE)]));
         let overlay = Overlay::new([&base, &top]);
         assert!(!overlay.is_visible(0, b"a") && overlay.is_visible(1, b"b"));
-        assert_eq!(found(&overlay, "a"), None);
+        assert_eq!(locate(&overlay, "a"), None);
     }
 
     #[test]
-    fn a_whiteout_does_not_concern_its_own_layer() {
+    fn a_whiteout_does_not_affect_its_own_layer() {
         let (base, top) = (
             outline(&[("a/b", A_FILE)]),
-            outline(&[("a", Kind::Whiteout), ("a", Kind::Directory), ("a/c", A_FILE)]),
+            outline(&[("a", EntryKind::Whiteout), ("a", EntryKind::Directory), ("a/c", A_FILE)]),
         );
         let overlay = Overlay::new([&base, &top]);
-        assert_eq!((found(&overlay, "a/b"), found(&overlay, "a/c")), (None, Some((1, "a/c".into()))));
+        assert_eq!((locate(&overlay, "a/b"), locate(&overlay, "a/c")), (None, Some((1, "a/c".into()))));
     }
 
     #[test]
     fn links_are_followed_inside_the_image() {
         let base = outline(&[
             ("usr/lib/os-release", A_FILE),
-            ("etc/os-release", to("../usr/lib/os-release")),
-            ("lib", to("usr/lib")),
-            ("up", to("../../../../usr/lib/os-release")),
-            ("loop", to("loop")),
+            ("etc/os-release", symlink("../usr/lib/os-release")),
+            ("lib", symlink("usr/lib")),
+            ("up", symlink("../../../../usr/lib/os-release")),
+            ("loop", symlink("loop")),
         ]);
-        let top = outline(&[("usr/lib/os-release", A_FILE), ("lib/x", A_FILE), ("abs", to("/lib"))]);
+        let top = outline(&[("usr/lib/os-release", A_FILE), ("lib/x", A_FILE), ("abs", symlink("/lib"))]);
         let overlay = Overlay::new([&base, &top]);
         for path in ["etc/os-release", "lib/os-release", "abs/os-release", "up", "/etc/../lib/./os-release"] {
-            assert_eq!(found(&overlay, path), Some((1, "usr/lib/os-release".into())), "{path}");
+            assert_eq!(locate(&overlay, path), Some((1, "usr/lib/os-release".into())), "{path}");
         }
-        assert_eq!(found(&overlay, "lib/x"), Some((1, "lib/x".into())));
+        assert_eq!(locate(&overlay, "lib/x"), Some((1, "lib/x".into())));
         assert_eq!(
-            (found(&overlay, "loop"), found(&overlay, "loop/x"), found(&overlay, "lib")),
+            (locate(&overlay, "loop"), locate(&overlay, "loop/x"), locate(&overlay, "lib")),
             (None, None, None)
         );
     }
 
     #[test]
-    fn a_hard_link_means_what_was_there_when_its_layer_was_made() {
+    fn a_hard_link_refers_to_the_file_as_of_its_own_layer() {
         let base = outline(&[("a", A_FILE)]);
-        let middle = outline(&[("b", hard("a")), ("a", Kind::Whiteout)]);
-        let top = outline(&[("a", A_FILE), ("c", hard("b"))]);
+        let middle = outline(&[("b", hard_link("a")), ("a", EntryKind::Whiteout)]);
+        let top = outline(&[("a", A_FILE), ("c", hard_link("b"))]);
         let overlay = Overlay::new([&base, &middle, &top]);
-        assert_eq!(found(&overlay, "b"), Some((0, "a".into())));
-        assert_eq!(found(&overlay, "c"), Some((0, "a".into())));
-        assert_eq!(overlay.linked(1, b"a"), Some(Found { layer: 0, path: b"a".to_vec() }));
-        assert_eq!(overlay.linked(1, b"none"), None);
+        assert_eq!(locate(&overlay, "b"), Some((0, "a".into())));
+        assert_eq!(locate(&overlay, "c"), Some((0, "a".into())));
+        assert_eq!(overlay.resolve_hard_link(1, b"a"), Some(FileLocation { layer: 0, path: b"a".to_vec() }));
+        assert_eq!(overlay.resolve_hard_link(1, b"none"), None);
     }
 
     #[test]
-    fn an_outline_is_kept_and_read_again() {
-        let kept =
-            outline(&[("a", A_FILE), ("b", hard("a")), ("c", to("/x")), ("d", Kind::Opaque), ("a", to("c"))]);
-        let bytes = kept.to_bytes();
-        assert_eq!(Outline::from_bytes(&bytes).unwrap(), kept);
-        for cut in 0..bytes.len() {
-            assert!(Outline::from_bytes(&bytes[..cut]).is_err());
+    fn an_outline_round_trips_through_bytes() {
+        let original = outline(&[
+            ("a", A_FILE),
+            ("b", hard_link("a")),
+            ("c", symlink("/x")),
+            ("d", EntryKind::Opaque),
+            ("a", symlink("c")),
+        ]);
+        let bytes = original.to_bytes();
+        assert_eq!(LayerOutline::from_bytes(&bytes).unwrap(), original);
+        for length in 0..bytes.len() {
+            assert!(LayerOutline::from_bytes(&bytes[..length]).is_err());
         }
-        assert!(Outline::from_bytes(&[&bytes[..], b"x"].concat()).is_err());
+        assert!(LayerOutline::from_bytes(&[&bytes[..], b"x"].concat()).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! What an image runs on.
+//! The platform (operating system and architecture) of an image.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result};
 
-/// An operating system and a processor, in Go's words: `linux/arm64`, `linux/arm/v7`.
+/// An operating system and CPU architecture, with Go's names: `linux/arm64`, `linux/arm/v7`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Platform {
-    /// The processor: `amd64`, `arm64`, …
+    /// The CPU architecture: `amd64`, `arm64`, …
     #[serde(default)]
     pub architecture: String,
     /// The operating system.
     #[serde(default)]
     pub os: String,
-    /// The version of the operating system; Windows has them.
+    /// The version of the operating system, used by Windows images.
     #[serde(default, rename = "os.version", skip_serializing_if = "Option::is_none")]
     pub os_version: Option<String>,
-    /// The processor's variant, such as `v7`.
+    /// The CPU variant, such as `v7`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub variant: Option<String>,
 }
 
 impl Platform {
-    /// This machine's.
-    pub fn own() -> Self {
+    /// Returns Linux on the architecture of this host.
+    pub fn host() -> Self {
         let architecture = match std::env::consts::ARCH {
             "x86_64" => "amd64",
             "aarch64" => "arm64",
@@ -38,16 +38,16 @@ impl Platform {
         Self { architecture: architecture.into(), os: "linux".into(), os_version: None, variant: None }
     }
 
-    /// Whether an image for `self` is what somebody wants who asks for `wanted`.
-    /// A variant that is not asked for does not matter.
-    pub fn suits(&self, wanted: &Self) -> bool {
-        self.os == wanted.os
-            && self.architecture == wanted.architecture
-            && (wanted.variant.is_none() || self.variant() == wanted.variant())
+    /// Returns whether an image for this platform satisfies a request for `requested`. The variant is
+    /// compared only if the request has one.
+    pub fn satisfies(&self, requested: &Self) -> bool {
+        self.os == requested.os
+            && self.architecture == requested.architecture
+            && (requested.variant.is_none() || self.effective_variant() == requested.effective_variant())
     }
 
-    /// arm64 is v8 and arm is v7 if nothing else is said.
-    fn variant(&self) -> Option<&str> {
+    /// Returns the variant, which defaults to v8 for arm64 and v7 for arm.
+    fn effective_variant(&self) -> Option<&str> {
         match (self.architecture.as_str(), self.variant.as_deref()) {
             ("arm64", None) => Some("v8"),
             ("arm", None) => Some("v7"),
@@ -92,14 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_variant_matters_to_who_asks_for_it() {
+    fn compares_the_variant_only_if_requested() {
         let platform = |text: &str| text.parse::<Platform>().unwrap();
-        assert!(platform("linux/arm64/v8").suits(&platform("linux/arm64")));
-        assert!(platform("linux/arm64").suits(&platform("linux/arm64/v8")));
-        assert!(!platform("linux/arm/v6").suits(&platform("linux/arm/v7")));
+        assert!(platform("linux/arm64/v8").satisfies(&platform("linux/arm64")));
+        assert!(platform("linux/arm64").satisfies(&platform("linux/arm64/v8")));
+        assert!(!platform("linux/arm/v6").satisfies(&platform("linux/arm/v7")));
         assert_eq!(platform("linux/arm/v7").to_string(), "linux/arm/v7");
-        for wrong in ["", "linux", "linux/", "/amd64", "a/b/c/d", "linux/arm/"] {
-            assert!(wrong.parse::<Platform>().is_err(), "{wrong}");
+        for invalid in ["", "linux", "linux/", "/amd64", "a/b/c/d", "linux/arm/"] {
+            assert!(invalid.parse::<Platform>().is_err(), "{invalid}");
         }
     }
 }

@@ -1,29 +1,29 @@
-//! Names of images in registries.
+//! Parses and normalizes image references.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::{Digest, Error, Result};
 
-/// Where an image is in a registry: `registry/repository:tag@digest`.
+/// A reference to an image in a registry: `registry/repository:tag@digest`.
 ///
 /// The rules are those of
 /// [distribution/reference](https://github.com/distribution/reference/blob/main/reference.go),
 /// Docker's short names included: `debian:12` is `docker.io/library/debian:12`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Reference {
-    /// Host, and port if it has one: `docker.io`, `registry.lan:5000`.
+    /// The host with an optional port: `docker.io`, `registry.lan:5000`.
     pub registry: String,
-    /// The path there: `library/debian`.
+    /// The repository path in the registry: `library/debian`.
     pub repository: String,
-    /// The tag; `None` if only a digest is given. Without either it is `latest`.
+    /// The tag; `None` if only a digest is given. Defaults to `latest` if both are absent.
     pub tag: Option<String>,
     /// The digest, which wins over the tag.
     pub digest: Option<Digest>,
 }
 
 impl Reference {
-    /// The name in a reference as it is written, and its tag and digest if they are there.
+    /// Splits a reference into its name, tag and digest, without validating or normalizing them.
     pub fn split(text: &str) -> (&str, Option<&str>, Option<&str>) {
         let (name, digest) = text.split_once('@').map_or((text, None), |(name, digest)| (name, Some(digest)));
         // A colon before the last slash belongs to a port.
@@ -33,14 +33,14 @@ impl Reference {
         }
     }
 
-    /// What a registry's API is asked for: the digest, or the tag.
-    pub fn version(&self) -> &str {
+    /// Returns the reference for the registry's manifest endpoint: the digest, or else the tag.
+    pub fn digest_or_tag(&self) -> &str {
         self.digest.as_ref().map(Digest::as_str).or(self.tag.as_deref()).unwrap_or("latest")
     }
 
-    /// The same image by its digest, without the tag.
+    /// Returns a reference to `digest` in the same repository, without a tag.
     #[must_use]
-    pub fn at(&self, digest: Digest) -> Self {
+    pub fn with_digest(&self, digest: Digest) -> Self {
         Self { tag: None, digest: Some(digest), ..self.clone() }
     }
 }
@@ -49,11 +49,11 @@ impl FromStr for Reference {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let wrong = |why| Error::Unreadable(format!("`{text}` is not an image reference: {why}"));
+        let invalid = |reason| Error::Unreadable(format!("`{text}` is not an image reference: {reason}"));
         let (name, tag, digest) = Self::split(text);
         let digest = digest.map(str::parse).transpose()?;
         if tag.is_some_and(|tag| !is_tag(tag)) {
-            return Err(wrong("a tag has up to 128 letters, digits and any of _.- inside"));
+            return Err(invalid("a tag has up to 128 letters, digits and any of _.- inside"));
         }
         let (registry, path) = match name.split_once('/') {
             Some((first, rest)) if is_registry(first) => (first, rest),
@@ -61,12 +61,14 @@ impl FromStr for Reference {
         };
         let registry = if registry == "index.docker.io" { "docker.io" } else { registry };
         if !is_host(registry) {
-            return Err(wrong("the registry is not a host"));
+            return Err(invalid("the registry is not a host"));
         }
-        let short = registry == "docker.io" && !path.contains('/');
-        let repository = if short { format!("library/{path}") } else { path.to_owned() };
+        let is_official_image = registry == "docker.io" && !path.contains('/');
+        let repository = if is_official_image { format!("library/{path}") } else { path.to_owned() };
         if repository.len() > 255 || !repository.split('/').all(is_component) {
-            return Err(wrong("a repository has lower-case letters and digits, and any of ._- between them"));
+            return Err(invalid(
+                "a repository has lower-case letters and digits, and any of ._- between them",
+            ));
         }
         let tag = match (tag, &digest) {
             (None, None) => Some("latest".to_owned()),
@@ -89,9 +91,11 @@ impl fmt::Display for Reference {
     }
 }
 
-/// Whether the first part of a name is a registry rather than a user of Docker's.
-fn is_registry(part: &str) -> bool {
-    part == "localhost" || part.contains(['.', ':']) || part.bytes().any(|byte| byte.is_ascii_uppercase())
+/// Returns whether the first component of a name is a registry host rather than a Docker Hub namespace.
+fn is_registry(component: &str) -> bool {
+    component == "localhost"
+        || component.contains(['.', ':'])
+        || component.bytes().any(|byte| byte.is_ascii_uppercase())
 }
 
 fn is_host(text: &str) -> bool {
@@ -99,34 +103,35 @@ fn is_host(text: &str) -> bool {
         Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
         _ => (text, None),
     };
-    let label = |label: &str| {
-        !label.is_empty()
-            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
-            && !label.starts_with('-')
-            && !label.ends_with('-')
+    let is_valid_label = |is_valid_label: &str| {
+        !is_valid_label.is_empty()
+            && is_valid_label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+            && !is_valid_label.starts_with('-')
+            && !is_valid_label.ends_with('-')
     };
-    let named = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+    let is_valid_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
         Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => host.split('.').all(label),
+        None => host.split('.').all(is_valid_label),
     };
-    named && port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port > 0))
+    is_valid_host && port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port > 0))
 }
 
-/// Letters and digits, with `.`, `_`, `__` or any number of `-` between them.
+/// Returns whether `part` is a valid repository path component: lower-case letters and digits, separated by
+/// `.`, `_`, `__` or any number of `-`.
 fn is_component(part: &str) -> bool {
-    let alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     part.starts_with(|first: char| first.is_ascii_lowercase() || first.is_ascii_digit())
-        && part.bytes().last().is_some_and(alphanumeric)
-        && part
-            .split(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit())
-            .all(|between| matches!(between, "" | "." | "_" | "__") || between.bytes().all(|b| b == b'-'))
+        && part.bytes().last().is_some_and(is_alphanumeric)
+        && part.split(|c: char| c.is_ascii_lowercase() || c.is_ascii_digit()).all(|separator| {
+            matches!(separator, "" | "." | "_" | "__") || separator.bytes().all(|b| b == b'-')
+        })
 }
 
 pub(crate) fn is_tag(tag: &str) -> bool {
-    let word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
+    let is_word_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     (1..=128).contains(&tag.len())
-        && tag.bytes().next().is_some_and(word)
-        && tag.bytes().all(|byte| word(byte) || byte == b'.' || byte == b'-')
+        && tag.bytes().next().is_some_and(is_word_byte)
+        && tag.bytes().all(|byte| is_word_byte(byte) || byte == b'.' || byte == b'-')
 }
 
 #[cfg(test)]
@@ -134,28 +139,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_names_are_dockers() {
-        let full = |text: &str| text.parse::<Reference>().unwrap().to_string();
-        assert_eq!(full("debian"), "docker.io/library/debian:latest");
-        assert_eq!(full("grafana/loki:3.1"), "docker.io/grafana/loki:3.1");
-        assert_eq!(full("index.docker.io/debian:12"), "docker.io/library/debian:12");
-        assert_eq!(full("localhost/app"), "localhost/app:latest");
-        assert_eq!(full("registry.lan:5000/a/b__c:v1"), "registry.lan:5000/a/b__c:v1");
-        assert_eq!(full("[::1]:5000/a"), "[::1]:5000/a:latest");
+    fn expands_short_names_like_docker() {
+        let normalize = |text: &str| text.parse::<Reference>().unwrap().to_string();
+        assert_eq!(normalize("debian"), "docker.io/library/debian:latest");
+        assert_eq!(normalize("grafana/loki:3.1"), "docker.io/grafana/loki:3.1");
+        assert_eq!(normalize("index.docker.io/debian:12"), "docker.io/library/debian:12");
+        assert_eq!(normalize("localhost/app"), "localhost/app:latest");
+        assert_eq!(normalize("registry.lan:5000/a/b__c:v1"), "registry.lan:5000/a/b__c:v1");
+        assert_eq!(normalize("[::1]:5000/a"), "[::1]:5000/a:latest");
     }
 
     #[test]
-    fn a_digest_wins_over_the_tag_and_needs_none() {
-        let digest = Digest::of(b"");
-        let both: Reference = format!("debian:12@{digest}").parse().unwrap();
-        assert_eq!((both.version(), both.tag.as_deref()), (digest.as_str(), Some("12")));
-        assert_eq!(both.at(digest.clone()).to_string(), format!("docker.io/library/debian@{digest}"));
+    fn a_digest_overrides_the_tag_and_needs_no_tag() {
+        let digest = Digest::sha256(b"");
+        let reference: Reference = format!("debian:12@{digest}").parse().unwrap();
+        assert_eq!((reference.digest_or_tag(), reference.tag.as_deref()), (digest.as_str(), Some("12")));
+        assert_eq!(
+            reference.with_digest(digest.clone()).to_string(),
+            format!("docker.io/library/debian@{digest}")
+        );
         assert_eq!(format!("debian@{digest}").parse::<Reference>().unwrap().tag, None);
     }
 
     #[test]
-    fn what_no_registry_would_take_is_refused() {
-        for wrong in [
+    fn rejects_invalid_references() {
+        for invalid in [
             "",
             "/",
             "Debian",
@@ -174,7 +182,7 @@ mod tests {
             "-h.lan/a",
             "a.b/c..d",
         ] {
-            assert!(wrong.parse::<Reference>().is_err(), "{wrong}");
+            assert!(invalid.parse::<Reference>().is_err(), "{invalid}");
         }
     }
 }

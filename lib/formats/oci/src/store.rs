@@ -1,96 +1,99 @@
-//! Where blobs are, and where they are put.
+//! The traits for reading and writing blobs, and [`ImageSource`], an image in a store.
 
 use std::fmt::Debug;
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use crate::{DOCUMENT_BYTES, Descriptor, Error, Result, Verified};
+use crate::{Descriptor, Error, MAX_DOCUMENT_BYTES, Result, VerifyingReader};
 
-/// A place images are read from: a layout, an archive, a registry.
+/// Storage that images are read from: a layout, an archive or a registry.
 ///
-/// What it gives need not be verified: who reads does that.
-pub trait Store: Debug + Send + Sync {
-    /// The bytes of a blob from `offset` on, as a stream.
+/// Implementations need not verify the content; the caller does.
+pub trait BlobStore: Debug + Send + Sync {
+    /// Opens a blob for reading from `offset`.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if it is not there.
-    fn blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>>;
+    /// [`Error::Unreadable`] if the blob does not exist.
+    fn open_blob(&self, blob: &Descriptor, offset: u64) -> Result<Box<dyn Read + Send>>;
 
-    /// Where a blob comes, if it costs less to read blobs in their order; else 0.
+    /// Returns the position of a blob if reading in that order is cheaper, otherwise 0.
     fn position(&self, _blob: &Descriptor) -> u64 {
         0
     }
 
-    /// Whether it is known without asking anybody that a blob is not there.
-    fn lacks(&self, _blob: &Descriptor) -> bool {
+    /// Returns whether the blob is known to be missing, without making a network request.
+    fn is_known_missing(&self, _blob: &Descriptor) -> bool {
         false
     }
 
-    /// The bytes of a manifest or index. A registry has another door for these.
+    /// Opens a manifest or index. Registries serve these from a different endpoint than blobs.
     ///
     /// # Errors
-    /// [`Error::Unreadable`] if it is not there.
-    fn manifest(&self, manifest: &Descriptor) -> Result<Box<dyn Read + Send>> {
-        self.blob(manifest, 0)
+    /// [`Error::Unreadable`] if it does not exist.
+    fn open_manifest(&self, manifest: &Descriptor) -> Result<Box<dyn Read + Send>> {
+        self.open_blob(manifest, 0)
     }
 }
 
-/// A place images are written to: a layout, an archive, a registry.
-pub trait Sink: Debug + Send + Sync {
-    /// Whether the blob is there already, whole.
+/// Storage that images are written to: a layout, an archive or a registry.
+pub trait ImageSink: Debug + Send + Sync {
+    /// Returns whether the complete blob is already stored.
     ///
     /// # Errors
-    /// Fails if that can not be told.
-    fn has(&self, blob: &Descriptor) -> Result<bool>;
+    /// Fails if the storage cannot be queried.
+    fn has_blob(&self, blob: &Descriptor) -> Result<bool>;
 
-    /// Puts a blob there. It is seen whole and verified, or not at all.
+    /// Stores a blob atomically: it becomes visible only when it is complete and verified.
     ///
     /// # Errors
-    /// Fails if the stream does, or is not what the descriptor says.
+    /// Fails if reading `content` fails, or if it does not match the descriptor.
     fn put(&self, blob: &Descriptor, content: &mut dyn Read) -> Result<()>;
 
-    /// Puts a manifest or index there, after everything it names.
+    /// Stores a manifest or index. Everything that it refers to must be stored first.
     ///
     /// # Errors
-    /// As [`put`](Self::put).
+    /// Same as [`put`](Self::put).
     fn put_manifest(&self, manifest: &Descriptor, bytes: &[u8]) -> Result<()> {
         self.put(manifest, &mut &*bytes)
     }
 
-    /// Makes an image known under a name, in place of what had that name; last of all.
+    /// Points `name` at the image, replacing any image of that name. Call this last.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
+    /// Fails if the name cannot be written.
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()>;
 }
 
-/// An image where it was found: one manifest, or an index of several platforms.
+/// An image in a store: a single manifest, or a multi-platform index.
 #[derive(Clone, Debug)]
-pub struct Source {
-    /// Where its blobs are.
-    pub store: Arc<dyn Store>,
-    /// Its manifest or index.
+pub struct ImageSource {
+    /// The store that holds the image's blobs.
+    pub store: Arc<dyn BlobStore>,
+    /// The descriptor of the top-level manifest or index.
     pub root: Descriptor,
-    /// The names it has there: tags in a layout, whole references in an archive of Docker's.
+    /// The image's names in the store: tags in a layout, full references in a Docker archive.
     pub names: Vec<String>,
-    /// Whether the manifest was made up here, as an archive of Docker's has none.
-    pub made_up: bool,
+    /// Whether the manifest was synthesized, because a `docker save` archive has none.
+    pub is_synthesized: bool,
 }
 
-impl Source {
-    /// A manifest, index or config, whole and verified.
+impl ImageSource {
+    /// Reads and verifies an entire manifest, index or config.
     ///
     /// # Errors
-    /// Fails if it is not there, larger than [`DOCUMENT_BYTES`], or not what its digest says.
-    pub fn document(&self, document: &Descriptor) -> Result<Vec<u8>> {
-        if document.size > DOCUMENT_BYTES {
-            return Err(Error::TooLarge { what: document.digest.to_string(), limit: "4 MiB".to_owned() });
+    /// Fails if it is missing, larger than [`MAX_DOCUMENT_BYTES`], or does not match its digest.
+    pub fn read_document(&self, document: &Descriptor) -> Result<Vec<u8>> {
+        if document.size > MAX_DOCUMENT_BYTES {
+            return Err(Error::TooLarge { subject: document.digest.to_string(), limit: "4 MiB".to_owned() });
         }
         let is_manifest = document.is_index() || document.is_manifest();
-        let stream =
-            if is_manifest { self.store.manifest(document)? } else { self.store.blob(document, 0)? };
+        let stream = if is_manifest {
+            self.store.open_manifest(document)?
+        } else {
+            self.store.open_blob(document, 0)?
+        };
         let mut bytes = Vec::new();
-        io::copy(&mut Verified::new(stream, document), &mut bytes)?;
+        io::copy(&mut VerifyingReader::new(stream, document), &mut bytes)?;
         Ok(bytes)
     }
 }

@@ -1,308 +1,324 @@
-//! Tar files, entry by entry, as they stream by.
+//! A streaming tar reader.
 //!
 //! ```text
 //! header, 512 bytes | content, padded to 512 | header | … | 1024 zero bytes
 //! ```
 //!
-//! Read as Go's archive/tar reads them, which unpacks images everywhere: two
-//! readers that disagree are a place to hide. Long names come in entries of
-//! their own before the one they name, GNU's (`L`, `K`) or POSIX's (`x`, pax(1)).
+//! The reader follows Go's archive/tar, which container runtimes use: any disagreement between the two would
+//! let an image hide files from a scan. Long names are stored in extension entries before the entry that they
+//! describe, in GNU (`L`, `K`) or PAX (`x`, see pax(1)) format.
 
 use std::io::{self, BufRead, Read};
 
-use crate::sparse::{self, Segments};
+use crate::sparse::{self, SparseMap};
 use crate::{Error, Result};
 
-pub(crate) const BLOCK: usize = 512;
-/// The largest entry that describes another one: attributes may be in it.
-const EXTENSION_BYTES: u64 = 1 << 20;
+pub(crate) const BLOCK_BYTES: usize = 512;
+/// The maximum size of an extension entry, which may hold extended attributes.
+const MAX_EXTENSION_BYTES: u64 = 1 << 20;
 
-/// What tar files are read from.
-pub(crate) trait Input: BufRead {
-    /// Passes over so many bytes; over fewer only at the end. Tells how many.
-    fn pass(&mut self, count: u64) -> io::Result<u64> {
-        let mut left = count;
-        while left > 0 {
-            let here = self.fill_buf()?.len();
-            if here == 0 {
+/// A buffered input for the tar reader that can skip bytes.
+pub(crate) trait TarInput: BufRead {
+    /// Skips `count` bytes, or fewer at the end of the input. Returns the number skipped.
+    fn skip_bytes(&mut self, count: u64) -> io::Result<u64> {
+        let mut remaining = count;
+        while remaining > 0 {
+            let buffered = self.fill_buf()?.len();
+            if buffered == 0 {
                 break;
             }
-            let step = here.min(usize::try_from(left).unwrap_or(usize::MAX));
+            let step = buffered.min(usize::try_from(remaining).unwrap_or(usize::MAX));
             self.consume(step);
-            left -= step as u64;
+            remaining -= step as u64;
         }
-        Ok(count - left)
+        Ok(count - remaining)
     }
 }
 
-impl Input for &[u8] {}
+impl TarInput for &[u8] {}
 
-/// A tar file on its way.
+/// Reads the entries of a tar stream in order.
 #[derive(Debug)]
-pub(crate) struct Tar<I> {
+pub(crate) struct TarReader<I> {
     pub(crate) input: I,
-    /// The path of the last entry as written, and where it links to.
+    /// The path of the current entry as stored; `link` is its link target.
     pub(crate) path: Vec<u8>,
     pub(crate) link: Vec<u8>,
-    /// What is left of its content, and the padding after it.
-    left: u64,
+    /// The unread content bytes of the current entry; `padding` bytes follow them.
+    remaining: u64,
     padding: u64,
-    /// The bytes of the last extension.
-    records: Vec<u8>,
+    /// The content of the most recent extension entry.
+    extension_buffer: Vec<u8>,
 }
 
-/// What a header says about an entry.
+/// The header fields of a tar entry, with extensions applied.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub(crate) struct TarEntry {
     /// The type flag: `0` a file, `1` a hard link, `2` a symbolic link, `5` a directory, …
-    pub(crate) flag: u8,
+    pub(crate) type_flag: u8,
     /// The size of the file, holes included.
     pub(crate) size: u64,
     pub(crate) mode: u32,
-    /// The numbers of its user and group.
+    /// The user ID and group ID.
     pub(crate) owner: (u32, u32),
-    /// Where the stored bytes belong in a file with holes.
-    pub(crate) segments: Option<Segments>,
+    /// The map of data segments, if the file is sparse.
+    pub(crate) sparse_map: Option<SparseMap>,
 }
 
-/// What the entries before a member say about it.
+/// The header overrides collected from the extension entries before an entry.
 #[derive(Debug, Default)]
-struct Extended {
-    any: bool,
-    /// GNU's, which win over POSIX's.
+struct Extensions {
+    is_present: bool,
+    /// The GNU long names, which take precedence over the PAX ones.
     long_path: Option<Vec<u8>>,
     long_link: Option<Vec<u8>>,
     path: Option<Vec<u8>>,
     link: Option<Vec<u8>>,
     size: Option<u64>,
-    user: Option<u64>,
-    group: Option<u64>,
-    sparse: sparse::Records,
+    uid: Option<u64>,
+    gid: Option<u64>,
+    sparse: sparse::PaxSparseRecords,
 }
 
-impl<I: Input> Tar<I> {
+impl<I: TarInput> TarReader<I> {
     pub(crate) fn new(input: I) -> Self {
-        Self { input, path: Vec::new(), link: Vec::new(), left: 0, padding: 0, records: Vec::new() }
+        Self {
+            input,
+            path: Vec::new(),
+            link: Vec::new(),
+            remaining: 0,
+            padding: 0,
+            extension_buffer: Vec::new(),
+        }
     }
 
-    /// The next entry; what is left of the last one is passed over.
-    pub(crate) fn next(&mut self) -> Result<Option<Member>> {
-        self.pass_rest()?;
-        let mut extended = Extended::default();
+    /// Returns the next entry, skipping any unread content of the current one.
+    pub(crate) fn next_entry(&mut self) -> Result<Option<TarEntry>> {
+        self.skip_remaining()?;
+        let mut extensions = Extensions::default();
         loop {
-            let Some(header) = self.header()? else {
-                return if extended.any {
-                    Err(broken("announces an entry that is missing"))
+            let Some(header) = self.read_header()? else {
+                return if extensions.is_present {
+                    Err(malformed_tar("announces an entry that is missing"))
                 } else {
                     Ok(None)
                 };
             };
-            let size = number(&header[124..136])?;
+            let size = parse_numeric(&header[124..136])?;
             match header[156] {
-                b'L' => extended.long_path = said(until_zero(self.extension(size)?)),
-                b'K' => extended.long_link = said(until_zero(self.extension(size)?)),
-                // It takes the place of one before it.
+                b'L' => extensions.long_path = non_empty(until_nul(self.read_extension(size)?)),
+                b'K' => extensions.long_link = non_empty(until_nul(self.read_extension(size)?)),
+                // A PAX header replaces any earlier one.
                 b'x' => {
-                    let Extended { long_path, long_link, .. } = extended;
-                    extended = Extended { long_path, long_link, ..Extended::default() };
-                    extended.read(self.extension(size)?)?;
+                    let Extensions { long_path, long_link, .. } = extensions;
+                    extensions = Extensions { long_path, long_link, ..Extensions::default() };
+                    extensions.parse_pax_records(self.read_extension(size)?)?;
                 }
-                // Of a whole archive: comments. To Go they are an entry, whose are all names before it.
+                // A PAX global header holds only comments. Go treats it as an entry, so it consumes all
+                // pending extensions.
                 b'g' => {
-                    self.begin(size);
-                    self.pass_rest()?;
-                    extended = Extended::default();
+                    self.start_content(size);
+                    self.skip_remaining()?;
+                    extensions = Extensions::default();
                     continue;
                 }
-                _ => return self.member(&header, extended).map(Some),
+                _ => return self.parse_entry(&header, extensions).map(Some),
             }
-            extended.any = true;
+            extensions.is_present = true;
         }
     }
 
-    /// How much of the last entry's content is left.
-    pub(crate) fn rest(&self) -> u64 {
-        self.left
+    /// Returns the number of unread content bytes of the current entry.
+    pub(crate) fn remaining_bytes(&self) -> u64 {
+        self.remaining
     }
 
-    /// The content of the last entry.
-    pub(crate) fn body(&mut self) -> Body<'_, I> {
-        Body(self)
+    /// Returns a reader for the content of the current entry.
+    pub(crate) fn body(&mut self) -> EntryBody<'_, I> {
+        EntryBody(self)
     }
 
-    fn member(&mut self, header: &[u8; BLOCK], mut extended: Extended) -> Result<Member> {
-        let mut flag = header[156];
-        let stored = extended.size.map_or_else(|| number(&header[124..136]), Ok)?;
-        // Links, devices and directories have no content, whatever their size says.
-        self.begin(if matches!(flag, b'1'..=b'6') { 0 } else { stored });
-        let has_holes = flag != b'S' && extended.sparse.any();
-        let name = extended.sparse.name.take().filter(|_| has_holes);
-        let mut segments = None;
-        let mut size = self.left;
-        if flag == b'S' {
-            size = number(&header[483..495])?;
-            segments = Some(self.old_sparse(header, size)?);
-        } else if has_holes {
-            let map = extended.sparse.map(&mut self.body())?;
+    fn parse_entry(&mut self, header: &[u8; BLOCK_BYTES], mut extensions: Extensions) -> Result<TarEntry> {
+        let mut type_flag = header[156];
+        let stored_size = extensions.size.map_or_else(|| parse_numeric(&header[124..136]), Ok)?;
+        // Links, devices and directories have no content, regardless of their size field.
+        self.start_content(if matches!(type_flag, b'1'..=b'6') { 0 } else { stored_size });
+        let is_pax_sparse = type_flag != b'S' && extensions.sparse.is_sparse();
+        let name = extensions.sparse.name.take().filter(|_| is_pax_sparse);
+        let mut sparse_map = None;
+        let mut size = self.remaining;
+        if type_flag == b'S' {
+            size = parse_numeric(&header[483..495])?;
+            sparse_map = Some(self.read_old_gnu_sparse_map(header, size)?);
+        } else if is_pax_sparse {
+            let map = extensions.sparse.map(&mut self.body())?;
             size = map.size;
-            segments = Some(map);
+            sparse_map = Some(map);
         }
         self.path.clear();
-        match name.or(extended.long_path).or(extended.path) {
+        match name.or(extensions.long_path).or(extensions.path) {
             Some(path) => self.path.extend_from_slice(&path),
-            None => path_of(header, &mut self.path),
+            None => append_header_path(header, &mut self.path),
         }
         self.link.clear();
-        let link = extended.long_link.or(extended.link);
-        self.link.extend_from_slice(link.as_deref().unwrap_or(until_zero(&header[157..257])));
-        if matches!(flag, 0 | b'0' | b'7' | b'S') {
-            // Before there were directories, a slash said so.
-            flag = if flag == 0 && self.path.ends_with(b"/") { b'5' } else { b'0' };
+        let link = extensions.long_link.or(extensions.link);
+        self.link.extend_from_slice(link.as_deref().unwrap_or(until_nul(&header[157..257])));
+        if matches!(type_flag, 0 | b'0' | b'7' | b'S') {
+            // In old tar formats, a trailing slash marks a directory.
+            type_flag = if type_flag == 0 && self.path.ends_with(b"/") { b'5' } else { b'0' };
         }
-        let mode = u32::try_from(number(&header[100..108])? & 0o7777).unwrap_or(0);
-        // What is no number belongs to nobody.
-        let id = |said: Option<u64>, field: &[u8]| {
-            let number = said.or_else(|| number(field).ok());
+        let mode = u32::try_from(parse_numeric(&header[100..108])? & 0o7777).unwrap_or(0);
+        // An invalid user or group ID becomes `u32::MAX`.
+        let parse_id = |pax_value: Option<u64>, field: &[u8]| {
+            let number = pax_value.or_else(|| parse_numeric(field).ok());
             number.and_then(|number| u32::try_from(number).ok()).unwrap_or(u32::MAX)
         };
-        let owner = (id(extended.user, &header[108..116]), id(extended.group, &header[116..124]));
-        Ok(Member { flag, size, mode, owner, segments })
+        let owner =
+            (parse_id(extensions.uid, &header[108..116]), parse_id(extensions.gid, &header[116..124]));
+        Ok(TarEntry { type_flag, size, mode, owner, sparse_map })
     }
 
-    /// GNU's own map of a file with holes: four segments in the header, more in blocks after it.
-    fn old_sparse(&mut self, header: &[u8; BLOCK], size: u64) -> Result<Segments> {
-        let mut list = Vec::new();
-        let mut more = header[482] != 0;
-        sparse::read_old(&header[386..482], &mut list)?;
-        while more {
-            let mut block = [0; BLOCK];
-            self.input.read_exact(&mut block).map_err(early)?;
-            sparse::read_old(&block[..504], &mut list)?;
-            more = block[504] != 0;
+    /// Reads an old GNU sparse map: four segments in the header, and more in the blocks after it.
+    fn read_old_gnu_sparse_map(&mut self, header: &[u8; BLOCK_BYTES], size: u64) -> Result<SparseMap> {
+        let mut segments = Vec::new();
+        let mut is_extended = header[482] != 0;
+        sparse::parse_old_gnu_segments(&header[386..482], &mut segments)?;
+        while is_extended {
+            let mut block = [0; BLOCK_BYTES];
+            self.input.read_exact(&mut block).map_err(map_eof_to_truncated)?;
+            sparse::parse_old_gnu_segments(&block[..504], &mut segments)?;
+            is_extended = block[504] != 0;
         }
-        Segments::new(list, size, self.left)
+        SparseMap::new(segments, size, self.remaining)
     }
 
-    /// The next header; `None` at the end: zeros, or nothing.
-    fn header(&mut self) -> Result<Option<[u8; BLOCK]>> {
-        let Some(header) = self.block()? else { return Ok(None) };
+    /// Reads and verifies the next header. Returns `None` at the zero blocks or at the end of the input.
+    fn read_header(&mut self) -> Result<Option<[u8; BLOCK_BYTES]>> {
+        let Some(header) = self.read_block()? else { return Ok(None) };
         if header.iter().all(|&byte| byte == 0) {
-            return match self.block()? {
+            return match self.read_block()? {
                 Some(second) if second.iter().any(|&byte| byte != 0) => {
-                    Err(broken("continues after its end"))
+                    Err(malformed_tar("continues after its end"))
                 }
                 _ => Ok(None),
             };
         }
-        let sum = |byte: fn(u8) -> i64| -> i64 {
-            let own = 8 * i64::from(b' ');
-            header[..148].iter().chain(&header[156..]).map(|&each| byte(each)).sum::<i64>() + own
+        let checksum = |widen: fn(u8) -> i64| -> i64 {
+            let checksum_field_sum = 8 * i64::from(b' ');
+            header[..148].iter().chain(&header[156..]).map(|&byte| widen(byte)).sum::<i64>()
+                + checksum_field_sum
         };
-        let said = i64::try_from(number(&header[148..156])?).unwrap_or(-1);
-        // Some wrote the sum of signed bytes.
-        if said != sum(i64::from) && said != sum(|byte| i64::from(byte.cast_signed())) {
-            return Err(broken("has an invalid header"));
+        let recorded = i64::try_from(parse_numeric(&header[148..156])?).unwrap_or(-1);
+        // Some old tar programs summed signed bytes.
+        if recorded != checksum(i64::from) && recorded != checksum(|widen| i64::from(widen.cast_signed())) {
+            return Err(malformed_tar("has an invalid header"));
         }
         Ok(Some(header))
     }
 
-    fn block(&mut self) -> Result<Option<[u8; BLOCK]>> {
-        let mut block = [0; BLOCK];
-        let here = self.input.fill_buf()?;
-        if here.is_empty() {
+    fn read_block(&mut self) -> Result<Option<[u8; BLOCK_BYTES]>> {
+        let mut block = [0; BLOCK_BYTES];
+        let buffered = self.input.fill_buf()?;
+        if buffered.is_empty() {
             return Ok(None);
         }
-        if let Some(whole) = here.first_chunk::<BLOCK>() {
-            block = *whole;
-            self.input.consume(BLOCK);
+        if let Some(chunk) = buffered.first_chunk::<BLOCK_BYTES>() {
+            block = *chunk;
+            self.input.consume(BLOCK_BYTES);
         } else {
-            self.input.read_exact(&mut block).map_err(early)?;
+            self.input.read_exact(&mut block).map_err(map_eof_to_truncated)?;
         }
         Ok(Some(block))
     }
 
-    /// The bytes of an entry that describes the next one.
-    fn extension(&mut self, size: u64) -> Result<&[u8]> {
-        if size > EXTENSION_BYTES {
-            return Err(Error::TooLarge { what: "the name of a tar entry".into(), limit: "1 MiB".into() });
+    /// Reads the content of an extension entry, which describes the next entry.
+    fn read_extension(&mut self, size: u64) -> Result<&[u8]> {
+        if size > MAX_EXTENSION_BYTES {
+            return Err(Error::TooLarge { subject: "the name of a tar entry".into(), limit: "1 MiB".into() });
         }
-        self.begin(size);
-        let mut records = std::mem::take(&mut self.records);
+        self.start_content(size);
+        let mut records = std::mem::take(&mut self.extension_buffer);
         records.clear();
         self.body().read_to_end(&mut records)?;
-        self.records = records;
-        self.pass_rest()?;
-        Ok(&self.records)
+        self.extension_buffer = records;
+        self.skip_remaining()?;
+        Ok(&self.extension_buffer)
     }
 
-    fn begin(&mut self, size: u64) {
-        self.left = size;
-        self.padding = size.wrapping_neg() % BLOCK as u64;
+    fn start_content(&mut self, size: u64) {
+        self.remaining = size;
+        self.padding = size.wrapping_neg() % BLOCK_BYTES as u64;
     }
 
-    fn pass_rest(&mut self) -> Result<()> {
-        let rest = self.left.saturating_add(self.padding);
-        let passed = if rest == 0 { 0 } else { self.input.pass(rest)? };
+    fn skip_remaining(&mut self) -> Result<()> {
+        let skip_len = self.remaining.saturating_add(self.padding);
+        let skipped = if skip_len == 0 { 0 } else { self.input.skip_bytes(skip_len)? };
         // The padding of the last entry may be missing.
-        if passed < self.left {
-            return Err(early(io::ErrorKind::UnexpectedEof.into()));
+        if skipped < self.remaining {
+            return Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()));
         }
-        (self.left, self.padding) = (0, 0);
+        (self.remaining, self.padding) = (0, 0);
         Ok(())
     }
 }
 
-/// The content of an entry, as it is stored.
-pub(crate) struct Body<'a, I>(&'a mut Tar<I>);
+/// A reader for the stored content of the current entry.
+pub(crate) struct EntryBody<'a, I>(&'a mut TarReader<I>);
 
-impl<I: Input> Read for Body<'_, I> {
+impl<I: TarInput> Read for EntryBody<'_, I> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let bound = usize::try_from(self.0.left).unwrap_or(usize::MAX).min(buffer.len());
-        if bound == 0 {
+        let max_len = usize::try_from(self.0.remaining).unwrap_or(usize::MAX).min(buffer.len());
+        if max_len == 0 {
             return Ok(0);
         }
-        let read = self.0.input.read(&mut buffer[..bound])?;
-        self.0.left -= read as u64;
-        if read == 0 { Err(early(io::ErrorKind::UnexpectedEof.into()).into()) } else { Ok(read) }
+        let read = self.0.input.read(&mut buffer[..max_len])?;
+        self.0.remaining -= read as u64;
+        if read == 0 {
+            Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()).into())
+        } else {
+            Ok(read)
+        }
     }
 }
 
-impl<I: Input> BufRead for Body<'_, I> {
+impl<I: TarInput> BufRead for EntryBody<'_, I> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        if self.0.left == 0 {
+        if self.0.remaining == 0 {
             return Ok(&[]);
         }
-        let here = self.0.input.fill_buf()?;
-        if here.is_empty() {
-            return Err(early(io::ErrorKind::UnexpectedEof.into()).into());
+        let buffered = self.0.input.fill_buf()?;
+        if buffered.is_empty() {
+            return Err(map_eof_to_truncated(io::ErrorKind::UnexpectedEof.into()).into());
         }
-        Ok(&here[..here.len().min(usize::try_from(self.0.left).unwrap_or(usize::MAX))])
+        Ok(&buffered[..buffered.len().min(usize::try_from(self.0.remaining).unwrap_or(usize::MAX))])
     }
 
     fn consume(&mut self, amount: usize) {
-        self.0.left -= amount as u64;
+        self.0.remaining -= amount as u64;
         self.0.input.consume(amount);
     }
 }
 
-impl Extended {
-    /// POSIX's records: `LENGTH KEY=VALUE\n`, the length with itself and the line's end.
-    fn read(&mut self, mut records: &[u8]) -> Result<()> {
+impl Extensions {
+    /// Parses PAX records: `LENGTH KEY=VALUE` and a newline. The length includes itself and the newline.
+    fn parse_pax_records(&mut self, mut records: &[u8]) -> Result<()> {
         while !records.is_empty() && records[0] != 0 {
-            let (key, value, rest) = record(records).ok_or_else(|| broken("has a broken extension"))?;
+            let (key, value, rest) =
+                split_pax_record(records).ok_or_else(|| malformed_tar("has a broken extension"))?;
             records = rest;
             match key {
-                b"path" => self.path = said(value),
-                b"linkpath" => self.link = said(value),
+                b"path" => self.path = non_empty(value),
+                b"linkpath" => self.link = non_empty(value),
                 b"size" if value.is_empty() => self.size = None,
                 b"size" => {
-                    self.size = Some(decimal(value).ok_or_else(|| broken("has an invalid size"))?);
+                    self.size =
+                        Some(parse_decimal(value).ok_or_else(|| malformed_tar("has an invalid size"))?);
                 }
-                b"uid" => self.user = decimal(value),
-                b"gid" => self.group = decimal(value),
+                b"uid" => self.uid = parse_decimal(value),
+                b"gid" => self.gid = parse_decimal(value),
                 _ => {
                     if let Some(key) = key.strip_prefix(b"GNU.sparse.") {
-                        self.sparse.read(key, value)?;
+                        self.sparse.apply_record(key, value)?;
                     }
                 }
             }
@@ -311,59 +327,60 @@ impl Extended {
     }
 }
 
-/// A name; nothing leaves the header's word.
-pub(crate) fn said(name: &[u8]) -> Option<Vec<u8>> {
+/// Returns the name unless it is empty. An empty name does not override the header's.
+pub(crate) fn non_empty(name: &[u8]) -> Option<Vec<u8>> {
     Some(name.to_owned()).filter(|name| !name.is_empty())
 }
 
-fn record(records: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
+fn split_pax_record(records: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let space = records.iter().take(20).position(|&byte| byte == b' ')?;
-    let length = usize::try_from(decimal(&records[..space])?).ok()?;
+    let length = usize::try_from(parse_decimal(&records[..space])?).ok()?;
     let line = records.get(space + 1..length)?.strip_suffix(b"\n")?;
     let equals = line.iter().position(|&byte| byte == b'=')?;
     Some((&line[..equals], &line[equals + 1..], &records[length..]))
 }
 
-pub(crate) fn decimal(text: &[u8]) -> Option<u64> {
+pub(crate) fn parse_decimal(text: &[u8]) -> Option<u64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// The name of a header: POSIX puts the beginning of a long one at the end, GNU has times there.
-fn path_of(header: &[u8; BLOCK], path: &mut Vec<u8>) {
+/// Appends the path from a header. POSIX ustar stores the prefix of a long path at the end of the header,
+/// where GNU stores timestamps.
+fn append_header_path(header: &[u8; BLOCK_BYTES], path: &mut Vec<u8>) {
     if &header[257..263] == b"ustar\0" && header[345] != 0 {
-        let star = &header[508..] == b"tar\0";
-        path.extend_from_slice(until_zero(&header[345..if star { 476 } else { 500 }]));
+        let is_star_format = &header[508..] == b"tar\0";
+        path.extend_from_slice(until_nul(&header[345..if is_star_format { 476 } else { 500 }]));
         path.push(b'/');
     }
-    path.extend_from_slice(until_zero(&header[..100]));
+    path.extend_from_slice(until_nul(&header[..100]));
 }
 
-/// A number of a header: octal, or binary with the highest bit set.
-pub(crate) fn number(field: &[u8]) -> Result<u64> {
-    let wrong = || broken("has an invalid number");
+/// Parses a numeric header field: octal, or base-256 if the highest bit is set.
+pub(crate) fn parse_numeric(field: &[u8]) -> Result<u64> {
+    let invalid = || malformed_tar("has an invalid number");
     if field[0] & 0x80 != 0 {
         let digits = std::iter::once(field[0] & 0x7f).chain(field[1..].iter().copied());
         return digits.into_iter().try_fold(0_u64, |sum, byte| {
-            sum.checked_mul(256).map(|sum| sum | u64::from(byte)).ok_or_else(wrong)
+            sum.checked_mul(256).map(|sum| sum | u64::from(byte)).ok_or_else(invalid)
         });
     }
     let start = field.iter().position(|byte| !matches!(byte, 0 | b' ')).unwrap_or(field.len());
-    let text = until_zero(&field[start..]).trim_ascii_end();
+    let text = until_nul(&field[start..]).trim_ascii_end();
     text.iter().try_fold(0_u64, |sum, &byte| match byte {
-        b'0'..=b'7' => sum.checked_mul(8).map(|sum| sum | u64::from(byte - b'0')).ok_or_else(wrong),
-        _ => Err(wrong()),
+        b'0'..=b'7' => sum.checked_mul(8).map(|sum| sum | u64::from(byte - b'0')).ok_or_else(invalid),
+        _ => Err(invalid()),
     })
 }
 
-pub(crate) fn until_zero(field: &[u8]) -> &[u8] {
+pub(crate) fn until_nul(field: &[u8]) -> &[u8] {
     field.iter().position(|&byte| byte == 0).map_or(field, |end| &field[..end])
 }
 
-pub(crate) fn broken(why: &str) -> Error {
-    Error::Unreadable(format!("a tar file {why}"))
+pub(crate) fn malformed_tar(reason: &str) -> Error {
+    Error::Unreadable(format!("a tar file {reason}"))
 }
 
-fn early(error: io::Error) -> Error {
+fn map_eof_to_truncated(error: io::Error) -> Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => Error::Truncated("a tar file".into()),
         _ => error.into(),

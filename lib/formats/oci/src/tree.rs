@@ -1,4 +1,4 @@
-//! A root directory as a layer.
+//! Walks a root file system directory as if it were a layer.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
@@ -8,105 +8,109 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::statfs::{self, FsType};
 
-use crate::entry::{Content, Entry, Kind, Limits};
-use crate::outline::Sketch;
+use crate::entry::{Entry, EntryContent, EntryKind, Limits};
+use crate::outline::OutlineBuilder;
 use crate::walk::too_large;
-use crate::{Error, Outline, Result};
+use crate::{Error, LayerOutline, Result};
 
-/// What the kernel makes up below these is no file of anybody's.
-const MADE_UP: [FsType; 4] =
+/// Kernel pseudo file systems (proc, sysfs, cgroup), whose content is not walked.
+const PSEUDO_FILESYSTEMS: [FsType; 4] =
     [statfs::PROC_SUPER_MAGIC, FsType(0x6265_6572), statfs::CGROUP_SUPER_MAGIC, statfs::CGROUP2_SUPER_MAGIC];
 
-/// Shows every entry of a directory tree, in order; links are not followed.
+/// Visits every entry of a directory tree in sorted order, without following links.
 pub(crate) fn walk_tree(
     root: &Path,
     limits: &Limits,
-    mut visit: impl FnMut(&Entry<'_>, &mut Content<'_>) -> Result<()>,
-) -> Result<Outline> {
-    let mut sketch = Sketch::new(limits);
-    let mut ahead = vec![root.to_owned()];
-    while let Some(place) = ahead.pop() {
-        let found = match fs::symlink_metadata(&place) {
-            // A machine that runs goes on while it is looked at.
-            Err(error) if error.kind() == ErrorKind::NotFound && place != root => continue,
-            found => found.map_err(Error::io(&place))?,
+    mut visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
+) -> Result<LayerOutline> {
+    let mut builder = OutlineBuilder::new(limits);
+    let mut pending = vec![root.to_owned()];
+    while let Some(host_path) = pending.pop() {
+        let metadata = match fs::symlink_metadata(&host_path) {
+            // Files may disappear during the walk on a running system.
+            Err(error) if error.kind() == ErrorKind::NotFound && host_path != root => continue,
+            metadata => metadata.map_err(Error::io(&host_path))?,
         };
-        let path = place.strip_prefix(root).unwrap_or(&place).as_os_str().as_bytes();
-        if path.len() > limits.path_bytes || path.split(|&byte| byte == b'/').count() > limits.depth {
+        let path = host_path.strip_prefix(root).unwrap_or(&host_path).as_os_str().as_bytes();
+        if path.len() > limits.max_path_bytes
+            || path.split(|&byte| byte == b'/').count() > limits.max_path_depth
+        {
             return Err(too_large(
                 "a path",
-                format!("{} bytes or {} names", limits.path_bytes, limits.depth),
+                format!("{} bytes or {} names", limits.max_path_bytes, limits.max_path_depth),
             ));
         }
         let target;
-        let kind = if found.is_dir() {
-            ahead.extend(inside(&place, ahead.len() as u64, limits)?);
-            Kind::Directory
-        } else if found.is_symlink() {
-            target = fs::read_link(&place).map_err(Error::io(&place))?;
-            Kind::Symlink { target: target.as_os_str().as_bytes() }
-        } else if found.is_file() {
-            Kind::File { size: found.len(), mode: found.mode() & 0o7777 }
+        let kind = if metadata.is_dir() {
+            pending.extend(list_directory(&host_path, pending.len() as u64, limits)?);
+            EntryKind::Directory
+        } else if metadata.is_symlink() {
+            target = fs::read_link(&host_path).map_err(Error::io(&host_path))?;
+            EntryKind::Symlink { target: target.as_os_str().as_bytes() }
+        } else if metadata.is_file() {
+            EntryKind::File { size: metadata.len(), mode: metadata.mode() & 0o7777 }
         } else {
-            Kind::Special
+            EntryKind::Special
         };
-        let entry = Entry { path, kind, mode: found.mode() & 0o7777, owner: (found.uid(), found.gid()) };
-        sketch.add(&entry)?;
-        let mut file = OnDemand { place: &place, file: (!found.is_file()).then(nothing) };
-        visit(&entry, &mut Content { inner: &mut file })?;
+        let entry =
+            Entry { path, kind, mode: metadata.mode() & 0o7777, owner: (metadata.uid(), metadata.gid()) };
+        builder.add(&entry)?;
+        let mut file = LazyFile { path: &host_path, file: (!metadata.is_file()).then(empty_reader) };
+        visit(&entry, &mut EntryContent { inner: &mut file })?;
     }
-    Ok(sketch.finish())
+    Ok(builder.finish())
 }
 
-/// What is in a directory, the last one first.
-fn inside(folder: &Path, waiting: u64, limits: &Limits) -> Result<Vec<PathBuf>> {
-    let made_up = statfs::statfs(folder).is_ok_and(|found| MADE_UP.contains(&found.filesystem_type()));
-    if made_up {
+/// Lists a directory in reverse order. `pending_count` entries are already queued and count toward the limit.
+fn list_directory(directory: &Path, pending_count: u64, limits: &Limits) -> Result<Vec<PathBuf>> {
+    let is_pseudo =
+        statfs::statfs(directory).is_ok_and(|stats| PSEUDO_FILESYSTEMS.contains(&stats.filesystem_type()));
+    if is_pseudo {
         return Ok(Vec::new());
     }
-    let mut names = Vec::new();
-    let entries = match fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(names),
-        entries => entries.map_err(Error::io(folder))?,
+    let mut paths = Vec::new();
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(paths),
+        entries => entries.map_err(Error::io(directory))?,
     };
     for entry in entries {
-        names.push(entry.map_err(Error::io(folder))?.path());
-        if waiting + names.len() as u64 > limits.entries {
-            return Err(too_large("a tree", format!("{} entries", limits.entries)));
+        paths.push(entry.map_err(Error::io(directory))?.path());
+        if pending_count + paths.len() as u64 > limits.max_entries {
+            return Err(too_large("a tree", format!("{} entries", limits.max_entries)));
         }
     }
-    names.sort_unstable_by(|one, other| other.cmp(one));
-    Ok(names)
+    paths.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(paths)
 }
 
-/// A file that is opened when somebody reads it.
-struct OnDemand<'a> {
-    place: &'a Path,
+/// A file that is opened on the first read.
+struct LazyFile<'a> {
+    path: &'a Path,
     file: Option<Box<dyn BufRead>>,
 }
 
-fn nothing() -> Box<dyn BufRead> {
+fn empty_reader() -> Box<dyn BufRead> {
     Box::new(io::empty())
 }
 
-impl OnDemand<'_> {
+impl LazyFile<'_> {
     fn open(&mut self) -> io::Result<&mut Box<dyn BufRead>> {
         let file: Box<dyn BufRead> = if let Some(file) = self.file.take() {
             file
         } else {
-            // Somebody may have put a link or a pipe there since, or taken it away.
+            // The file may have been removed, or replaced with a link or FIFO, since it was listed.
             let flags = nix::libc::O_NOFOLLOW | nix::libc::O_NONBLOCK;
-            match OpenOptions::new().read(true).custom_flags(flags).open(self.place) {
+            match OpenOptions::new().read(true).custom_flags(flags).open(self.path) {
                 Ok(file) => Box::new(BufReader::with_capacity(64 << 10, file)),
-                Err(error) if error.kind() == ErrorKind::NotFound => nothing(),
-                Err(error) => return Err(Error::io(self.place)(error).into()),
+                Err(error) if error.kind() == ErrorKind::NotFound => empty_reader(),
+                Err(error) => return Err(Error::io(self.path)(error).into()),
             }
         };
         Ok(self.file.insert(file))
     }
 }
 
-impl BufRead for OnDemand<'_> {
+impl BufRead for LazyFile<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         self.open()?.fill_buf()
     }
@@ -118,7 +122,7 @@ impl BufRead for OnDemand<'_> {
     }
 }
 
-impl Read for OnDemand<'_> {
+impl Read for LazyFile<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.open()?.read(buffer)
     }

@@ -1,71 +1,71 @@
-//! From the entries of a tar file to those of a layer.
+//! Converts tar entries into layer entries: normalizes paths and recognizes whiteouts.
 
-use crate::entry::{Content, Entry, Kind, Limits};
-use crate::outline::Sketch;
-use crate::sparse::Whole;
-use crate::tar::{Input, Tar};
-use crate::{Error, Outline, Result};
+use crate::entry::{Entry, EntryContent, EntryKind, Limits};
+use crate::outline::OutlineBuilder;
+use crate::sparse::SparseReader;
+use crate::tar::{TarInput, TarReader};
+use crate::{Error, LayerOutline, Result};
 
-/// Whiteouts are files of a name that begins so; an opaque directory has one
-/// of the whole name of [`OPAQUE`] (OCI image specification, layer.md, "Whiteouts").
-const WHITEOUT: &[u8] = b".wh.";
-const OPAQUE: &[u8] = b".wh..wh..opq";
+/// The file name prefix of whiteouts. A file named [`OPAQUE_MARKER`] makes its directory opaque (OCI image
+/// specification, layer.md, "Whiteouts").
+const WHITEOUT_PREFIX: &[u8] = b".wh.";
+const OPAQUE_MARKER: &[u8] = b".wh..wh..opq";
 
-/// Shows every entry, and tells what is where.
-pub(crate) fn walk<I: Input>(
-    tar: &mut Tar<I>,
+/// Visits every entry of a layer's tar stream and returns the layer's outline.
+pub(crate) fn walk_tar<I: TarInput>(
+    tar: &mut TarReader<I>,
     limits: &Limits,
-    mut visit: impl FnMut(&Entry<'_>, &mut Content<'_>) -> Result<()>,
-) -> Result<Outline> {
+    mut visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
+) -> Result<LayerOutline> {
     let (mut path, mut link) = (Vec::new(), Vec::new());
-    let mut sketch = Sketch::new(limits);
-    let mut with_holes = 0_u64;
-    while let Some(mut member) = tar.next()? {
-        clean(&tar.path, &mut path, limits)?;
-        let kind = match (member.flag, whiteout(&mut path)) {
-            // Whatever is under such a name: AUFS made them links to one another.
+    let mut builder = OutlineBuilder::new(limits);
+    let mut sparse_bytes = 0_u64;
+    while let Some(mut member) = tar.next_entry()? {
+        normalize_path(&tar.path, &mut path, limits)?;
+        let kind = match (member.type_flag, parse_whiteout(&mut path)) {
+            // A whiteout may have any entry type: AUFS stored them as hard links to each other.
             (b'0'..=b'6', Some(kind)) => kind,
-            (b'0', _) => Kind::File { size: member.size, mode: member.mode },
+            (b'0', _) => EntryKind::File { size: member.size, mode: member.mode },
             (b'1', _) => {
-                clean(&tar.link, &mut link, limits)?;
-                Kind::HardLink { target: &link }
+                normalize_path(&tar.link, &mut link, limits)?;
+                EntryKind::HardLink { target: &link }
             }
             (b'2', _) => {
                 link.clone_from(&tar.link);
-                Kind::Symlink { target: &link }
+                EntryKind::Symlink { target: &link }
             }
-            (b'5', _) => Kind::Directory,
-            (b'3' | b'4' | b'6', _) => Kind::Special,
-            // Nothing that would be unpacked.
+            (b'5', _) => EntryKind::Directory,
+            (b'3' | b'4' | b'6', _) => EntryKind::Special,
+            // Runtimes do not extract other entry types.
             _ => continue,
         };
         let entry = Entry { path: &path, kind, mode: member.mode, owner: member.owner };
-        sketch.add(&entry)?;
+        builder.add(&entry)?;
         let mut stored = tar.body();
-        match member.segments.take() {
-            Some(segments) => {
-                // Holes cost who makes them nothing, and who reads them time.
-                with_holes = with_holes.saturating_add(member.size);
-                if with_holes > limits.bytes {
-                    return Err(too_large("files with holes", format!("{} bytes", limits.bytes)));
+        match member.sparse_map.take() {
+            Some(sparse_map) => {
+                // Holes are free to create but take time to read, so they count toward the size limit.
+                sparse_bytes = sparse_bytes.saturating_add(member.size);
+                if sparse_bytes > limits.max_bytes {
+                    return Err(too_large("files with holes", format!("{} bytes", limits.max_bytes)));
                 }
-                visit(&entry, &mut Content { inner: &mut Whole::new(&mut stored, segments) })?;
+                visit(&entry, &mut EntryContent { inner: &mut SparseReader::new(&mut stored, sparse_map) })?;
             }
-            None => visit(&entry, &mut Content { inner: &mut stored })?,
+            None => visit(&entry, &mut EntryContent { inner: &mut stored })?,
         }
     }
-    Ok(sketch.finish())
+    Ok(builder.finish())
 }
 
-/// A path from the root, without slashes at the ends; what leads out ends at the root.
-pub(crate) fn clean(written: &[u8], path: &mut Vec<u8>, limits: &Limits) -> Result<()> {
+/// Normalizes a path: relative to the root, without leading or trailing slashes. `..` stops at the root.
+pub(crate) fn normalize_path(raw_path: &[u8], path: &mut Vec<u8>, limits: &Limits) -> Result<()> {
     path.clear();
-    if written.len() > limits.path_bytes {
-        return Err(too_large("a path", format!("{} bytes", limits.path_bytes)));
+    if raw_path.len() > limits.max_path_bytes {
+        return Err(too_large("a path", format!("{} bytes", limits.max_path_bytes)));
     }
     let mut depth = 0;
-    for part in written.split(|&byte| byte == b'/') {
-        match part {
+    for component in raw_path.split(|&byte| byte == b'/') {
+        match component {
             b"" | b"." => {}
             b".." => {
                 path.truncate(path.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
@@ -80,28 +80,28 @@ pub(crate) fn clean(written: &[u8], path: &mut Vec<u8>, limits: &Limits) -> Resu
             }
         }
     }
-    if depth > limits.depth {
-        return Err(too_large("a path", format!("{} directories", limits.depth)));
+    if depth > limits.max_path_depth {
+        return Err(too_large("a path", format!("{} directories", limits.max_path_depth)));
     }
     Ok(())
 }
 
-/// What a file of this name takes away; the path becomes that of what is gone.
-fn whiteout<'a>(path: &mut Vec<u8>) -> Option<Kind<'a>> {
+/// Returns the whiteout kind if the file name marks one, and rewrites `path` to the path that it hides.
+fn parse_whiteout<'a>(path: &mut Vec<u8>) -> Option<EntryKind<'a>> {
     let start = path.iter().rposition(|&byte| byte == b'/').map_or(0, |slash| slash + 1);
-    let name = path[start..].strip_prefix(WHITEOUT)?;
-    if path[start..] == *OPAQUE {
+    let name = path[start..].strip_prefix(WHITEOUT_PREFIX)?;
+    if path[start..] == *OPAQUE_MARKER {
         path.truncate(start.saturating_sub(1));
-        return Some(Kind::Opaque);
+        return Some(EntryKind::Opaque);
     }
-    // Others of this kind were for AUFS alone; Go's unpackers leave them aside.
-    if name.is_empty() || name.starts_with(WHITEOUT) {
-        return Some(Kind::Special);
+    // Other `.wh..wh.` names are AUFS metadata, which Go's extractors ignore.
+    if name.is_empty() || name.starts_with(WHITEOUT_PREFIX) {
+        return Some(EntryKind::Special);
     }
-    path.drain(start..start + WHITEOUT.len());
-    Some(Kind::Whiteout)
+    path.drain(start..start + WHITEOUT_PREFIX.len());
+    Some(EntryKind::Whiteout)
 }
 
-pub(crate) fn too_large(what: &str, limit: String) -> Error {
-    Error::TooLarge { what: what.to_owned(), limit }
+pub(crate) fn too_large(subject: &str, limit: String) -> Error {
+    Error::TooLarge { subject: subject.to_owned(), limit }
 }

@@ -1,4 +1,4 @@
-//! Writing an OCI layout as one tar file.
+//! Writes an OCI layout as a tar archive.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -9,103 +9,103 @@ use std::sync::{Mutex, PoisonError};
 
 use files::{AtomicFile, Attributes};
 
-use crate::layout::{VERSION, entry};
-use crate::tar::BLOCK;
-use crate::{Descriptor, Digest, Error, Index, Result, Sink, Verified, to_json};
+use crate::layout::{OCI_LAYOUT_JSON, index_entry};
+use crate::tar::BLOCK_BYTES;
+use crate::{Descriptor, Digest, Error, ImageSink, Index, Result, VerifyingReader, to_json};
 
-/// Writes a layout as one tar file, which is seen whole or not at all: after
-/// [`ArchiveWriter::finish`].
+/// Writes an OCI layout as a tar archive. The file appears atomically, on [`ArchiveWriter::finish`].
 #[derive(Debug)]
-pub struct ArchiveWriter(Mutex<State>);
+pub struct ArchiveWriter(Mutex<WriterState>);
 
 #[derive(Debug)]
-struct State {
+struct WriterState {
     draft: AtomicFile,
-    /// The end of what counts; what is after it was cut off.
+    /// The end of the last complete entry. Any bytes after it are from a failed write.
     end: u64,
-    there: HashSet<Digest>,
+    written_blobs: HashSet<Digest>,
     index: Vec<serde_json::Value>,
 }
 
 impl ArchiveWriter {
-    /// Begins a file beside `file`.
+    /// Starts the archive as a temporary file next to `file`.
     ///
     /// # Errors
-    /// Fails if it cannot be made.
+    /// Fails if the temporary file cannot be created.
     pub fn create(file: &Path) -> Result<Self> {
         let draft = AtomicFile::create(file, &Attributes::mode(0o644))?;
-        let mut state = State { draft, end: 0, there: HashSet::new(), index: Vec::new() };
-        for folder in ["blobs/", "blobs/sha256/"] {
-            state.add(folder, 0, &mut io::empty())?;
+        let mut state = WriterState { draft, end: 0, written_blobs: HashSet::new(), index: Vec::new() };
+        for directory in ["blobs/", "blobs/sha256/"] {
+            state.append_entry(directory, 0, &mut io::empty())?;
         }
-        state.add("oci-layout", VERSION.len() as u64, &mut &*VERSION)?;
+        state.append_entry("oci-layout", OCI_LAYOUT_JSON.len() as u64, &mut &*OCI_LAYOUT_JSON)?;
         Ok(Self(Mutex::new(state)))
     }
 
-    /// Writes the index and puts the file in its place.
+    /// Writes the index and renames the archive into place.
     ///
     /// # Errors
-    /// Fails if it cannot be written.
+    /// Fails if the archive cannot be written.
     pub fn finish(self) -> Result<()> {
         let mut state = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         let mut index = serde_json::to_value(Index::new(Vec::new())).unwrap_or_default();
         index["manifests"] = std::mem::take(&mut state.index).into();
         let index = to_json(&index)?;
-        state.add("index.json", index.len() as u64, &mut &*index)?;
+        state.append_entry("index.json", index.len() as u64, &mut &*index)?;
         let file = state.draft.file();
-        file.write_all_at(&[0; 2 * BLOCK], state.end)?;
-        file.set_len(state.end + 2 * BLOCK as u64)?;
+        file.write_all_at(&[0; 2 * BLOCK_BYTES], state.end)?;
+        file.set_len(state.end + 2 * BLOCK_BYTES as u64)?;
         Ok(state.draft.commit()?)
     }
 }
 
-impl Sink for ArchiveWriter {
-    fn has(&self, blob: &Descriptor) -> Result<bool> {
-        Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).there.contains(&blob.digest))
+impl ImageSink for ArchiveWriter {
+    fn has_blob(&self, blob: &Descriptor) -> Result<bool> {
+        Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).written_blobs.contains(&blob.digest))
     }
 
     fn put(&self, blob: &Descriptor, content: &mut dyn Read) -> Result<()> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.there.contains(&blob.digest) {
+        if state.written_blobs.contains(&blob.digest) {
             return Ok(());
         }
-        state.add(&blob.digest.place(), blob.size, &mut Verified::new(content, blob))?;
-        state.there.insert(blob.digest.clone());
+        state.append_entry(&blob.digest.blob_path(), blob.size, &mut VerifyingReader::new(content, blob))?;
+        state.written_blobs.insert(blob.digest.clone());
         Ok(())
     }
 
     fn publish(&self, root: &Descriptor, name: Option<&str>) -> Result<()> {
-        let entry = entry(root, name)?;
+        let entry = index_entry(root, name)?;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).index.push(entry);
         Ok(())
     }
 }
 
-impl State {
-    /// Adds a file. One that fails on the way is as if it had never been.
-    fn add(&mut self, name: &str, size: u64, content: &mut dyn Read) -> Result<()> {
-        let mut to = At { file: self.draft.file(), at: self.end };
-        to.write_all(&header(name, size)?)?;
-        let copied = io::copy(&mut BufReader::with_capacity(1 << 18, content), &mut to)?;
+impl WriterState {
+    /// Appends an entry. On failure `end` does not advance, so the next entry overwrites the partial one.
+    fn append_entry(&mut self, name: &str, size: u64, content: &mut dyn Read) -> Result<()> {
+        let mut writer = PositionedWriter { file: self.draft.file(), pos: self.end };
+        writer.write_all(&ustar_header(name, size)?)?;
+        let copied = io::copy(&mut BufReader::with_capacity(1 << 18, content), &mut writer)?;
         if copied != size {
             return Err(Error::Truncated(name.to_owned()));
         }
-        let padding = usize::try_from(size.wrapping_neg() % BLOCK as u64).unwrap_or(0);
-        to.write_all(&[0; BLOCK][..padding])?;
-        self.end = to.at;
+        let padding = usize::try_from(size.wrapping_neg() % BLOCK_BYTES as u64).unwrap_or(0);
+        writer.write_all(&[0; BLOCK_BYTES][..padding])?;
+        self.end = writer.pos;
         Ok(())
     }
 }
 
-struct At<'a> {
+/// Writes to a file at an explicit position.
+struct PositionedWriter<'a> {
     file: &'a File,
-    at: u64,
+    pos: u64,
 }
 
-impl Write for At<'_> {
+impl Write for PositionedWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write_at(bytes, self.at)?;
-        self.at += written as u64;
+        let written = self.file.write_at(bytes, self.pos)?;
+        self.pos += written as u64;
         Ok(written)
     }
 
@@ -114,13 +114,13 @@ impl Write for At<'_> {
     }
 }
 
-/// The header of a file, or of a directory if its name ends with a slash: of
-/// nobody, from 1970, so that equal images are equal files.
-pub(crate) fn header(name: &str, size: u64) -> Result<[u8; BLOCK]> {
-    let mut header = [0; BLOCK];
-    let folder = name.ends_with('/');
+/// Builds the ustar header of a file, or of a directory if `name` ends with a slash. Owner and time are zero,
+/// so that equal images produce identical archives.
+pub(crate) fn ustar_header(name: &str, size: u64) -> Result<[u8; BLOCK_BYTES]> {
+    let mut header = [0; BLOCK_BYTES];
+    let is_directory = name.ends_with('/');
     if name.len() > 100 {
-        // The blobs of SHA-512: the folder goes to the end.
+        // SHA-512 blob paths exceed the name field, so the directory goes into the ustar prefix field.
         let slash = name.rfind('/').filter(|&slash| slash <= 155 && name.len() - slash <= 101);
         let slash = slash.ok_or_else(|| Error::Unsupported(format!("{name}: too long for a tar file")))?;
         header[..name.len() - slash - 1].copy_from_slice(&name.as_bytes()[slash + 1..]);
@@ -128,20 +128,21 @@ pub(crate) fn header(name: &str, size: u64) -> Result<[u8; BLOCK]> {
     } else {
         header[..name.len()].copy_from_slice(name.as_bytes());
     }
-    let mut field = |at: usize, text: String| header[at..at + text.len()].copy_from_slice(text.as_bytes());
-    field(100, if folder { "0000755\0" } else { "0000644\0" }.to_owned());
-    field(108, "0000000\0".repeat(2));
-    field(124, format!("{:011o}\0", if size < 1 << 33 { size } else { 0 }));
-    field(136, "00000000000\0".to_owned());
-    field(148, " ".repeat(8));
-    field(156, if folder { "5" } else { "0" }.to_owned());
-    field(257, "ustar\x0000".to_owned());
+    let mut set_field =
+        |offset: usize, text: String| header[offset..offset + text.len()].copy_from_slice(text.as_bytes());
+    set_field(100, if is_directory { "0000755\0" } else { "0000644\0" }.to_owned());
+    set_field(108, "0000000\0".repeat(2));
+    set_field(124, format!("{:011o}\0", if size < 1 << 33 { size } else { 0 }));
+    set_field(136, "00000000000\0".to_owned());
+    set_field(148, " ".repeat(8));
+    set_field(156, if is_directory { "5" } else { "0" }.to_owned());
+    set_field(257, "ustar\x0000".to_owned());
     if size >= 1 << 33 {
-        // Too large for octal digits: binary, with the highest bit set.
+        // Too large for octal: use base-256, marked by the highest bit.
         header[124..128].copy_from_slice(&[0x80, 0, 0, 0]);
         header[128..136].copy_from_slice(&size.to_be_bytes());
     }
-    let sum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
-    header[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());
+    let checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
+    header[148..156].copy_from_slice(format!("{checksum:06o}\0 ").as_bytes());
     Ok(header)
 }

@@ -146,7 +146,7 @@ fn is_reference(said: &str, target: &str) -> bool {
     };
     let is_open = !said.contains('@') && !said.rsplit('/').next().unwrap_or_default().contains(':');
     (&said_one.registry, &said_one.repository) == (&target.registry, &target.repository)
-        && (is_open || said_one.version() == target.version())
+        && (is_open || said_one.digest_or_tag() == target.digest_or_tag())
 }
 
 /// Whether a package URL names the repository, and the tag if it has one. It may say where it is by
@@ -166,7 +166,7 @@ fn is_repository(purl: &Purl, tag: Option<&str>, target: &str) -> bool {
         None => {
             let Ok(target) = target.parse::<Reference>() else { return false };
             target.repository.rsplit('/').next() == Some(&name)
-                && tag.is_none_or(|tag| tag == target.version())
+                && tag.is_none_or(|tag| tag == target.digest_or_tag())
         }
     }
 }

@@ -9,7 +9,7 @@
 use std::path::{Path, PathBuf};
 
 use files::{Attributes, Durability, sha256_hex};
-use oci::{Digest, Outline, Result};
+use oci::{Digest, LayerOutline, Result};
 
 use crate::layer::{Fact, Sheet};
 
@@ -33,7 +33,7 @@ pub(crate) fn load(folder: &Path, diff_id: &Digest) -> Option<Sheet> {
     let facts: Vec<(String, Fact)> = serde_json::from_slice(facts).ok()?;
     let path = |text: String| text.chars().map(|byte| u8::try_from(byte).ok()).collect::<Option<Vec<u8>>>();
     let files = facts.into_iter().map(|(text, fact)| Some((path(text)?, fact))).collect::<Option<_>>()?;
-    Some(Sheet { outline: Outline::from_bytes(outline).ok()?, files, missing: None })
+    Some(Sheet { outline: LayerOutline::from_bytes(outline).ok()?, files, missing: None })
 }
 
 /// Keeps what a layer told.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
 
 use fault::{Fault, FaultKind as Fate};
-use oci::{Content, Descriptor, Entry, Kind, Layer, Limits, Outline, Result};
+use oci::{Descriptor, Entry, EntryContent, EntryKind, Layer, LayerOutline, Limits, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::executable::{self, Seen};
@@ -20,7 +20,7 @@ const EXECUTABLE_BYTES: u64 = 1 << 30;
 #[derive(Debug, Default)]
 pub(crate) struct Sheet {
     /// What it has where.
-    pub(crate) outline: Outline,
+    pub(crate) outline: LayerOutline,
     /// What its files tell, by their paths.
     pub(crate) files: BTreeMap<Vec<u8>, Fact>,
     /// Why nobody knows what is in it.
@@ -78,7 +78,7 @@ pub(crate) fn read_files(
     let mut facts = BTreeMap::new();
     layer.walk(&Limits::default(), |entry, content| {
         let Some(places) = wanted.get(entry.path) else { return Ok(()) };
-        let Kind::File { .. } = entry.kind else { return Ok(()) };
+        let EntryKind::File { .. } = entry.kind else { return Ok(()) };
         let limit =
             places.iter().filter_map(|place| Format::of(&lossy(place))).map(Format::limit_bytes).max();
         let whole = bounded(content, limit.unwrap_or(EXECUTABLE_BYTES))?;
@@ -101,7 +101,7 @@ pub(crate) fn lossy(path: &[u8]) -> String {
 }
 
 /// A file's content, or why it is not taken.
-fn bounded(content: &mut Content<'_>, limit_bytes: u64) -> Result<std::result::Result<Vec<u8>, String>> {
+fn bounded(content: &mut EntryContent<'_>, limit_bytes: u64) -> Result<std::result::Result<Vec<u8>, String>> {
     let mut bytes = Vec::new();
     content.take(limit_bytes + 1).read_to_end(&mut bytes)?;
     let fits = bytes.len() as u64 <= limit_bytes;
@@ -127,16 +127,16 @@ struct Reader {
 }
 
 impl Reader {
-    fn see(&mut self, entry: &Entry<'_>, content: &mut Content<'_>) -> Result<()> {
+    fn see(&mut self, entry: &Entry<'_>, content: &mut EntryContent<'_>) -> Result<()> {
         // A path can come twice; the later entry counts.
-        if !(self.files.is_empty() && self.again.is_empty()) && entry.kind != Kind::Directory {
+        if !(self.files.is_empty() && self.again.is_empty()) && entry.kind != EntryKind::Directory {
             self.files.remove(entry.path);
             self.again.remove(entry.path);
         }
         let path = String::from_utf8_lossy(entry.path);
         let format = Format::of(&path);
         let fact = match (entry.kind, format) {
-            (Kind::File { .. }, Some(format @ (Format::Rpm | Format::RpmLog))) => {
+            (EntryKind::File { .. }, Some(format @ (Format::Rpm | Format::RpmLog))) => {
                 match bounded(content, format.limit_bytes())? {
                     Ok(bytes) => {
                         self.rpm.insert(entry.path.to_owned(), bytes);
@@ -145,19 +145,21 @@ impl Reader {
                     Err(why) => Some(Fact::Told(Told::unread(&path, why))),
                 }
             }
-            (Kind::File { .. }, Some(format)) => Some(match bounded(content, format.limit_bytes())? {
+            (EntryKind::File { .. }, Some(format)) => Some(match bounded(content, format.limit_bytes())? {
                 Ok(bytes) => tell(format, &path, &bytes, &mut self.owners),
                 Err(why) => Fact::Told(Told::unread(&path, why)),
             }),
-            (Kind::File { size, mode }, None) if size > 64 && (mode & 0o111 != 0 || path.contains(".so")) => {
+            (EntryKind::File { size, mode }, None)
+                if size > 64 && (mode & 0o111 != 0 || path.contains(".so")) =>
+            {
                 self.executable(entry.path, &path, content)?
             }
-            (Kind::HardLink { target }, format) => {
+            (EntryKind::HardLink { target }, format) => {
                 let tells =
                     format.is_some() || self.files.contains_key(target) || self.again.contains(target);
                 tells.then(|| Fact::Hard(target.to_owned()))
             }
-            (Kind::Symlink { .. }, Some(_)) => Some(Fact::Symbolic),
+            (EntryKind::Symlink { .. }, Some(_)) => Some(Fact::Symbolic),
             _ => None,
         };
         // A file that tells nothing does not have to be remembered: the outline has it.

@@ -7,7 +7,7 @@
 //! understood is said, never passed over.
 //!
 //! ```no_run
-//! let place: oci::Place = "docker-archive:app.tar".parse()?;
+//! let place: oci::ImageLocation = "docker-archive:app.tar".parse()?;
 //! let bom = image_packages::contents(&place.image(None)?, "app.tar", None)?;
 //! println!("{} packages of {:?}", bom.packages.len(), bom.list.distro);
 //! # Ok::<(), oci::Error>(())
@@ -59,7 +59,7 @@ pub use told::Told;
 /// Fails if a layer cannot be read, or the cache not be written. A file that cannot
 /// be understood is no error: it is listed in `unread`.
 pub fn contents(image: &Image, target: &str, cache: Option<&Path>) -> Result<Bom> {
-    let sheets = oci::each(&image.layers, |layer| {
+    let sheets = oci::par_map_layers(&image.layers, |layer| {
         let Some((folder, diff_id)) = cache.zip(layer.diff_id.as_ref()) else { return layer::read(layer) };
         if let Some(known) = cache::load(folder, diff_id) {
             return Ok(known);

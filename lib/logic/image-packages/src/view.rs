@@ -93,7 +93,7 @@ impl<'a> View<'a> {
         for (layer, sheet) in self.sheets.iter().enumerate() {
             for (path, fact) in sheet.files.iter().filter(|(path, _)| self.top().is_visible(layer, path)) {
                 let found = match fact {
-                    Fact::Hard(target) => self.above[layer + 1].linked(layer, target),
+                    Fact::Hard(target) => self.above[layer + 1].resolve_hard_link(layer, target),
                     Fact::Symbolic => self.top().find(path),
                     _ => {
                         files.insert(path.clone(), (layer, fact.clone()));

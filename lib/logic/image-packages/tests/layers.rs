@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use files::sha256_hex;
 use image_records::{Confidence, Package};
-use oci::{Descriptor, Layout, Sink, media_type};
+use oci::{Descriptor, ImageSink, Layout, media_type};
 use sbom::Bom;
 use serde_json::json;
 
@@ -88,7 +88,9 @@ impl Saved {
 
 fn open(path: &Path) -> oci::Image {
     let platform = "linux/amd64".parse().unwrap();
-    oci::Place::DockerArchive { file: path.to_owned(), name: None }.image(Some(&platform)).unwrap()
+    oci::ImageLocation::DockerArchive { file: path.to_owned(), name: None }
+        .open_image(Some(&platform))
+        .unwrap()
 }
 
 fn contents(layers: &[Layer]) -> Bom {
@@ -284,12 +286,12 @@ fn a_layer_that_stayed_with_its_maker_is_said_and_the_others_are_read() {
     let folder = tempfile::tempdir().unwrap();
     let layout = Layout::create(folder.path()).unwrap();
     let put = |kind: &str, content: &[u8]| {
-        let put = Descriptor::of(kind, content);
+        let put = Descriptor::from_content(kind, content);
         layout.put(&put, &mut &*content).unwrap();
         put
     };
     let open = |first: &str| {
-        let first = Descriptor::of(first, b"not here");
+        let first = Descriptor::from_content(first, b"not here");
         let files = Layer::default().file("app/a-1.dist-info/METADATA", metadata("a", "1")).whole();
         let own = put(media_type::LAYER, &files);
         let config = json!({"os": "windows", "architecture": "amd64",
@@ -298,8 +300,9 @@ fn a_layer_that_stayed_with_its_maker_is_said_and_the_others_are_read() {
         let manifest = json!({"schemaVersion": 2, "config": config, "layers": [first, own]});
         let root = put(media_type::MANIFEST, manifest.to_string().as_bytes());
         layout.publish(&root, Some("1")).unwrap();
-        let place = oci::Place::Layout { folder: folder.path().to_owned(), name: Some("1".to_owned()) };
-        image_packages::contents(&place.image(None).unwrap(), "app", None)
+        let place =
+            oci::ImageLocation::Layout { directory: folder.path().to_owned(), name: Some("1".to_owned()) };
+        image_packages::contents(&place.open_image(None).unwrap(), "app", None)
     };
     let bom = open("application/vnd.docker.image.rootfs.foreign.diff.tar.gzip").unwrap();
     assert_eq!((bom.packages.len(), bom.list.unread.len()), (1, 1));
@@ -393,7 +396,7 @@ fn a_root_directory_is_read_like_an_image() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
-    let bom = image_packages::contents(&oci::Image::tree(root.path()), "root", None).unwrap();
+    let bom = image_packages::contents(&oci::Image::from_tree(root.path()), "root", None).unwrap();
     assert_eq!(bom.packages[0].purl, "pkg:deb/debian/apt@2.6?arch=amd64&distro=debian-12");
     assert_eq!(bom.packages[0].layer, None);
 }

@@ -74,7 +74,7 @@ mod tests {
             Some(format!("COPY part {} file:{text}1 in /", ["a", "b", "c"][number]))
         };
         Layers {
-            ids: contents.iter().map(|text| Digest::of(text.as_bytes())).collect(),
+            ids: contents.iter().map(|text| Digest::sha256(text.as_bytes())).collect(),
             steps: contents.iter().enumerate().map(step).collect(),
         }
     }

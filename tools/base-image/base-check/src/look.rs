@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use base_image_records::{Base, BaseState};
 use cli::Timestamp;
 use fault::{Fault, FaultKind};
-use oci::{Digest, Image, Index, Place, Platform, Reference, Source};
+use oci::{Digest, Image, ImageLocation, ImageSource, Index, Platform, Reference};
 use registry::{Error, Registries};
 
 use crate::layers::{self, Layers};
@@ -24,17 +24,17 @@ type Result<T> = std::result::Result<T, Error>;
 /// What is asked of each image.
 pub(crate) struct Look<'a> {
     pub(crate) registries: &'a Registries,
-    pub(crate) base: Option<&'a Place>,
+    pub(crate) base: Option<&'a ImageLocation>,
     pub(crate) platform: Option<&'a Platform>,
     pub(crate) packages: bool,
     pub(crate) cache: Option<&'a Path>,
     /// Bases that were looked at: many images have the same.
-    pub(crate) known: HashMap<String, Option<Source>>,
+    pub(crate) known: HashMap<String, Option<ImageSource>>,
 }
 
 /// What an image says of its base.
 struct Claim {
-    base: Option<Place>,
+    base: Option<ImageLocation>,
     /// The base as it is named in records.
     name: Option<String>,
     digest: Option<Digest>,
@@ -44,9 +44,9 @@ struct Claim {
 
 impl Look<'_> {
     /// Compares an image with its base, for each platform it has.
-    pub(crate) fn check(&mut self, place: &Place) -> Result<Checked> {
+    pub(crate) fn check(&mut self, place: &ImageLocation) -> Result<Checked> {
         let name = registry::reference(place).map(|reference| reference.to_string());
-        let source = self.registries.source(place)?.present()?.0;
+        let source = self.registries.source(place)?.drop_missing_platforms()?.0;
         let mut records = Vec::new();
         for image in images(&source, self.platform)? {
             records.push(self.judge(&place.to_string(), &image)?);
@@ -98,7 +98,9 @@ impl Look<'_> {
             Err(error) => return Err(error.into()),
         };
         let used = match (registry::reference(&place), &claim.digest) {
-            (Some(reference), Some(digest)) => self.used(&own, &reference.at(digest.clone()), &platform)?,
+            (Some(reference), Some(digest)) => {
+                self.used(&own, &reference.with_digest(digest.clone()), &platform)?
+            }
             _ => None,
         };
         let layers = used.as_ref().map(Layers::from);
@@ -159,20 +161,26 @@ impl Look<'_> {
         }
         let tagged = Reference { digest: None, ..reference.clone() };
         let name = Some(tagged.to_string());
-        Claim { base: Some(Place::Registry(tagged)), name, digest: digest.or(reference.digest), why: "" }
+        Claim {
+            base: Some(ImageLocation::Registry(tagged)),
+            name,
+            digest: digest.or(reference.digest),
+            why: "",
+        }
     }
 
     /// A base as it is today; none if it is gone.
-    fn source(&mut self, place: &Place) -> Result<Option<Source>> {
+    fn source(&mut self, place: &ImageLocation) -> Result<Option<ImageSource>> {
         let key = place.to_string();
         if let Some(known) = self.known.get(&key) {
             return Ok(known.clone());
         }
         let found = match registry::reference(place) {
-            Some(reference) => {
-                self.registries.repository(&reference, registry::Aim::Pull)?.source(reference.version())?
-            }
-            None => Some(place.source()?.present()?.0),
+            Some(reference) => self
+                .registries
+                .repository(&reference, registry::Aim::Pull)?
+                .source(reference.digest_or_tag())?,
+            None => Some(place.open_source()?.drop_missing_platforms()?.0),
         };
         self.known.insert(key, found.clone());
         Ok(found)
@@ -180,22 +188,23 @@ impl Look<'_> {
 
     /// The base as it was; none if the registry has thrown it away, or it is for another platform.
     fn used(&mut self, own: &Layers, reference: &Reference, platform: &Platform) -> Result<Option<Image>> {
-        let source = self.source(&Place::Registry(reference.clone()))?;
+        let source = self.source(&ImageLocation::Registry(reference.clone()))?;
         Ok(source.and_then(|source| below(own, &source, platform).ok()))
     }
 }
 
 /// The image of a base for a platform. Where several suit, as versions of Windows and variants of arm do,
 /// the one that these layers stand on.
-fn below(own: &Layers, source: &Source, platform: &Platform) -> oci::Result<Image> {
+fn below(own: &Layers, source: &ImageSource, platform: &Platform) -> oci::Result<Image> {
     let first = Image::open(source, Some(platform))?;
     if own.stands_on(&(&first).into()) || !source.root.is_index() {
         return Ok(first);
     }
-    let manifests = Index::parse(&source.document(&source.root)?)?.manifests.into_iter();
-    let suiting = manifests.filter(|found| found.platform.as_ref().is_some_and(|its| its.suits(platform)));
+    let manifests = Index::parse(&source.read_document(&source.root)?)?.manifests.into_iter();
+    let suiting =
+        manifests.filter(|found| found.platform.as_ref().is_some_and(|its| its.satisfies(platform)));
     for root in suiting.skip(1) {
-        let other = Image::open(&Source { root, ..source.clone() }, Some(platform))?;
+        let other = Image::open(&ImageSource { root, ..source.clone() }, Some(platform))?;
         if own.stands_on(&(&other).into()) {
             return Ok(other);
         }
@@ -204,16 +213,16 @@ fn below(own: &Layers, source: &Source, platform: &Platform) -> oci::Result<Imag
 }
 
 /// The images of all platforms, or of the one that is asked for.
-fn images(source: &Source, platform: Option<&Platform>) -> Result<Vec<Image>> {
+fn images(source: &ImageSource, platform: Option<&Platform>) -> Result<Vec<Image>> {
     if platform.is_some() || !source.root.is_index() {
         return Ok(vec![Image::open(source, platform)?]);
     }
     // What BuildKit knows of an image stands beside it, for an unknown platform.
     let is_known =
         |platform: &Option<Platform>| platform.as_ref().is_none_or(|platform| platform.os != "unknown");
-    let manifests = Index::parse(&source.document(&source.root)?)?.manifests;
+    let manifests = Index::parse(&source.read_document(&source.root)?)?.manifests;
     let manifests = manifests.into_iter().filter(|found| is_known(&found.platform));
-    let open = |root| Image::open(&Source { root, ..source.clone() }, None);
+    let open = |root| Image::open(&ImageSource { root, ..source.clone() }, None);
     Ok(manifests.map(open).collect::<oci::Result<_>>()?)
 }
 

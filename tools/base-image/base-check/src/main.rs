@@ -46,7 +46,7 @@ use base_image_records::{Base, BaseState};
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
 use fault::FaultKind;
-use oci::{Place, Platform};
+use oci::{ImageLocation, Platform};
 use registry::Registries;
 
 use crate::look::Look;
@@ -56,10 +56,10 @@ use crate::order::{Checked, order};
 struct Args {
     /// Images in a registry, or oci:FOLDER:NAME, oci-archive:FILE, docker-archive:FILE
     #[arg(required = true, value_name = "IMAGE")]
-    images: Vec<Place>,
+    images: Vec<ImageLocation>,
     /// Base image, for images that do not name it
     #[arg(long, value_name = "IMAGE")]
-    base: Option<Place>,
+    base: Option<ImageLocation>,
     /// Check only this platform, such as linux/arm64 [default: all]
     #[arg(long, value_name = "OS/ARCH")]
     platform: Option<Platform>,
@@ -119,7 +119,7 @@ fn tell(error: &Error) {
 }
 
 /// The record of an image of which nothing is known.
-fn unread(place: &Place, word: &str) -> Checked {
+fn unread(place: &ImageLocation, word: &str) -> Checked {
     let record = Base {
         image: place.to_string(),
         platform: None,

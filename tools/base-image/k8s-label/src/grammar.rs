@@ -84,7 +84,7 @@ mod tests {
         for right in ["", "1.4.2", "a", "v1.2-rc_1"] {
             assert_eq!(wrong_value(right), None, "{right}");
         }
-        let digest = Digest::of(b"").to_string();
+        let digest = Digest::sha256(b"").to_string();
         for (wrong, advice) in [
             (digest.as_str(), "e3b0c44298fc,"),
             ("registry.lan/shop/api:1.4", "use only its tag, 1.4,"),

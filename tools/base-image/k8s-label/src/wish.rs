@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use cli::{Context, Error, Result};
-use oci::Place;
+use oci::ImageLocation;
 use registry::Registries;
 
 use crate::grammar;
@@ -38,7 +38,7 @@ pub(crate) struct Wish {
     allow_empty: bool,
     /// Copy version, revision and source from the labels of this image
     #[arg(long, value_name = "IMAGE")]
-    image_from: Option<Place>,
+    image_from: Option<ImageLocation>,
     #[command(flatten)]
     registries: registry_options::Registries,
 }
@@ -84,10 +84,10 @@ impl Wish {
         Ok(wanted)
     }
 
-    fn image(&self, place: &Place) -> Result<Wanted> {
+    fn image(&self, place: &ImageLocation) -> Result<Wanted> {
         let doing = format!("reading {place}");
         let image = if registry::reference(place).is_none() {
-            place.image(None).doing(&doing)?
+            place.open_image(None).doing(&doing)?
         } else {
             let registries = Registries::new(self.registries.access()?).doing("reading arguments")?;
             let found = registries.image(place, None);

@@ -98,7 +98,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Moment, Out};
 use gate_options::{Junit, TestCase};
 use hardening::Files;
-use oci::Place;
+use oci::ImageLocation;
 use records::Status;
 
 use crate::facts::Facts;
@@ -112,7 +112,7 @@ struct Args {
     root: Option<PathBuf>,
     /// Check an image: oci:FOLDER:NAME, oci-archive:FILE, docker-archive:FILE
     #[arg(long, value_name = "IMAGE")]
-    image: Option<Place>,
+    image: Option<ImageLocation>,
     /// Profile to check against
     #[arg(long, value_enum, default_value = "minimal")]
     profile: Profile,
@@ -190,7 +190,7 @@ fn rules(args: &Args) -> cli::Result<Vec<Rule>> {
 fn system(args: &Args) -> cli::Result<(String, System)> {
     if let Some(place) = &args.image {
         let doing = format!("reading {place}");
-        let image = place.image(None).doing(&doing)?;
+        let image = place.open_image(None).doing(&doing)?;
         return Ok((place.to_string(), System::image(&image).doing(doing)?));
     }
     if let Some(root) = &args.root {

@@ -177,12 +177,12 @@ mod tests {
             key: "imagePullPolicy",
             chooser: Chooser::Cluster,
         };
-        image.effect(pinned.then(|| Digest::of(b"")).as_ref()).policy
+        image.effect(pinned.then(|| Digest::sha256(b"")).as_ref()).policy
     }
 
     #[test]
     fn the_tag_decides_unless_somebody_says_otherwise() {
-        let digest = Digest::of(b"");
+        let digest = Digest::sha256(b"");
         for (name, expected) in [
             ("nginx", "Always"),
             ("r.lan:5000/nginx", "Always"),

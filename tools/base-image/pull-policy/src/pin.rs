@@ -27,7 +27,7 @@ impl Pins {
         let found = self
             .registries
             .repository(image, Aim::Pull)
-            .and_then(|repository| repository.digest(image.version()))
+            .and_then(|repository| repository.digest(image.digest_or_tag()))
             .map_err(|error| registry_options::refused(&doing, error.word(), error))?;
         let digest = found.ok_or_else(|| Error::invalid(&doing, "there is no such image"))?;
         self.known.insert(image.clone(), digest.clone());

@@ -237,7 +237,7 @@ mod tests {
     /// checkov#535 and #4776, polaris#1058, appshield#132: a digest never moves, whatever tag is beside it.
     #[test]
     fn what_has_a_digest_needs_neither_a_tag_nor_a_policy() {
-        let digest = oci::Digest::of(b"");
+        let digest = oci::Digest::sha256(b"");
         let forbid = Rules {
             forbid_tag: vec![Pattern::new("latest").unwrap()],
             require_digest: true,

@@ -88,7 +88,7 @@ fn resolve_unmatched(
             let reason = format!("{path} has {} without a tag", edit::name(image));
             let tag = path.with(Step::Key("tag".to_owned()));
             return Err(
-                Error::invalid(doing, reason).hint(format!("--create --set {tag}={}", image.version()))
+                Error::invalid(doing, reason).hint(format!("--create --set {tag}={}", image.digest_or_tag()))
             );
         }
         let reason = format!("no value has the image {}", edit::name(image));

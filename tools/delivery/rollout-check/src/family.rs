@@ -76,9 +76,9 @@ impl Family {
             Some(registries) => registries.clone(),
             None => self.registries.insert(Registries::new(self.access.clone())?).clone(),
         };
-        let source = registries.source(&oci::Place::Registry(image.clone()))?;
+        let source = registries.source(&oci::ImageLocation::Registry(image.clone()))?;
         let manifests = if source.root.is_index() {
-            let index = Index::parse(&source.document(&source.root)?)?;
+            let index = Index::parse(&source.read_document(&source.root)?)?;
             // What vouches for the others has no platform (BuildKit writes `unknown`).
             let is_real = |it: &oci::Descriptor| it.platform.as_ref().is_none_or(|it| it.os != "unknown");
             index.manifests.into_iter().filter(is_real).collect()
@@ -87,7 +87,7 @@ impl Family {
         };
         let mut platforms = Vec::new();
         for manifest in manifests.iter().filter(|it| it.is_manifest()) {
-            let config = Manifest::parse(&source.document(manifest)?)?.config.digest;
+            let config = Manifest::parse(&source.read_document(manifest)?)?.config.digest;
             platforms.push(Platform { manifest: manifest.digest.clone(), config });
         }
         Ok(platforms)

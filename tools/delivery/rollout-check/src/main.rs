@@ -156,7 +156,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let links = Links::read(&args.records)?;
     let mut rollout = Rollout {
         target: format!("{}/{}", args.namespace, args.what.named().1),
-        image: args.image.at(digest.clone()).to_string(),
+        image: args.image.with_digest(digest.clone()).to_string(),
         pushed: None,
         scanned: None,
         signed: None,

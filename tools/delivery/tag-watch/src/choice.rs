@@ -287,10 +287,10 @@ fn inspect(repository: &Repository, digest: &str, platform: Option<&Platform>) -
     // Charts and other artifacts have neither a platform nor a time.
     let nothing = Look { fits: platform.is_none(), created: None };
     let Some(source) = repository.source(digest)? else { return Ok(nothing) };
-    let suits = |its: &Platform| platform.is_none_or(|wanted| its.suits(wanted));
+    let suits = |its: &Platform| platform.is_none_or(|wanted| its.satisfies(wanted));
     let mut found = source.root.clone();
     if found.is_index() {
-        let index = Index::parse(&source.document(&found)?)?;
+        let index = Index::parse(&source.read_document(&found)?)?;
         // What vouches for an image stands beside it, for an unknown platform.
         let is_image = |its: &Platform| its.os != "unknown" && suits(its);
         let mut images = index.manifests.into_iter();
@@ -299,7 +299,7 @@ fn inspect(repository: &Repository, digest: &str, platform: Option<&Platform>) -
             None => return Ok(nothing),
         }
     }
-    let Ok(manifest) = Manifest::parse(&source.document(&found)?) else { return Ok(nothing) };
-    let Ok(config) = Config::parse(&source.document(&manifest.config)?) else { return Ok(nothing) };
+    let Ok(manifest) = Manifest::parse(&source.read_document(&found)?) else { return Ok(nothing) };
+    let Ok(config) = Config::parse(&source.read_document(&manifest.config)?) else { return Ok(nothing) };
     Ok(Look { fits: suits(&config.platform), created: config.created })
 }

@@ -291,7 +291,7 @@ mod tests {
 
     #[test]
     fn what_runs_is_a_tag_or_a_digest_and_never_nothing() {
-        let digest = Digest::of(b"").to_string();
+        let digest = Digest::sha256(b"").to_string();
         assert!(["1.4", "latest", &digest].iter().all(|text| version_of(text).is_ok()));
         assert!(
             ["", "a:1", "5000/app:1", "1@sha256:0", "-", "v", "main-", "null"]

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use oci::{Descriptor, Digest, Manifest, Reference, Result, Revision, to_edit};
+use oci::{Descriptor, Digest, Manifest, Reference, Result, Revision, parse_json};
 
 use crate::recipe::Pair;
 
@@ -32,7 +32,7 @@ impl Base {
 
     /// The manifest that names it.
     pub(crate) fn written(&self, old: &Descriptor, manifest: &[u8]) -> Result<Revision> {
-        let mut document = to_edit(manifest)?;
+        let mut document = parse_json(manifest)?;
         let said = &mut document["annotations"];
         said[NAME] = self.name.to_string().into();
         match (&self.digest, said.as_object_mut()) {
@@ -163,17 +163,17 @@ mod tests {
     #[test]
     fn the_manifest_names_the_base_and_no_digest_that_nobody_knows() {
         let manifest = |annotations: &str| {
-            let digest = Digest::of(b"");
+            let digest = Digest::sha256(b"");
             format!(
                 r#"{{"schemaVersion":2,"config":{{"mediaType":"x","digest":"{digest}","size":0}},"layers":[]{annotations}}}"#
             )
         };
         let wrong = format!(
             r#","annotations":{{"a":"b","{NAME}":"r.lan/base:1","{DIGEST}":"{}"}}"#,
-            Digest::of(b"half")
+            Digest::sha256(b"half")
         );
         let read = |text: &str| Manifest::parse(text.as_bytes()).unwrap();
-        let old = Descriptor::of("x", b"");
+        let old = Descriptor::from_content("x", b"");
         let annotations = |base: &Base, text: &str| {
             let revision = base.written(&old, text.as_bytes()).unwrap();
             read(str::from_utf8(&revision.bytes).unwrap()).annotations
@@ -181,7 +181,7 @@ mod tests {
         let base = Base::of(&read(&manifest(&wrong)), Some("debian:12".into())).unwrap();
         let said = annotations(&base, &manifest(&wrong));
         assert_eq!((said.len(), said[NAME].as_str()), (2, "r.lan/base:1"));
-        let digest = Digest::of(b"base");
+        let digest = Digest::sha256(b"base");
         let base = Base::of(&read(&manifest("")), Some(format!("debian:12@{digest}"))).unwrap();
         let said = annotations(&base, &manifest(""));
         assert_eq!(

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use oci::{Digest, Manifest, Place, Reference, Source};
+use oci::{Digest, ImageLocation, ImageSource, Manifest, Reference};
 use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, RunOptions, StopSignal};
 use tempfile::TempDir;
 
@@ -35,7 +35,7 @@ pub(crate) struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// Makes the folder beside the output, where there has to be room for the image.
     pub(crate) fn new(recipe: &'a Recipe<'a>, stop: StopSignal, deadline: Instant) -> cli::Result<Self> {
-        let (Place::Layout { folder: output, .. } | Place::Archive { file: output, .. }) =
+        let (ImageLocation::Layout { directory: output, .. } | ImageLocation::Archive { file: output, .. }) =
             &recipe.args.output
         else {
             let why = format!("{}: not oci:FOLDER:NAME or oci-archive:FILE:NAME", recipe.args.output);
@@ -55,7 +55,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Builds the image, and finds what was built.
-    pub(crate) fn build(&mut self) -> cli::Result<Source> {
+    pub(crate) fn build(&mut self) -> cli::Result<ImageSource> {
         self.built += 1;
         let is_first = self.built == 1;
         let base = self.folder.path().join(self.built.to_string());
@@ -69,19 +69,19 @@ impl<'a> Builder<'a> {
                 self.run(self.recipe.buildah(&id_file, is_first))?;
                 let layout = format!("oci:{}:built", base.display());
                 self.run(words!["buildah", "push", "--quiet", "--format", "oci", id()?, layout])?;
-                Place::Layout { folder: base, name: Some("built".to_owned()) }
+                ImageLocation::Layout { directory: base, name: Some("built".to_owned()) }
             }
             Driver::Docker => {
                 self.run(self.recipe.docker(&id_file, is_first))?;
                 self.run(words!["docker", "save", "--output", &base, id()?])?;
-                Place::DockerArchive { file: base, name: None }
+                ImageLocation::DockerArchive { file: base, name: None }
             }
             Driver::Buildkit => {
                 self.run(self.recipe.buildkit(&base))?;
-                Place::Archive { file: base, name: None }
+                ImageLocation::Archive { file: base, name: None }
             }
         };
-        alone(place.source().doing("reading what was built")?)
+        alone(place.open_source().doing("reading what was built")?)
     }
 
     /// Runs a program; its log is ours.
@@ -125,12 +125,12 @@ impl<'a> Builder<'a> {
     }
 
     /// What the image is built on; none if that is nothing, or nobody can tell.
-    pub(crate) fn base(&self, built: &Source) -> cli::Result<Option<Base>> {
+    pub(crate) fn base(&self, built: &ImageSource) -> cli::Result<Option<Base>> {
         let recipe = files::read(&self.recipe.file, RECIPE_BYTES).doing("reading the recipe")?;
         let args = self.recipe.args;
         let named = base::named(&String::from_utf8_lossy(&recipe), args.target.as_deref(), &args.build_arg);
         let manifest =
-            built.document(&built.root).and_then(|bytes| Manifest::parse(&bytes)).doing(READING)?;
+            built.read_document(&built.root).and_then(|bytes| Manifest::parse(&bytes)).doing(READING)?;
         let base = Base::of(&manifest, named);
         Ok(base.map(|base| Base { digest: base.digest.or_else(|| self.digest(&base.name)), ..base }))
     }

@@ -52,7 +52,7 @@ use std::time::{Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
-use oci::Place;
+use oci::ImageLocation;
 use process::StopSignal;
 
 use crate::builder::Builder;
@@ -69,7 +69,7 @@ struct Args {
     file: Option<PathBuf>,
     /// Where to save the image: oci:FOLDER:NAME or oci-archive:FILE:NAME
     #[arg(short, long, value_name = "PLACE")]
-    output: Place,
+    output: ImageLocation,
     /// Builder to use
     #[arg(long, value_enum, default_value_t)]
     driver: Driver,

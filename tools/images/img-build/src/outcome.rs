@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use cli::{Context, Error};
 use image_records::BuiltImage;
-use oci::{ArchiveWriter, Descriptor, Image, Index, Layout, Manifest, Place, Sink, Source};
+use oci::{ArchiveWriter, Descriptor, Image, ImageLocation, ImageSink, ImageSource, Index, Layout, Manifest};
 
 use crate::base::Base;
 
@@ -12,22 +12,22 @@ pub(crate) const READING: &str = "reading what was built";
 
 /// The image of a build. Since version 29 Docker's engine puts it into an index,
 /// beside what it knows of its making, which is never the same twice.
-pub(crate) fn alone(source: Source) -> cli::Result<Source> {
+pub(crate) fn alone(source: ImageSource) -> cli::Result<ImageSource> {
     if !source.root.is_index() {
         return Ok(source);
     }
-    let index = source.document(&source.root).and_then(|bytes| Index::parse(&bytes)).doing(READING)?;
+    let index = source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).doing(READING)?;
     let is_image = |one: &Descriptor| one.platform.as_ref().is_none_or(|platform| platform.os != "unknown");
     let mut images: Vec<_> = index.manifests.into_iter().filter(is_image).collect();
     match images.pop() {
-        Some(root) if images.is_empty() => Ok(Source { root, ..source }),
+        Some(root) if images.is_empty() => Ok(ImageSource { root, ..source }),
         _ => Err(Error::invalid(READING, "not a single image, but an index")
             .hint("build for one platform at a time")),
     }
 }
 
 /// In what two builds of one recipe differ; nothing if they are the same image.
-pub(crate) fn differences(first: &Source, second: &Source) -> cli::Result<Vec<String>> {
+pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Result<Vec<String>> {
     if first.root.digest == second.root.digest {
         return Ok(Vec::new());
     }
@@ -57,34 +57,34 @@ pub(crate) fn differences(first: &Source, second: &Source) -> cli::Result<Vec<St
 /// Puts the image where it goes, checked against its digests and with the name of its base, and
 /// describes it.
 pub(crate) fn deliver(
-    source: &Source,
+    source: &ImageSource,
     base: Option<&Base>,
-    output: &Place,
+    output: &ImageLocation,
     started: Instant,
     reproducible: Option<bool>,
 ) -> cli::Result<BuiltImage> {
     let doing = format!("writing {output}");
-    let (mut root, mut bytes) = (source.root.clone(), source.document(&source.root).doing(READING)?);
+    let (mut root, mut bytes) = (source.root.clone(), source.read_document(&source.root).doing(READING)?);
     if let Some(base) = base {
         let named = base.written(&root, &bytes).doing(READING)?;
         (root.digest, root.size, bytes) = (named.new.digest, named.new.size, named.bytes);
     }
     let manifest = Manifest::parse(&bytes).doing(READING)?;
-    let put = |sink: &dyn Sink, name: &Option<String>| -> oci::Result<()> {
+    let put = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
         for blob in std::iter::once(&manifest.config).chain(&manifest.layers) {
-            if !sink.has(blob)? {
-                sink.put(blob, &mut source.store.blob(blob, 0)?)?;
+            if !sink.has_blob(blob)? {
+                sink.put(blob, &mut source.store.open_blob(blob, 0)?)?;
             }
         }
         sink.put_manifest(&root, &bytes)?;
         sink.publish(&root, name.as_deref())
     };
     let name = match output {
-        Place::Layout { folder, name } => {
-            Layout::create(folder).and_then(|layout| put(&layout, name)).doing(&doing)?;
+        ImageLocation::Layout { directory, name } => {
+            Layout::create(directory).and_then(|layout| put(&layout, name)).doing(&doing)?;
             name
         }
-        Place::Archive { file, name } => {
+        ImageLocation::Archive { file, name } => {
             let written = ArchiveWriter::create(file).and_then(|archive| {
                 put(&archive, name)?;
                 archive.finish()
@@ -95,9 +95,9 @@ pub(crate) fn deliver(
         _ => return Err(Error::invalid(doing, "not oci:FOLDER:NAME or oci-archive:FILE:NAME")),
     };
     // Read again from where everybody will.
-    let image = output.image(None).doing(format!("reading {output}"))?;
+    let image = output.open_image(None).doing(format!("reading {output}"))?;
     let tags: Vec<_> = name.iter().cloned().collect();
-    let image = image.record(&output.to_string(), &tags);
+    let image = image.to_record(&output.to_string(), &tags);
     Ok(BuiltImage {
         image: image.ok_or_else(|| Error::invalid(format!("reading {output}"), "no image"))?,
         duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
@@ -116,14 +116,14 @@ mod tests {
         let layout = Layout::create(folder.path()).unwrap();
         let one = |text: &str, platform: &str| {
             let platform = Some(platform.parse().unwrap());
-            Descriptor { platform, ..Descriptor::of(media_type::MANIFEST, text.as_bytes()) }
+            Descriptor { platform, ..Descriptor::from_content(media_type::MANIFEST, text.as_bytes()) }
         };
         let source = |manifests: Vec<Descriptor>| {
             let index = to_json(&Index::new(manifests)).unwrap();
-            let root = Descriptor::of(media_type::INDEX, &index);
+            let root = Descriptor::from_content(media_type::INDEX, &index);
             layout.put_manifest(&root, &index).unwrap();
             layout.publish(&root, None).unwrap();
-            Place::Path(folder.path().into()).source().unwrap()
+            ImageLocation::Path(folder.path().into()).open_source().unwrap()
         };
         let image = one("image", "linux/amd64");
         let found = alone(source(vec![image.clone(), one("provenance", "unknown/unknown")])).unwrap();

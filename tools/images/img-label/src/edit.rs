@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, HashSet};
 
 use cli::Out;
-use oci::{Descriptor, Digest, Error, Image, Index, Manifest, Result, Revision, Source, media_type, to_edit};
+use oci::{
+    Descriptor, Digest, Error, Image, ImageSource, Index, Manifest, Result, Revision, media_type, parse_json,
+};
 use records::{Action, Change};
 use serde_json::{Map, Value};
 use similar::TextDiff;
@@ -50,13 +52,13 @@ impl Edited {
 }
 
 /// The labels of an image, by platform if it has several.
-pub(crate) fn read(source: &Source, which: &Which) -> Result<Vec<(String, Labels)>> {
+pub(crate) fn read(source: &ImageSource, which: &Which) -> Result<Vec<(String, Labels)>> {
     let nothing = Wish { labels: &[], annotations: &[], remove: &[] };
     Ok(edit(source, which, &nothing)?.labels)
 }
 
 /// Works out the new documents; writes nothing.
-pub(crate) fn edit(source: &Source, which: &Which, wish: &Wish<'_>) -> Result<Edited> {
+pub(crate) fn edit(source: &ImageSource, which: &Which, wish: &Wish<'_>) -> Result<Edited> {
     let mut edited = Edited::default();
     let found = visit(source, &source.root, which, wish, 0, &mut edited)?;
     if found {
@@ -72,7 +74,7 @@ pub(crate) fn edit(source: &Source, which: &Which, wish: &Wish<'_>) -> Result<Ed
 
 /// Edits an image, or all images of an index; tells whether there was one.
 fn visit(
-    source: &Source,
+    source: &ImageSource,
     root: &Descriptor,
     which: &Which,
     wish: &Wish<'_>,
@@ -85,8 +87,8 @@ fn visit(
     if depth == DEPTH {
         return Err(Error::Unreadable(format!("{}: indexes nested too deeply", root.digest)));
     }
-    let bytes = source.document(root)?;
-    let mut index = to_edit(&bytes)?;
+    let bytes = source.read_document(root)?;
+    let mut index = parse_json(&bytes)?;
     let (mut found, mut is_new, mut has_attestations) = (false, false, false);
     let entries = index.get_mut("manifests").and_then(Value::as_array_mut).into_iter().flatten();
     for (entry, child) in entries.zip(Index::parse(&bytes)?.manifests) {
@@ -94,7 +96,7 @@ fn visit(
         let unknown = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
         has_attestations |= unknown;
         // Docker saves the index of all platforms with the one that it has pulled.
-        if !unknown && (child.is_index() || child.is_manifest()) && !source.store.lacks(&child) {
+        if !unknown && (child.is_index() || child.is_manifest()) && !source.store.is_known_missing(&child) {
             if edited.seen.insert(child.digest.clone()) {
                 found |= visit(source, &child, which, wish, depth + 1, edited)?;
             }
@@ -114,22 +116,22 @@ fn visit(
 }
 
 fn image(
-    source: &Source,
+    source: &ImageSource,
     root: &Descriptor,
     which: &Which,
     wish: &Wish<'_>,
     edited: &mut Edited,
 ) -> Result<bool> {
-    let one = Source { root: root.clone(), ..source.clone() };
+    let one = ImageSource { root: root.clone(), ..source.clone() };
     let image = Image::open(&one, None)?;
     let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
-    if which.platform.as_ref().is_some_and(|wanted| !platform.suits(wanted)) {
+    if which.platform.as_ref().is_some_and(|wanted| !platform.satisfies(wanted)) {
         edited.others.push(platform.to_string());
         return Ok(false);
     }
-    let bytes = source.document(root)?;
+    let bytes = source.read_document(root)?;
     let stored = Manifest::parse(&bytes)?.config;
-    let (mut manifest, mut config) = (to_edit(&bytes)?, to_edit(&source.document(&stored)?)?);
+    let (mut manifest, mut config) = (parse_json(&bytes)?, parse_json(&source.read_document(&stored)?)?);
     let before = labels(&manifest, &config);
 
     change_map(&mut config, &["config", "Labels"], wish.labels, wish.remove)?;
@@ -150,7 +152,7 @@ fn image(
         if source.root.is_index() { format!("{} {platform}", which.place) } else { which.place.to_string() };
     if after != before {
         let manifest = Revision::new(root, &manifest)?;
-        let mut record = image.record(&target, &source.names);
+        let mut record = image.to_record(&target, &source.names);
         if let Some(record) = &mut record {
             let config = revisions.first().map_or(&stored, |revision| &revision.new);
             record.digest = record.digest.take().map(|_| manifest.new.digest.to_string());
@@ -160,7 +162,7 @@ fn image(
         }
         edited.images.extend(record);
         // An archive of Docker's knows its images by their configs.
-        let said = if source.made_up { revisions.first().unwrap_or(&manifest) } else { &manifest };
+        let said = if source.is_synthesized { revisions.first().unwrap_or(&manifest) } else { &manifest };
         edited.changes.push(change(which, said, Some((&before, &after))));
         revisions.push(manifest);
         edited.revisions.extend(revisions);
@@ -230,7 +232,7 @@ mod tests {
     use std::io::{Cursor, Read};
     use std::sync::Arc;
 
-    use oci::Store;
+    use oci::BlobStore;
     use serde_json::json;
 
     use super::*;
@@ -245,14 +247,14 @@ mod tests {
     impl Memory {
         fn put(&mut self, media_type: &str, document: &Value) -> Descriptor {
             let bytes = document.to_string().into_bytes();
-            let put = Descriptor::of(media_type, &bytes);
+            let put = Descriptor::from_content(media_type, &bytes);
             self.0.insert(put.digest.clone(), bytes);
             put
         }
     }
 
-    impl Store for Memory {
-        fn blob(&self, blob: &Descriptor, _offset: u64) -> Result<Box<dyn Read + Send>> {
+    impl BlobStore for Memory {
+        fn open_blob(&self, blob: &Descriptor, _offset: u64) -> Result<Box<dyn Read + Send>> {
             Ok(Box::new(Cursor::new(self.0[&blob.digest].clone())))
         }
     }
@@ -269,10 +271,10 @@ mod tests {
             let index = json!({"schemaVersion": 2, "manifests": [below, below]});
             roots.push(memory.put(media_type::INDEX, &index));
         }
-        let store: Arc<dyn Store> = Arc::new(memory);
+        let store: Arc<dyn BlobStore> = Arc::new(memory);
         let edited = |root: &Descriptor| {
             let (store, root) = (Arc::clone(&store), root.clone());
-            let source = Source { store, root, names: Vec::new(), made_up: false };
+            let source = ImageSource { store, root, names: Vec::new(), is_synthesized: false };
             let which = Which { place: "app".parse().unwrap(), platform: None };
             let labels = set(&[("a", "1")]);
             edit(&source, &which, &Wish { labels: &labels, annotations: &[], remove: &[] })

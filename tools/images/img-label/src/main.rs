@@ -68,7 +68,7 @@ use std::str::FromStr;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
-use oci::{Place, Platform, Source};
+use oci::{ImageLocation, ImageSource, Platform};
 
 use crate::edit::{Edited, Wish};
 use crate::judge::Labels;
@@ -99,7 +99,7 @@ enum Verb {
 struct Which {
     /// Image: oci:FOLDER:NAME, oci-archive:FILE, docker-archive:FILE, or a path
     #[arg(value_name = "IMG")]
-    place: Place,
+    place: ImageLocation,
     /// Use only this platform, such as linux/arm64 [default: all]
     #[arg(long, value_name = "OS/ARCH")]
     platform: Option<Platform>,
@@ -175,10 +175,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 impl Which {
-    fn source(&self) -> cli::Result<Source> {
-        let found = self.place.source().doing("reading the image");
+    fn source(&self) -> cli::Result<ImageSource> {
+        let found = self.place.open_source().doing("reading the image");
         found.map_err(|error| match &self.place {
-            Place::Registry(_) => {
+            ImageLocation::Registry(_) => {
                 error.hint(format!("copy it here with `img-push {} oci:FOLDER:NAME`", self.place))
             }
             _ => error,
@@ -204,7 +204,7 @@ impl Job {
             return Err(Error::invalid("reading arguments", why));
         }
         let source = self.image.source()?;
-        if source.made_up && !self.annotation.is_empty() {
+        if source.is_synthesized && !self.annotation.is_empty() {
             let hint = "convert it with `skopeo copy docker-archive:FILE oci-archive:FILE`, or --set a label";
             return Err(
                 Error::invalid("reading arguments", "Docker's archives have no annotations").hint(hint)

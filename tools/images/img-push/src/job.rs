@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Error, Out, Progress};
 use image_records::Push;
-use oci::{ArchiveWriter, Layout, Place, Source};
+use oci::{ArchiveWriter, ImageLocation, ImageSource, Layout};
 use registry::{Aim, Registries, Report, Target};
 
 use crate::Args;
@@ -19,8 +19,8 @@ const GLANCE: Duration = Duration::from_millis(200);
 pub(crate) struct Job<'a> {
     pub(crate) args: &'a Args,
     pub(crate) registries: &'a Registries,
-    pub(crate) source: &'a Source,
-    pub(crate) destination: &'a Place,
+    pub(crate) source: &'a ImageSource,
+    pub(crate) destination: &'a ImageLocation,
 }
 
 impl Job<'_> {
@@ -62,10 +62,10 @@ impl Job<'_> {
             |target, name: Option<&str>| registry::copy(self.source, target, name, self.args.jobs, moved);
         let Some(reference) = registry::reference(self.destination) else {
             return match self.destination {
-                Place::Layout { folder, name } => {
-                    copy(Target::Layout(&Layout::create(folder)?), name.as_deref())
+                ImageLocation::Layout { directory, name } => {
+                    copy(Target::Layout(&Layout::create(directory)?), name.as_deref())
                 }
-                Place::Archive { file, name } => {
+                ImageLocation::Archive { file, name } => {
                     let archive = ArchiveWriter::create(file)?;
                     let report = copy(Target::Other(&archive), name.as_deref())?;
                     archive.finish()?;
@@ -111,11 +111,11 @@ fn watched<T: Send>(moved: &AtomicU64, work: impl FnOnce() -> T) -> T {
 }
 
 /// A destination without the `docker://` nobody types.
-fn named(place: &Place) -> String {
+fn named(place: &ImageLocation) -> String {
     registry::reference(place).map_or_else(|| place.to_string(), |reference| reference.to_string())
 }
 
 /// What went wrong with an image.
-pub(crate) fn told(doing: &str, place: &Place, error: registry::Error) -> Error {
+pub(crate) fn told(doing: &str, place: &ImageLocation, error: registry::Error) -> Error {
     registry_options::refused(format!("{doing} {}", named(place)), error.word(), error)
 }

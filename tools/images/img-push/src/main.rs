@@ -39,7 +39,7 @@ use clap::Parser;
 use cli::{Answer, Context, Out};
 use fault::FaultKind;
 use files::Attributes;
-use oci::Place;
+use oci::ImageLocation;
 
 use crate::job::Job;
 
@@ -47,10 +47,10 @@ use crate::job::Job;
 #[command(version)]
 struct Args {
     /// Image to copy: in a registry, oci:FOLDER:NAME, oci-archive:FILE or docker-archive:FILE
-    source: Place,
+    source: ImageLocation,
     /// Where to copy it: to a registry, oci:FOLDER:NAME or oci-archive:FILE
     #[arg(required = true)]
-    destinations: Vec<Place>,
+    destinations: Vec<ImageLocation>,
     /// Do not overwrite a tag that names a different image
     #[arg(long)]
     if_absent: bool,
@@ -75,7 +75,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let registries = registry::Registries::new(args.registries.access()?).doing("reading arguments")?;
     let source =
         registries.source(&args.source).map_err(|error| job::told("reading", &args.source, error))?;
-    let (source, missing) = source.present().doing(format!("reading {}", args.source))?;
+    let (source, missing) = source.drop_missing_platforms().doing(format!("reading {}", args.source))?;
     if !missing.is_empty() {
         cli::warn(format!("{}: it also lists {}, but does not contain it", args.source, missing.join(", ")));
     }

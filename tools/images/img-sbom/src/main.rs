@@ -48,7 +48,7 @@ use std::time::{Duration, SystemTime};
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
 use image_records::Package;
-use oci::{Image, Place, Platform};
+use oci::{Image, ImageLocation, Platform};
 use records::PackageType;
 use registry::Registries;
 use serde::Serialize;
@@ -56,7 +56,7 @@ use serde::Serialize;
 #[derive(Parser)]
 struct Args {
     /// Image to read: an archive, a layout, a root directory, or an image in a registry
-    image: Place,
+    image: ImageLocation,
     /// Platform to read, such as linux/arm64 [default: the only one, or this machine's]
     #[arg(long, value_name = "OS/ARCH")]
     platform: Option<Platform>,
@@ -126,7 +126,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn open(args: &Args, doing: &str) -> cli::Result<Image> {
     let platform = args.platform.as_ref();
     if registry::reference(&args.image).is_none() {
-        return args.image.image(platform).doing(doing);
+        return args.image.open_image(platform).doing(doing);
     }
     let registries = Registries::new(args.registries.access()?).doing("reading arguments")?;
     registries

@@ -89,7 +89,7 @@ use std::time::SystemTime;
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
 use image_records::{Coverage, CoveredSet, DataState};
-use oci::{Place, Platform};
+use oci::{ImageLocation, Platform};
 use sbom::Bom;
 
 use crate::judged::Judges;
@@ -102,7 +102,7 @@ const SBOM_BYTES: u64 = 512 << 20;
 struct Args {
     /// Image to scan: in a registry, oci:FOLDER:NAME, oci-archive:FILE, docker-archive:FILE or tree:FOLDER
     #[arg(required_unless_present = "sbom")]
-    image: Option<Place>,
+    image: Option<ImageLocation>,
     /// Scan this package list: from img-sbom, or as CycloneDX, SPDX or Syft JSON
     #[arg(long, value_name = "FILE", conflicts_with_all = ["image", "platform", "cache"])]
     sbom: Option<Input>,
@@ -123,7 +123,7 @@ struct Args {
     ignore: Option<Input>,
     /// Base image, whose packages to mark in the findings
     #[arg(long, value_name = "IMAGE")]
-    base: Option<Place>,
+    base: Option<ImageLocation>,
     /// Platform to scan, such as linux/arm64 [default: this machine's]
     #[arg(long, value_name = "PLATFORM")]
     platform: Option<Platform>,
@@ -185,18 +185,18 @@ fn packages(args: &Args) -> cli::Result<Bom> {
 }
 
 /// Finds an image; who we are in registries is only looked up for one that is there.
-fn image(args: &Args, place: &Place) -> cli::Result<oci::Image> {
+fn image(args: &Args, place: &ImageLocation) -> cli::Result<oci::Image> {
     let doing = format!("opening {place}");
     let platform = args.platform.as_ref();
     if registry::reference(place).is_none() {
-        return place.image(platform).doing(doing);
+        return place.open_image(platform).doing(doing);
     }
     let registries = registry::Registries::new(args.registries.access()?).doing("reading arguments")?;
     registries.image(place, platform).map_err(|error| registry_options::refused(doing, error.word(), error))
 }
 
 /// The layers of the base image, by their contents.
-fn base_layers(args: &Args, base: &Place) -> cli::Result<BTreeSet<String>> {
+fn base_layers(args: &Args, base: &ImageLocation) -> cli::Result<BTreeSet<String>> {
     Ok(image(args, base)?
         .layers
         .iter()

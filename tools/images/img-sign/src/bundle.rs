@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn a_bundle_vouches_for_one_image_by_one_key() {
         let key = Private::parse(KEY, "").unwrap();
-        let (image, other) = (Digest::of(b"a"), Digest::of(b"b"));
+        let (image, other) = (Digest::sha256(b"a"), Digest::sha256(b"b"));
         let bundle = sign(&key, &image).unwrap();
         assert!(verifies(&bundle, &key.public(), &image));
         assert!(!verifies(&bundle, &key.public(), &other));

@@ -141,7 +141,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let valid = error.is_none();
     out.emit(&Signature {
-        target: what.image.at(digest.clone()).to_string(),
+        target: what.image.with_digest(digest.clone()).to_string(),
         digest: digest.to_string(),
         signature_digest,
         key_id: key,

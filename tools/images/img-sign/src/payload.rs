@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_claim_is_written_as_cosign_writes_it() {
-        let digest = Digest::of(b"");
+        let digest = Digest::sha256(b"");
         let wanted = format!(
             r#"{{"critical":{{"identity":{{"docker-reference":"r.lan/a"}},"image":{{"docker-manifest-digest":"{digest}"}},"type":"cosign container image signature"}},"optional":null}}"#
         );
@@ -70,11 +70,11 @@ mod tests {
 
     #[test]
     fn a_claim_is_about_one_image_alone() {
-        let claim = claim("r.lan/a", &Digest::of(b"a")).unwrap();
-        assert!(is_about(&claim, &Digest::of(b"a")));
-        assert!(!is_about(&claim, &Digest::of(b"b")));
+        let claim = claim("r.lan/a", &Digest::sha256(b"a")).unwrap();
+        assert!(is_about(&claim, &Digest::sha256(b"a")));
+        assert!(!is_about(&claim, &Digest::sha256(b"b")));
         let other = String::from_utf8(claim).unwrap().replace("cosign container", "atomic container");
-        assert!(!is_about(other.as_bytes(), &Digest::of(b"a")));
-        assert!(!is_about(b"{}", &Digest::of(b"a")));
+        assert!(!is_about(other.as_bytes(), &Digest::sha256(b"a")));
+        assert!(!is_about(b"{}", &Digest::sha256(b"a")));
     }
 }

@@ -6,7 +6,7 @@ use std::io::Read;
 
 use data_encoding::BASE64;
 use fault::{Fault, FaultKind};
-use oci::{Descriptor, Digest, Manifest, Reference, Verified, media_type, to_json};
+use oci::{Descriptor, Digest, Manifest, Reference, VerifyingReader, media_type, to_json};
 use registry::{Repository, Result};
 use serde_json::json;
 
@@ -120,7 +120,7 @@ impl<'a> Signatures<'a> {
         let claim =
             payload::claim(&name, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
         let signature = key.sign(&claim).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
-        let mut layer = Descriptor::of(PAYLOAD, &claim);
+        let mut layer = Descriptor::from_content(PAYLOAD, &claim);
         layer.annotations.insert(SIGNATURE.to_owned(), BASE64.encode(&signature));
         self.repository.put(&layer, &claim)?;
         for _ in 0..WRITES {
@@ -155,9 +155,9 @@ impl<'a> Signatures<'a> {
     fn write_bundle(&self, image: &Descriptor, key: &Private) -> Result<()> {
         let bundle =
             bundle::sign(key, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
-        let layer = Descriptor::of(BUNDLE, &bundle);
+        let layer = Descriptor::from_content(BUNDLE, &bundle);
         self.repository.put(&layer, &bundle)?;
-        let config = Descriptor::of(media_type::EMPTY, b"{}");
+        let config = Descriptor::from_content(media_type::EMPTY, b"{}");
         self.repository.put(&config, b"{}")?;
         let content = ("dev.sigstore.bundle.content".to_owned(), "dsse-envelope".to_owned());
         let manifest = to_json(&Manifest {
@@ -169,7 +169,7 @@ impl<'a> Signatures<'a> {
             subject: Some(image.clone()),
             annotations: BTreeMap::from([content, (PREDICATE.to_owned(), SIGNED.to_owned())]),
         })?;
-        let described = Descriptor::of(media_type::MANIFEST, &manifest);
+        let described = Descriptor::from_content(media_type::MANIFEST, &manifest);
         self.repository.push_manifest(&described, &manifest, described.digest.as_str(), None)
     }
 
@@ -180,7 +180,7 @@ impl<'a> Signatures<'a> {
             "architecture": "", "os": "", "created": "0001-01-01T00:00:00Z", "config": {},
             "rootfs": {"type": "layers", "diff_ids": digests},
         }))?;
-        let described = Descriptor::of(media_type::CONFIG, &config);
+        let described = Descriptor::from_content(media_type::CONFIG, &config);
         self.repository.put(&described, &config)?;
         let manifest = to_json(&Manifest {
             schema_version: 2,
@@ -191,7 +191,7 @@ impl<'a> Signatures<'a> {
             subject: Some(image.clone()),
             annotations: BTreeMap::new(),
         })?;
-        let described = Descriptor::of(media_type::MANIFEST, &manifest);
+        let described = Descriptor::from_content(media_type::MANIFEST, &manifest);
         self.repository.push_manifest(&described, &manifest, &tag(self.digest), before)
     }
 
@@ -230,7 +230,7 @@ impl<'a> Signatures<'a> {
     fn payload(&self, layer: &Descriptor) -> Result<Vec<u8>> {
         let mut payload = Vec::new();
         let blob = self.repository.blob(layer, 0)?;
-        Verified::new(blob, layer).read_to_end(&mut payload).map_err(oci::Error::from)?;
+        VerifyingReader::new(blob, layer).read_to_end(&mut payload).map_err(oci::Error::from)?;
         Ok(payload)
     }
 }

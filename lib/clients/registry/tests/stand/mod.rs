@@ -200,7 +200,7 @@ fn answer(asked: &mut Asked, state: &mut State) -> Reply {
     match (&*asked.method, kind, name) {
         ("GET" | "HEAD", "manifests", name) => match state.manifests.get(name) {
             Some((media_type, text)) => {
-                let digest = Digest::of(text);
+                let digest = Digest::sha256(text);
                 say(200)
                     .with("content-type", media_type)
                     .with("docker-content-digest", digest.to_string())
@@ -211,7 +211,7 @@ fn answer(asked: &mut Asked, state: &mut State) -> Reply {
         ("PUT", "manifests", name) => {
             let media_type = asked.header("content-type").unwrap_or_default().to_owned();
             let text = asked.body(usize::MAX);
-            let digest = Digest::of(&text);
+            let digest = Digest::sha256(&text);
             state.manifests.insert(digest.to_string(), (media_type.clone(), text.clone()));
             state.manifests.insert(name.to_owned(), (media_type, text));
             say(201).with("docker-content-digest", digest.to_string())
@@ -244,7 +244,7 @@ fn upload(method: &str, number: usize, asked: &mut Asked, state: &mut State) -> 
         "PUT" => {
             let body = asked.body(usize::MAX);
             state.uploads[number].extend(body);
-            let digest = Digest::of(&state.uploads[number]).to_string();
+            let digest = Digest::sha256(&state.uploads[number]).to_string();
             if !asked.query.replace("%3A", ":").contains(&digest) {
                 return say(400).text(r#"{"errors":[{"code":"DIGEST_INVALID","message":"it is another"}]}"#);
             }

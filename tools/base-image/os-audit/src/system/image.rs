@@ -36,7 +36,7 @@ const KEPT_NAMES: [&str; 3] = ["/.ssh/authorized_keys", "/modules.builtin", "/mo
 impl System {
     /// What a container of this image would see.
     pub(crate) fn image(image: &Image) -> oci::Result<Self> {
-        let layers = oci::each(&image.layers, |layer| {
+        let layers = oci::par_map_layers(&image.layers, |layer| {
             let mut entries = Vec::new();
             layer.walk(&Limits::default(), |entry, content| {
                 let path = String::from_utf8_lossy(entry.path).into_owned();
@@ -107,7 +107,7 @@ fn change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::Result
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let node = |kind| Node { kind, mode: entry.mode, owner: entry.owner };
     Ok(match entry.kind {
-        oci::Kind::File { size, .. } => {
+        oci::EntryKind::File { size, .. } => {
             let is_kept = size <= limit_bytes(path)
                 && (KEPT.iter().any(|kept| path.starts_with(kept))
                     || KEPT_NAMES.iter().any(|name| path.ends_with(name)));
@@ -117,11 +117,11 @@ fn change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::Result
             }
             Change::There(node(Kind::File(is_kept.then(|| kept.into()))))
         }
-        oci::Kind::Directory => Change::There(node(Kind::Directory)),
-        oci::Kind::Symlink { target } => Change::There(node(Kind::Link(text(target)))),
-        oci::Kind::HardLink { target } => Change::Same(text(target)),
-        oci::Kind::Special => Change::There(node(Kind::Special)),
-        oci::Kind::Whiteout => Change::Gone,
-        oci::Kind::Opaque => Change::Emptied(node(Kind::Directory)),
+        oci::EntryKind::Directory => Change::There(node(Kind::Directory)),
+        oci::EntryKind::Symlink { target } => Change::There(node(Kind::Link(text(target)))),
+        oci::EntryKind::HardLink { target } => Change::Same(text(target)),
+        oci::EntryKind::Special => Change::There(node(Kind::Special)),
+        oci::EntryKind::Whiteout => Change::Gone,
+        oci::EntryKind::Opaque => Change::Emptied(node(Kind::Directory)),
     })
 }
