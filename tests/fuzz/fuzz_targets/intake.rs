@@ -3,14 +3,14 @@
 
 use std::io::Read;
 
-use text_input::Intake;
+use text_input::InputReader;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     // A small archive may hold a lot.
     let is_packed = matches!(input, [0x1f, 0x8b, ..] | [0x28, 0xb5, ..] | [0x50..=0x5f, 0x2a, ..]);
     let mut text = Vec::new();
-    let _ = Intake::text(input).take(1 << 20).read_to_end(&mut text);
+    let _ = InputReader::text(input).take(1 << 20).read_to_end(&mut text);
     let mut lines = Vec::new();
-    let _ = Intake::rows(input).take(1 << 20).read_to_end(&mut lines);
+    let _ = InputReader::records(input).take(1 << 20).read_to_end(&mut lines);
     assert!(is_packed || text.len().max(lines.len()) <= 2 * input.len());
 });

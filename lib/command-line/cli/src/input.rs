@@ -13,7 +13,7 @@ use std::sync::Arc;
 use fault::Fault;
 use process::{InterruptibleReader, StopSignal};
 use serde::de::DeserializeOwned;
-use text_input::{Foreign, Intake};
+use text_input::{ForeignFormat, InputReader};
 
 use crate::{Context, Error, Result};
 
@@ -42,7 +42,7 @@ impl Input {
     /// Fails if it cannot be read, is longer, or is no text.
     pub fn read_text(&self, limit_bytes: u64) -> Result<String> {
         let doing = format!("reading {self}");
-        let text = whole(Intake::text(self.open().doing(&doing)?), limit_bytes, &doing)?;
+        let text = whole(InputReader::text(self.open().doing(&doing)?), limit_bytes, &doing)?;
         String::from_utf8(text)
             .invalid(doing)
             .map_err(|error| error.hint("iconv -f WINDOWS-1252 -t UTF-8 FILE"))
@@ -74,12 +74,12 @@ impl Input {
             Some(mended) => parse(&mended),
             None => Err(problems),
         });
-        parsed.map_err(|problems| match Foreign::of_text(&text) {
+        parsed.map_err(|problems| match ForeignFormat::detect_text(&text) {
             _ if text.starts_with("{\"record\":") => {
                 Error::invalid(format!("reading {self}"), "these are records of a command, not a document")
                     .hint("check the order of the arguments")
             }
-            None | Some(Foreign::Yaml) => Error::invalid_all(format!("reading {self}"), problems),
+            None | Some(ForeignFormat::Yaml) => Error::invalid_all(format!("reading {self}"), problems),
             Some(foreign) => self.is_foreign(foreign),
         })
     }
@@ -95,7 +95,7 @@ impl Input {
     ) -> Result<T> {
         let text = self.read_text(limit_bytes)?;
         let parsed = parse(text.as_bytes()).doing(format!("reading {self}"));
-        parsed.map_err(|error| match Foreign::of_text(&text) {
+        parsed.map_err(|error| match ForeignFormat::detect_text(&text) {
             Some(foreign) => self.is_foreign(foreign),
             None if text.trim().is_empty() => Error::invalid(format!("reading {self}"), "it is empty"),
             None => error,
@@ -107,7 +107,7 @@ impl Input {
     /// # Errors
     /// Fails if the file cannot be opened.
     pub fn records<T: DeserializeOwned>(&self) -> Result<Records<T>> {
-        let lines = BufReader::new(Intake::rows(self.open_rows()?));
+        let lines = BufReader::new(InputReader::records(self.open_rows()?));
         Ok(Records { name: self.to_string(), lines, number: 0, of: PhantomData })
     }
 
@@ -117,15 +117,15 @@ impl Input {
     /// Fails if it cannot be read, is longer, or holds no rows.
     pub fn read_rows(&self, limit_bytes: u64) -> Result<Vec<u8>> {
         let doing = format!("reading {self}");
-        whole(Intake::rows(self.open_rows()?), limit_bytes, &doing)
+        whole(InputReader::records(self.open_rows()?), limit_bytes, &doing)
     }
 
     /// Opens it for rows, which are read until `stop` is requested.
     ///
     /// # Errors
     /// Fails if the file cannot be opened.
-    pub fn rows(&self, stop: &Arc<StopSignal>) -> Result<Intake<InterruptibleReader<File>>> {
-        Ok(Intake::rows(InterruptibleReader::new(self.open_rows()?, stop)))
+    pub fn rows(&self, stop: &Arc<StopSignal>) -> Result<InputReader<InterruptibleReader<File>>> {
+        Ok(InputReader::records(InterruptibleReader::new(self.open_rows()?, stop)))
     }
 
     /// Opens it for what may hold no row at all, and says so of a file that is empty: an export
@@ -155,8 +155,9 @@ impl Input {
         }
     }
 
-    fn is_foreign(&self, foreign: Foreign) -> Error {
-        Error::invalid(format!("reading {self}"), format!("this is {foreign}")).hint(foreign.way_out())
+    fn is_foreign(&self, foreign: ForeignFormat) -> Error {
+        Error::invalid(format!("reading {self}"), format!("this is {foreign}"))
+            .hint(foreign.conversion_hint())
     }
 }
 
@@ -200,7 +201,7 @@ const LINE_BYTES: u64 = 16 << 20;
 /// worth another try: whoever wrote it was cut off.
 pub struct Records<T> {
     name: String,
-    lines: BufReader<Intake<File>>,
+    lines: BufReader<InputReader<File>>,
     number: u64,
     of: PhantomData<T>,
 }

@@ -26,7 +26,7 @@ use fault::{Fault, FaultKind};
 use image_records::{Package, PackageList};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use text_input::{Foreign, Intake};
+use text_input::{ForeignFormat, InputReader};
 
 pub use cyclonedx::write as cyclonedx;
 pub use envelope::opened;
@@ -68,7 +68,7 @@ pub enum Error {
     Other(&'static str),
     /// A format that no list of packages has.
     #[error("this is {0}")]
-    Foreign(Foreign),
+    Foreign(ForeignFormat),
     /// JSON, but of no form we know.
     #[error("not a list of packages in a supported format")]
     Unknown,
@@ -118,7 +118,7 @@ pub fn read(text: &[u8]) -> Result<Bom, Error> {
         Err(_) if text.trim_ascii().is_empty() => Err(Error::Empty),
         Err(error) if error.is_eof() => Err(error.into()),
         Err(_) if !words.trim_start().starts_with(['{', '[']) => {
-            Err(Foreign::of_text(words).map_or(Error::Unknown, Error::Foreign))
+            Err(ForeignFormat::detect_text(words).map_or(Error::Unknown, Error::Foreign))
         }
         Err(error) => rows(text, error.into()),
     }
@@ -128,7 +128,7 @@ pub fn read(text: &[u8]) -> Result<Bom, Error> {
 /// `cosign download attestation` prints them.
 fn rows(text: &[u8], otherwise: Error) -> Result<Bom, Error> {
     let mut lines = Vec::new();
-    if Intake::rows(text).read_to_end(&mut lines).is_err() {
+    if InputReader::records(text).read_to_end(&mut lines).is_err() {
         return Err(otherwise);
     }
     if let Some(bom) = records(&lines)? {

@@ -1,59 +1,63 @@
-//! Text as UTF-8, however Windows saved it.
+//! Detects UTF-16, as Windows tools write it, and converts it to UTF-8.
 
 use crate::{Error, Result};
 
-/// How text is encoded.
+/// A text encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
     Utf8,
-    Utf16 { big: bool },
+    Utf16 { big_endian: bool },
 }
 
 impl Encoding {
-    /// By its first bytes, with how many of them are a mark and no text.
-    pub(crate) fn of(start: &[u8]) -> (Self, usize) {
-        match start {
+    /// Detects the encoding from the first bytes. Also returns the length of the byte order mark.
+    pub(crate) fn detect(head: &[u8]) -> (Self, usize) {
+        match head {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
-            [0xff, 0xfe, ..] => (Self::Utf16 { big: false }, 2),
-            [0xfe, 0xff, ..] => (Self::Utf16 { big: true }, 2),
-            // No text has a zero byte; half of a character is one.
-            [1..=255, 0, 1..=255, 0, ..] => (Self::Utf16 { big: false }, 0),
-            [0, 1..=255, 0, 1..=255, ..] => (Self::Utf16 { big: true }, 0),
+            [0xff, 0xfe, ..] => (Self::Utf16 { big_endian: false }, 2),
+            [0xfe, 0xff, ..] => (Self::Utf16 { big_endian: true }, 2),
+            // UTF-8 text has no NUL bytes, but ASCII encoded as UTF-16 has one in each code unit.
+            [1..=255, 0, 1..=255, 0, ..] => (Self::Utf16 { big_endian: false }, 0),
+            [0, 1..=255, 0, 1..=255, ..] => (Self::Utf16 { big_endian: true }, 0),
             _ => (Self::Utf8, 0),
         }
     }
 }
 
-/// Makes UTF-8 of UTF-16.
+/// A streaming converter from UTF-16 to UTF-8.
 #[derive(Debug)]
-pub(crate) struct Utf16 {
-    big: bool,
-    /// What was read of a character that is not whole yet.
-    part: Vec<u8>,
+pub(crate) struct Utf16Decoder {
+    big_endian: bool,
+    /// The bytes of an incomplete character at the end of the previous chunk.
+    pending: Vec<u8>,
 }
 
-impl Utf16 {
-    pub(crate) fn new(big: bool) -> Self {
-        Self { big, part: Vec::new() }
+impl Utf16Decoder {
+    pub(crate) fn new(big_endian: bool) -> Self {
+        Self { big_endian, pending: Vec::new() }
     }
 
-    /// The next piece, as far as its characters are whole.
-    pub(crate) fn put(&mut self, bytes: &[u8], text: &mut Vec<u8>) -> Result<()> {
-        let bytes = [&std::mem::take(&mut self.part)[..], bytes].concat();
-        let unit = |two: &[u8; 2]| if self.big { u16::from_be_bytes(*two) } else { u16::from_le_bytes(*two) };
-        let (pairs, odd) = bytes.as_chunks::<2>();
+    /// Appends the complete characters of the next chunk to `text`, and buffers the rest.
+    pub(crate) fn decode(&mut self, bytes: &[u8], text: &mut Vec<u8>) -> Result<()> {
+        let bytes = [&std::mem::take(&mut self.pending)[..], bytes].concat();
+        let unit = |pair: &[u8; 2]| {
+            if self.big_endian { u16::from_be_bytes(*pair) } else { u16::from_le_bytes(*pair) }
+        };
+        let (pairs, remainder) = bytes.as_chunks::<2>();
         let mut units: Vec<u16> = pairs.iter().map(unit).collect();
-        let waits = units.pop_if(|last| matches!(last, 0xd800..=0xdbff)).is_some();
-        self.part.extend_from_slice(&bytes[bytes.len() - odd.len() - if waits { 2 } else { 0 }..]);
+        let ends_in_high_surrogate = units.pop_if(|last| matches!(last, 0xd800..=0xdbff)).is_some();
+        self.pending.extend_from_slice(
+            &bytes[bytes.len() - remainder.len() - if ends_in_high_surrogate { 2 } else { 0 }..],
+        );
         for decoded in char::decode_utf16(units) {
-            let decoded = decoded.map_err(|_| Error::NotUtf16)?;
+            let decoded = decoded.map_err(|_| Error::InvalidUtf16)?;
             text.extend_from_slice(decoded.encode_utf8(&mut [0; 4]).as_bytes());
         }
         Ok(())
     }
 
-    /// Nothing follows.
-    pub(crate) fn end(&self) -> Result<()> {
-        if self.part.is_empty() { Ok(()) } else { Err(Error::Cut("the text")) }
+    /// Checks at the end of the input that no incomplete character remains.
+    pub(crate) fn finish(&self) -> Result<()> {
+        if self.pending.is_empty() { Ok(()) } else { Err(Error::Truncated("the text")) }
     }
 }

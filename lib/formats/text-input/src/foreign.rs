@@ -1,58 +1,60 @@
-//! What an input is that is not what was expected, and how to make it so.
+//! Recognizes unsupported input formats and suggests how to convert them to JSON.
 
 use std::fmt;
 
-/// A format other than JSON.
+/// An input format that is recognized but not supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Foreign {
-    /// Values between commas.
+pub enum ForeignFormat {
+    /// Comma-separated values.
     Csv,
-    /// Values between semicolons, as spreadsheets write them where the comma is in numbers.
+    /// Semicolon-separated values, as spreadsheets write them in locales with a decimal comma.
     SemicolonCsv,
-    /// Values between tabs.
+    /// Tab-separated values.
     Tsv,
     /// XML.
     Xml,
-    /// A page for eyes.
+    /// An HTML page.
     Html,
     /// YAML.
     Yaml,
-    /// Text with the fence around it that chats and READMEs have.
+    /// Text in a Markdown code fence, as copied from a chat or README.
     Markdown,
-    /// Compressed by bzip2.
+    /// bzip2-compressed data.
     Bzip2,
-    /// Compressed by xz.
+    /// xz-compressed data.
     Xz,
-    /// Compressed by lz4.
+    /// lz4-compressed data.
     Lz4,
-    /// A ZIP archive, or a workbook, which is one.
+    /// A ZIP archive, which includes spreadsheet workbooks.
     Zip,
     /// Parquet.
     Parquet,
-    /// A database of `SQLite`.
+    /// An `SQLite` database.
     Sqlite,
 }
 
-impl Foreign {
-    /// As many bytes tell all that are known by them.
-    pub(crate) const SIGN_BYTES: usize = 16;
+impl ForeignFormat {
+    /// The number of bytes that suffices to recognize every magic number.
+    pub(crate) const MAGIC_BYTES: usize = 16;
 
-    /// By the first bytes.
-    pub(crate) fn of_bytes(start: &[u8]) -> Option<Self> {
-        Some(match start {
+    /// Detects a binary format by its magic number.
+    pub(crate) fn detect_binary(head: &[u8]) -> Option<Self> {
+        Some(match head {
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Self::Xz,
             [0x04, 0x22, 0x4d, 0x18, ..] => Self::Lz4,
             [b'B', b'Z', b'h', b'1'..=b'9', b'1', b'A', b'Y', ..] => Self::Bzip2,
             [b'P', b'K', 3, 4, ..] => Self::Zip,
             [b'P', b'A', b'R', b'1', ..] => Self::Parquet,
-            start if start.starts_with(b"SQLite format 3\0") => Self::Sqlite,
+            head if head.starts_with(b"SQLite format 3\0") => Self::Sqlite,
             _ => return None,
         })
     }
 
-    /// By the first lines of text that does not begin as JSON does. One line is enough only where it
-    /// can be nothing else: it may be a broken record before good ones.
-    pub fn of_text(text: &str) -> Option<Self> {
+    /// Detects a text format from the first lines of input that does not start like JSON.
+    ///
+    /// A single line decides only if it is unambiguous, because it might be a malformed record followed by
+    /// valid ones.
+    pub fn detect_text(text: &str) -> Option<Self> {
         let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let (first, rest) = (lines.next()?, lines.collect::<Vec<_>>());
         let lower = first.to_ascii_lowercase();
@@ -72,9 +74,9 @@ impl Foreign {
             return None;
         }
         let tables = [(',', Self::Csv), (';', Self::SemicolonCsv), ('\t', Self::Tsv)];
-        let table = tables.into_iter().find(|(between, _)| {
-            let cells = cells(first, *between);
-            cells > 1 && cells == self::cells(rest[0], *between)
+        let table = tables.into_iter().find(|(delimiter, _)| {
+            let cells = count_fields(first, *delimiter);
+            cells > 1 && cells == self::count_fields(rest[0], *delimiter)
         });
         let is_key = |line: &&str| {
             let (name, value) = line.strip_prefix("- ").unwrap_or(line).split_once(':').unwrap_or_default();
@@ -85,8 +87,8 @@ impl Foreign {
         table.map(|(_, table)| table).or_else(|| is_yaml().then_some(Self::Yaml))
     }
 
-    /// What makes JSON of it.
-    pub fn way_out(self) -> &'static str {
+    /// Returns a hint for the user, usually a command that converts the input to JSON.
+    pub fn conversion_hint(self) -> &'static str {
         match self {
             Self::Csv => "mlr --icsv --ojsonl cat FILE",
             Self::SemicolonCsv => "mlr --icsv --ifs ';' --ojsonl cat FILE",
@@ -105,17 +107,17 @@ impl Foreign {
     }
 }
 
-/// How many values a line has, if such characters stand between them.
-fn cells(line: &str, between: char) -> usize {
-    let mut quoted = false;
-    let ends = line.chars().filter(|c| {
-        quoted ^= *c == '"';
-        !quoted && *c == between
+/// Counts the fields of a line, ignoring delimiters inside double quotes.
+fn count_fields(line: &str, delimiter: char) -> usize {
+    let mut in_quotes = false;
+    let delimiters = line.chars().filter(|c| {
+        in_quotes ^= *c == '"';
+        !in_quotes && *c == delimiter
     });
-    1 + ends.count()
+    1 + delimiters.count()
 }
 
-impl fmt::Display for Foreign {
+impl fmt::Display for ForeignFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Csv => "CSV",

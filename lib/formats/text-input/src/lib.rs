@@ -1,27 +1,27 @@
-//! What people and other programs bring, as the text a command reads.
+//! Normalizes a command's input to UTF-8 text or JSON lines.
 //!
-//! [`Intake`] opens gzip and zstd by how they begin, makes UTF-8 of what Windows saved, and drops a
-//! byte order mark. [`Intake::rows`] reads records besides: those of a JSON list and those over
-//! several lines come out one a line. What is something else altogether is named, with the way to
-//! convert it. Plain lines pass through untouched, into the reader's own buffer.
+//! [`InputReader`] detects and decompresses gzip and zstd, converts UTF-16 to UTF-8, and drops a byte order
+//! mark. [`InputReader::records`] also rewrites JSON arrays and pretty-printed JSON to one record per line.
+//! For other formats it returns an error that names the [`ForeignFormat`] and how to convert it. Plain lines
+//! are read unchanged, directly into the caller's buffer.
 //!
 //! ```
 //! use std::io::Read;
 //!
 //! let mut lines = String::new();
-//! text_input::Intake::rows(&b"\xef\xbb\xbf[{\"id\": 1},\r\n {\"id\": 2}]"[..]).read_to_string(&mut lines)?;
+//! text_input::InputReader::records(&b"\xef\xbb\xbf[{\"id\": 1},\r\n {\"id\": 2}]"[..]).read_to_string(&mut lines)?;
 //! assert_eq!(lines, "{\"id\":1}\n{\"id\":2}\n");
 //!
-//! let table = text_input::Intake::rows(&b"id,country\n1,DE\n"[..]).read_to_string(&mut lines).unwrap_err();
+//! let table = text_input::InputReader::records(&b"id,country\n1,DE\n"[..]).read_to_string(&mut lines).unwrap_err();
 //! assert_eq!(table.to_string(), "this is CSV");
 //! # Ok::<(), std::io::Error>(())
 //! ```
 
+mod decoder;
+mod decompress;
 mod encoding;
 mod foreign;
-mod rows;
-mod text;
-mod unpacking;
+mod json_lines;
 
 use std::fmt;
 use std::io::{self, Read};
@@ -31,32 +31,32 @@ use std::time::Duration;
 use fault::{Fault, FaultKind, HintedError};
 use process::InterruptibleReader;
 
-pub use crate::foreign::Foreign;
-use crate::rows::{Layout, Rows};
-use crate::text::Text;
-pub use crate::unpacking::packing;
+use crate::decoder::TextDecoder;
+pub use crate::decompress::detect_compression;
+pub use crate::foreign::ForeignFormat;
+use crate::json_lines::{Layout, RecordCompactor};
 
-/// Why an input is not what was expected.
+/// An error from reading input that is corrupt or in the wrong format.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It is something else.
+    /// The input is in another format, such as CSV.
     #[error("this is {0}")]
-    Foreign(Foreign),
-    /// Its end is missing.
+    ForeignFormat(ForeignFormat),
+    /// The input ends prematurely. Holds a description of the truncated part.
     #[error("{0} is cut off")]
-    Cut(&'static str),
-    /// What was compressed cannot be read again.
+    Truncated(&'static str),
+    /// Decompression failed. Holds the compression format and the cause.
     #[error("damaged {0}: {1}")]
-    Damaged(&'static str, String),
-    /// Half a character of two.
+    Corrupt(&'static str, String),
+    /// The input looks like UTF-16 but has an unpaired surrogate.
     #[error("neither UTF-8 nor UTF-16")]
-    NotUtf16,
-    /// It cannot be read again from a place in the middle.
+    InvalidUtf16,
+    /// The input is not plain JSON lines, so reading cannot resume from a byte offset.
     #[error("not plain JSON lines in UTF-8: positions in it cannot be resumed")]
-    NoPlaces,
-    /// A small archive of something endless.
+    NotResumable,
+    /// The input decompresses to a line of more than 64 MiB, as a decompression bomb does.
     #[error("unpacks to a line of more than 64 MiB")]
-    Endless,
+    LineTooLong,
 }
 
 type Result<T> = std::result::Result<T, Error>;
@@ -68,8 +68,8 @@ impl Fault for Error {
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::Foreign(foreign) => Some(foreign.way_out().to_owned()),
-            Self::NoPlaces => Some("convert it to plain lines with record-clean FILE".to_owned()),
+            Self::ForeignFormat(foreign) => Some(foreign.conversion_hint().to_owned()),
+            Self::NotResumable => Some("convert it to plain lines with record-clean FILE".to_owned()),
             _ => None,
         }
     }
@@ -81,157 +81,166 @@ impl From<Error> for io::Error {
     }
 }
 
-/// No command takes a longer line; looking for the end of one that a small archive of zeros unpacks
-/// to would keep it busy for long.
-const LINE_BYTES: usize = 64 << 20;
+/// The maximum length of a decompressed line. No command accepts a longer one, and the limit keeps a
+/// decompression bomb from occupying the reader for long.
+const MAX_LINE_BYTES: usize = 64 << 20;
 
-/// An input as text.
-pub struct Intake<R> {
-    text: Text<R>,
-    looks_for: Looks,
-    begun: bool,
-    over: bool,
-    rows: Option<Rows>,
-    /// What was made and not taken yet.
-    made: Vec<u8>,
-    taken: usize,
-    /// How much was unpacked since a line ended.
+/// A reader that yields its input as decompressed UTF-8 text or JSON lines.
+pub struct InputReader<R> {
+    decoder: TextDecoder<R>,
+    mode: Mode,
+    has_started: bool,
+    is_eof: bool,
+    compactor: Option<RecordCompactor>,
+    /// Normalized text. The caller has read the first `output_position` bytes.
+    output: Vec<u8>,
+    output_position: usize,
+    /// The number of bytes decompressed since the last newline.
     line_bytes: usize,
-    room: Vec<u8>,
+    chunk: Vec<u8>,
 }
 
-/// What an input is to be.
+/// The kind of content that the caller expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Looks {
+enum Mode {
     Text,
-    Rows,
-    /// Rows that are found again by their place.
-    Places,
+    Records,
+    /// Records whose byte offsets must match those in the input.
+    ResumableRecords,
 }
 
-impl<R: Read> Intake<R> {
-    /// Any text.
+impl<R: Read> InputReader<R> {
+    /// Creates a reader for arbitrary text.
     pub fn text(input: R) -> Self {
-        Self::new(input, Looks::Text)
+        Self::new(input, Mode::Text)
     }
 
-    /// Records, one JSON object a line however they stand in the input.
-    pub fn rows(input: R) -> Self {
-        Self::new(input, Looks::Rows)
+    /// Creates a reader that yields one JSON record per line, whatever their layout in the input.
+    pub fn records(input: R) -> Self {
+        Self::new(input, Mode::Records)
     }
 
-    /// Records that are found again by their place: lines as they are, or an error. From `offset`
-    /// on nothing is looked at: somebody did when the input began.
-    pub fn places(input: R, offset: u64) -> Self {
-        Self { begun: offset > 0, ..Self::new(input, Looks::Places) }
+    /// Creates a reader for records that are addressed by byte offset. Input that is not plain JSON lines is
+    /// an error.
+    ///
+    /// `offset` is the position at which `input` starts. If it is not zero, format detection is skipped,
+    /// because an earlier run did it at the start.
+    pub fn resumable_records(input: R, offset: u64) -> Self {
+        Self { has_started: offset > 0, ..Self::new(input, Mode::ResumableRecords) }
     }
 
-    fn new(input: R, looks_for: Looks) -> Self {
+    fn new(input: R, mode: Mode) -> Self {
         Self {
-            text: Text::new(input),
-            looks_for,
-            begun: false,
-            over: false,
-            rows: None,
-            made: Vec::new(),
-            taken: 0,
+            decoder: TextDecoder::new(input),
+            mode,
+            has_started: false,
+            is_eof: false,
+            compactor: None,
+            output: Vec::new(),
+            output_position: 0,
             line_bytes: 0,
-            room: Vec::new(),
+            chunk: Vec::new(),
         }
     }
 
-    /// What is read from.
+    /// Returns the underlying reader.
     pub fn input(&self) -> &R {
-        &self.text.input
+        &self.decoder.input
     }
 
-    /// Whether there is something to read that came from the input already.
-    pub fn holds(&self) -> bool {
-        self.taken < self.made.len() || self.text.holds()
+    /// Returns whether data is buffered, so that a read does not need the underlying reader.
+    pub fn has_buffered_data(&self) -> bool {
+        self.output_position < self.output.len() || self.decoder.has_buffered_data()
     }
 
-    /// Makes some text, if there is any.
-    fn make(&mut self) -> io::Result<()> {
-        self.made.clear();
-        self.taken = 0;
-        if !self.begun {
-            self.begun = true;
-            return self.begin();
+    /// Refills `output` from the next chunk of input. It may stay empty.
+    fn fill_output(&mut self) -> io::Result<()> {
+        self.output.clear();
+        self.output_position = 0;
+        if !self.has_started {
+            self.has_started = true;
+            return self.detect_format();
         }
-        self.room.clear();
-        self.over = !self.text.piece(&mut self.room)?;
-        match &mut self.rows {
-            Some(rows) => rows.put(&self.room, &mut self.made),
-            None => std::mem::swap(&mut self.room, &mut self.made),
+        self.chunk.clear();
+        self.is_eof = !self.decoder.read_chunk(&mut self.chunk)?;
+        match &mut self.compactor {
+            Some(compactor) => compactor.push(&self.chunk, &mut self.output),
+            None => std::mem::swap(&mut self.chunk, &mut self.output),
         }
-        if self.text.is_packed() && self.looks_for != Looks::Text {
-            let ended = self.made.contains(&b'\n');
-            self.line_bytes = if ended { 0 } else { self.line_bytes + self.room.len().max(self.made.len()) };
-            if self.line_bytes > LINE_BYTES {
-                return Err(Error::Endless.into());
+        if self.decoder.is_compressed() && self.mode != Mode::Text {
+            let has_newline = self.output.contains(&b'\n');
+            self.line_bytes =
+                if has_newline { 0 } else { self.line_bytes + self.chunk.len().max(self.output.len()) };
+            if self.line_bytes > MAX_LINE_BYTES {
+                return Err(Error::LineTooLong.into());
             }
         }
         Ok(())
     }
 
-    fn begin(&mut self) -> io::Result<()> {
+    fn detect_format(&mut self) -> io::Result<()> {
         let mut head = Vec::new();
-        self.over = !self.text.begin(&mut head)?;
-        if self.looks_for != Looks::Text {
+        self.is_eof = !self.decoder.read_first_chunk(&mut head)?;
+        if self.mode != Mode::Text {
             let layout = loop {
-                if let Some(layout) = Layout::of(&head, self.over)? {
+                if let Some(layout) = Layout::detect(&head, self.is_eof)? {
                     break layout;
                 }
-                self.over = !self.text.piece(&mut head)?;
+                self.is_eof = !self.decoder.read_chunk(&mut head)?;
             };
-            if self.looks_for == Looks::Places
-                && (layout == Layout::Loose || !self.text.is_plain() || self.text.has_mark())
+            if self.mode == Mode::ResumableRecords
+                && (layout == Layout::Freeform || !self.decoder.is_plain() || self.decoder.has_bom())
             {
-                return Err(Error::NoPlaces.into());
+                return Err(Error::NotResumable.into());
             }
-            if layout == Layout::Loose {
-                self.rows.insert(Rows::default()).put(&head, &mut self.made);
+            if layout == Layout::Freeform {
+                self.compactor.insert(RecordCompactor::default()).push(&head, &mut self.output);
                 return Ok(());
             }
         }
-        self.made = head;
+        self.output = head;
         Ok(())
     }
 }
 
-impl<R: Read + AsFd> Intake<InterruptibleReader<R>> {
-    /// Whether reading would not wait.
+impl<R: Read + AsFd> InputReader<InterruptibleReader<R>> {
+    /// Returns whether a read would not block.
     pub fn is_ready(&self) -> bool {
-        self.holds() || self.text.input.is_ready()
+        self.has_buffered_data() || self.decoder.input.is_ready()
     }
 
-    /// Whether there is something to read, or will be so soon.
-    pub fn is_ready_within(&self, limit: Duration) -> bool {
-        self.holds() || self.text.input.is_ready_within(limit)
+    /// Returns whether data is available or arrives within `timeout`.
+    pub fn is_ready_within(&self, timeout: Duration) -> bool {
+        self.has_buffered_data() || self.decoder.input.is_ready_within(timeout)
     }
 }
 
-impl<R: Read> Read for Intake<R> {
+impl<R: Read> Read for InputReader<R> {
     #[inline]
-    fn read(&mut self, room: &mut [u8]) -> io::Result<usize> {
-        while self.taken == self.made.len() {
-            if self.over {
-                return self.rows.as_ref().map_or(Ok(()), Rows::end).map(|()| 0).map_err(Into::into);
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        while self.output_position == self.output.len() {
+            if self.is_eof {
+                return self
+                    .compactor
+                    .as_ref()
+                    .map_or(Ok(()), RecordCompactor::finish)
+                    .map(|()| 0)
+                    .map_err(Into::into);
             }
-            // Lines as they are need no room of ours.
-            if self.begun && self.rows.is_none() && self.text.is_plain() {
-                return self.text.input.read(room);
+            // Plain lines need no conversion, so read directly into the caller's buffer.
+            if self.has_started && self.compactor.is_none() && self.decoder.is_plain() {
+                return self.decoder.input.read(buf);
             }
-            self.make()?;
+            self.fill_output()?;
         }
-        let read = (&self.made[self.taken..]).read(room)?;
-        self.taken += read;
-        Ok(read)
+        let count = (&self.output[self.output_position..]).read(buf)?;
+        self.output_position += count;
+        Ok(count)
     }
 }
 
-impl<R> fmt::Debug for Intake<R> {
+impl<R> fmt::Debug for InputReader<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Intake").field("looks_for", &self.looks_for).finish_non_exhaustive()
+        f.debug_struct("InputReader").field("mode", &self.mode).finish_non_exhaustive()
     }
 }

@@ -21,7 +21,7 @@ mod statement;
 mod waiver;
 
 use fault::{Fault, FaultKind};
-use text_input::Foreign;
+use text_input::ForeignFormat;
 
 pub use product::Subject;
 pub use statement::{Statement, Status, Vex};
@@ -38,7 +38,7 @@ pub enum Error {
     Xml(#[from] xml::Error),
     /// No JSON at all.
     #[error("this is {0}; expected OpenVEX, CSAF or CycloneDX")]
-    Foreign(Foreign),
+    Foreign(ForeignFormat),
     /// Packages alone.
     #[error("this is CycloneDX without `vulnerabilities`")]
     Silent,

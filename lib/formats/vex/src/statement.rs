@@ -6,7 +6,7 @@ use image_records::Vulnerability;
 use sbom::Purl;
 use serde::Deserialize;
 use serde_json::Value;
-use text_input::Foreign;
+use text_input::ForeignFormat;
 
 use crate::product::{Product, keys_of};
 use crate::{Error, Subject, csaf, cyclonedx, openvex};
@@ -68,7 +68,9 @@ impl Vex {
             Ok(document) => sbom::opened(document),
             Err(error) => match cyclonedx::of_xml(words)? {
                 Some(document) => document,
-                None => return Err(Foreign::of_text(words).map_or(Error::Json(error), Error::Foreign)),
+                None => {
+                    return Err(ForeignFormat::detect_text(words).map_or(Error::Json(error), Error::Foreign));
+                }
             },
         };
         let context = document["@context"].as_str().unwrap_or_default();

@@ -262,7 +262,7 @@ fn plain(content: &[u8]) -> Cow<'_, [u8]> {
     let marks = [&b"\xef\xbb\xbf"[..], b"\xff\xfe", b"\xfe\xff"];
     let mut text = Vec::new();
     if marks.iter().any(|mark| content.starts_with(mark))
-        && text_input::Intake::text(content).read_to_end(&mut text).is_ok()
+        && text_input::InputReader::text(content).read_to_end(&mut text).is_ok()
     {
         return Cow::Owned(text);
     }

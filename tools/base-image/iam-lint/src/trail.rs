@@ -6,8 +6,8 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error, Input};
-use text_input::Intake;
 use serde::Deserialize;
+use text_input::InputReader;
 
 use crate::catalogue::Catalogue;
 
@@ -101,7 +101,7 @@ impl Trail {
             for file in files {
                 let input = if file == Path::new("-") { Input::Stdin } else { Input::File(file) };
                 let doing = format!("reading {input}");
-                let text = BufReader::new(Intake::rows(input.open().doing(&doing)?));
+                let text = BufReader::new(InputReader::records(input.open().doing(&doing)?));
                 trail.take(text, by, catalogue).invalid(&doing)?;
             }
         }

@@ -29,7 +29,7 @@ pub(crate) fn file(path: &Path) -> cli::Result<EtcdBackup> {
     let mut start = [0; 4];
     if !sealed.is_valid
         && file.read_exact_at(&mut start, 0).is_ok()
-        && let Some(packing) = text_input::packing(&start)
+        && let Some(packing) = text_input::detect_compression(&start)
     {
         backup.error = Some("compressed".to_owned());
         backup.error_text =

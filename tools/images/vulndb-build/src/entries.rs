@@ -9,7 +9,7 @@ use std::thread;
 use advisories::feed::{self, Content, Item, Malformed};
 use cli::{Context, Error, Result};
 use serde_json::Value;
-use text_input::Intake;
+use text_input::InputReader;
 
 use crate::tree::Member;
 
@@ -169,7 +169,7 @@ pub(crate) fn whole(path: &Path, limit: u64) -> Result<(Vec<u8>, String)> {
         return Ok((bytes, sha256));
     }
     let mut text = Vec::new();
-    Intake::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).doing(doing())?;
+    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).doing(doing())?;
     if text.len() as u64 > limit {
         return Err(Error::invalid(doing(), format!("larger than {limit} bytes when unpacked")));
     }

@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read};
 use cli::{Context, Error};
 use logging_records::LogLines;
 use process::InterruptibleReader;
-use text_input::Intake;
+use text_input::InputReader;
 
 /// How a record before lines begins.
 const RECORD: &[u8] = b"{\"record\":\"log-lines\",";
@@ -32,7 +32,7 @@ pub(crate) struct Blocks<R> {
     given: u64,
 }
 
-impl Blocks<Intake<InterruptibleReader<File>>> {
+impl Blocks<InputReader<InterruptibleReader<File>>> {
     /// Whether the next lines are yet to come.
     pub(crate) fn is_waiting(&self) -> bool {
         memchr::memchr(b'\n', &self.room[self.start..self.end]).is_none() && !self.input.is_ready()

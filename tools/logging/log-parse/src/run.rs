@@ -7,7 +7,7 @@ use cli::{Answer, Batch, Behind, Context, Error, Input, Out};
 use log_lines::{Counts, LogParser, Rules};
 use logging_records::{LogLines, LogMatch};
 use process::{InterruptibleReader, StopSignal};
-use text_input::Intake;
+use text_input::InputReader;
 
 use crate::Args;
 use crate::blocks::Blocks;
@@ -90,14 +90,14 @@ fn events(args: &Args) -> LogParser {
     LogParser::new(rules, &cli::rfc3339(args.at.time()).to_string())
 }
 
-fn blocks(lines: &Input) -> cli::Result<Blocks<Intake<InterruptibleReader<File>>>> {
+fn blocks(lines: &Input) -> cli::Result<Blocks<InputReader<InterruptibleReader<File>>>> {
     let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let input = lines.open().doing(format!("reading {lines}"))?;
     let path = match lines {
         Input::Stdin => String::new(),
         Input::File(path) => path.display().to_string(),
     };
-    Ok(Blocks::new(Intake::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
+    Ok(Blocks::new(InputReader::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
 }
 
 /// What has one more than before.

@@ -7,9 +7,9 @@ use std::path::Path;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use data_encoding::BASE64URL_NOPAD;
-use text_input::Intake;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use text_input::InputReader;
 
 use crate::place::{self, Place};
 
@@ -250,7 +250,7 @@ pub(crate) fn last_line_start(file: &File, length: u64) -> io::Result<u64> {
     let read = fill(file, &mut tail, start)?;
     Ok(match memchr::memrchr(b'\n', &tail[..read]) {
         Some(end) => start + end as u64 + 1,
-        None if start == 0 && text_input::packing(&tail[..read]).is_none() => 0,
+        None if start == 0 && text_input::detect_compression(&tail[..read]).is_none() => 0,
         None => length,
     })
 }
@@ -273,12 +273,12 @@ fn fill(file: &File, room: &mut [u8], from: u64) -> io::Result<usize> {
 pub(crate) fn unpacked(mut file: File, folder: &Path) -> io::Result<File> {
     let mut start = [0; 4];
     let read = fill(&file, &mut start, 0)?;
-    if text_input::packing(&start[..read]).is_none() {
+    if text_input::detect_compression(&start[..read]).is_none() {
         return Ok(file);
     }
     file.rewind()?;
     let mut plain = tempfile::tempfile_in(folder)?;
-    io::copy(&mut Intake::text(file.by_ref()), &mut plain)?;
+    io::copy(&mut InputReader::text(file.by_ref()), &mut plain)?;
     Ok(plain)
 }
 

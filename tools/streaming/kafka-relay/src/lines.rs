@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cli::{Batch, Context, Error};
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::{InterruptibleReader, StopSignal};
-use text_input::Intake;
+use text_input::InputReader;
 
 use crate::form::{self, Bad, Form};
 use crate::job::{Job, Place, What};
@@ -22,7 +22,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
     let Place::Topic(topic) = &job.to else { return Ok(()) };
     let stdin = InterruptibleReader::new(cli::Input::Stdin.open().doing(DOING)?, stop);
     // A value that is a line of its own may be anything.
-    let input = if job.form == Form::Raw { Intake::text(stdin) } else { Intake::rows(stdin) };
+    let input = if job.form == Form::Raw { InputReader::text(stdin) } else { InputReader::records(stdin) };
     let mut target = Target::open(job, topic)?;
     let batch = Batch::current()?.filter(|_| job.txn_id.is_some());
     let noted = batch.map(|batch| Noted::open(job, topic, &batch)).transpose()?;
@@ -118,7 +118,7 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    fn through(&mut self, mut lines: LineReader<Intake<InterruptibleReader<File>>>) -> Result<()> {
+    fn through(&mut self, mut lines: LineReader<InputReader<InterruptibleReader<File>>>) -> Result<()> {
         loop {
             while let Some(line) = lines.next_line() {
                 let length = line.bytes.len();

@@ -36,7 +36,7 @@ pub(crate) fn all(run: &mut Run, input: &Input, args: &Args, stop: &Arc<StopSign
         }
         run.commit_old()?;
         let woken = match lines.input() {
-            input if input.holds() => Woken::Input,
+            input if input.has_buffered_data() => Woken::Input,
             input => wait(input.input().as_fd(), stop, run.left()).unavailable(&doing)?,
         };
         match woken {

@@ -12,7 +12,7 @@ use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::{InterruptibleReader, StopSignal};
 use serde::{Deserialize, Serialize};
-use text_input::Intake;
+use text_input::InputReader;
 
 use crate::checkpoint::{self, Checkpoint, Place};
 use crate::crew::{Crew, Shift};
@@ -136,8 +136,8 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let input = InterruptibleReader::new(input, &stop);
     // What is read again after a crash is found by its place.
     let input = match checkpoint {
-        Some(_) => Intake::places(input, place.offset_bytes),
-        None => Intake::rows(input),
+        Some(_) => InputReader::resumable_records(input, place.offset_bytes),
+        None => InputReader::records(input),
     };
     let lines = LineReader::resume_at(input, LINE_BYTES, place.offset_bytes, place.lines);
     // A run that is taken up has seen the first rows.
@@ -232,7 +232,7 @@ struct Run<'a> {
 impl Run<'_> {
     fn through(
         &mut self,
-        mut lines: LineReader<Intake<InterruptibleReader<File>>>,
+        mut lines: LineReader<InputReader<InterruptibleReader<File>>>,
         args: &Args,
         checkpoint: Option<&Checkpoint>,
         crew: &Crew<Task, Task>,

@@ -1,44 +1,44 @@
-//! The same records, however they come.
+//! Tests that every supported compression, encoding and layout yields the same records.
 
 use std::io::{self, ErrorKind, Read, Write};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use text_input::Intake;
 use proptest::prelude::*;
 use serde_json::Value;
+use text_input::InputReader;
 
 const LINES: &str = "{\"id\":1,\"name\":\"Zoë – \\\"x\\\" [\",\"n\":{\"a\":[1,2,{}]}}\n{\"id\":2,\"name\":\"🙂 a b\"}\n{\"id\":3}\n";
 
-/// Reads a few bytes at a time.
-struct Slow<'a>(&'a [u8], usize);
+/// A reader that returns at most the given number of bytes per call.
+struct ChunkedReader<'a>(&'a [u8], usize);
 
-impl Read for Slow<'_> {
-    fn read(&mut self, room: &mut [u8]) -> io::Result<usize> {
-        let step = self.1.min(room.len());
-        self.0.read(&mut room[..step])
+impl Read for ChunkedReader<'_> {
+    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        let count = self.1.min(buf.len());
+        self.0.read(&mut buf[..count])
     }
 }
 
-fn rows(input: &[u8], step: usize) -> Result<String, String> {
+fn read_records(input: &[u8], chunk_size: usize) -> Result<String, String> {
     let mut lines = String::new();
-    match Intake::rows(Slow(input, step)).read_to_string(&mut lines) {
+    match InputReader::records(ChunkedReader(input, chunk_size)).read_to_string(&mut lines) {
         Ok(_) => Ok(lines),
         Err(error) => Err(error.to_string()),
     }
 }
 
 fn gzip(text: &[u8]) -> Vec<u8> {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    packed.write_all(text).expect("memory takes it");
-    packed.finish().expect("memory takes it")
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(text).expect("writing to a Vec succeeds");
+    encoder.finish().expect("writing to a Vec succeeds")
 }
 
-fn utf16(text: &str, mark: &[u8], bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
-    [mark, &text.encode_utf16().flat_map(bytes).collect::<Vec<_>>()].concat()
+fn utf16(text: &str, bom: &[u8], to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    [bom, &text.encode_utf16().flat_map(to_bytes).collect::<Vec<_>>()].concat()
 }
 
-fn values(lines: &str) -> Vec<Value> {
+fn parse_lines(lines: &str) -> Vec<Value> {
     lines
         .lines()
         .filter(|line| !line.is_empty())
@@ -47,12 +47,14 @@ fn values(lines: &str) -> Vec<Value> {
 }
 
 #[test]
-fn the_same_records_come_out_however_they_were_saved() {
-    let list = Value::Array(values(LINES));
-    let pretty =
-        values(LINES).iter().map(|row| serde_json::to_string_pretty(row).unwrap() + "\n").collect::<String>();
+fn yields_the_same_records_for_every_encoding_and_layout() {
+    let list = Value::Array(parse_lines(LINES));
+    let pretty = parse_lines(LINES)
+        .iter()
+        .map(|row| serde_json::to_string_pretty(row).unwrap() + "\n")
+        .collect::<String>();
     let halves = LINES.split_at(40);
-    let forms = [
+    let variants = [
         ("as they are", LINES.as_bytes().to_vec()),
         ("with a mark", [b"\xef\xbb\xbf", LINES.as_bytes()].concat()),
         ("UTF-16", utf16(LINES, b"\xff\xfe", u16::to_le_bytes)),
@@ -76,29 +78,30 @@ fn the_same_records_come_out_however_they_were_saved() {
         ("a record a line in a list", format!("[{}]", LINES.trim_end().replace('\n', ",\n")).into_bytes()),
         ("line ends of old", LINES.replace('\n', "\r").into_bytes()),
     ];
-    for (name, input) in forms {
-        for step in [1, 2, 3, 7, 1000, usize::MAX] {
-            let got = rows(&input, step).unwrap_or_else(|why| panic!("{name}, {step} at a time: {why}"));
-            assert_eq!(values(got.trim()), values(LINES), "{name}, {step} at a time");
+    for (name, input) in variants {
+        for chunk_size in [1, 2, 3, 7, 1000, usize::MAX] {
+            let output = read_records(&input, chunk_size)
+                .unwrap_or_else(|error| panic!("{name}, {chunk_size} at a time: {error}"));
+            assert_eq!(parse_lines(output.trim()), parse_lines(LINES), "{name}, {chunk_size} at a time");
         }
     }
 }
 
 #[test]
-fn a_record_keeps_the_number_of_the_line_it_begins_on() {
-    let lines = rows(b"[\n  {\n    \"a\": 1\n  },\n\n  {\"b\": 2}\n]\n", 5).unwrap();
+fn preserves_the_line_number_on_which_a_record_starts() {
+    let lines = read_records(b"[\n  {\n    \"a\": 1\n  },\n\n  {\"b\": 2}\n]\n", 5).unwrap();
     assert_eq!(lines, "\n{\"a\":1}\n\n\n\n{\"b\":2}\n");
-    assert_eq!(rows(br#"[{"a": 1}, {"b": 2}]"#, 5).unwrap(), "{\"a\":1}\n{\"b\":2}\n");
+    assert_eq!(read_records(br#"[{"a": 1}, {"b": 2}]"#, 5).unwrap(), "{\"a\":1}\n{\"b\":2}\n");
 }
 
 #[test]
-fn what_is_no_record_stays_no_record() {
-    // Two values in a row, a text without an end, a value that is none.
+fn invalid_records_stay_invalid() {
+    // Two adjacent values, an unterminated string, and a literal split across lines.
     for broken in ["{\n \"a\": 1\n 2}", "{\n\"a\": \"x\ny\"}", "{\n\"a\": tru\ne}"] {
-        let lines = rows(broken.as_bytes(), 3).unwrap();
+        let lines = read_records(broken.as_bytes(), 3).unwrap();
         assert!(lines.lines().all(|line| serde_json::from_str::<Value>(line).is_err()), "{lines}");
     }
-    // Lines are judged by whoever takes them: good ones may follow.
+    // Invalid lines pass through for the consumer to reject, because valid ones may follow.
     for lines in [
         "no\n{\"a\":1}\n",
         "{\"a\":1,\n{\"a\":2}\n",
@@ -109,12 +112,12 @@ fn what_is_no_record_stays_no_record() {
         "",
         "\n\n",
     ] {
-        assert_eq!(rows(lines.as_bytes(), 1).as_deref(), Ok(lines));
+        assert_eq!(read_records(lines.as_bytes(), 1).as_deref(), Ok(lines));
     }
 }
 
 #[test]
-fn what_is_something_else_is_named() {
+fn names_foreign_formats() {
     for (input, name) in [
         ("id,country\n1,DE\n", "CSV"),
         ("\"id\",\"a, b\"\n1,x\n", "CSV"),
@@ -130,46 +133,53 @@ fn what_is_something_else_is_named() {
         ("SQLite format 3\0\x10\0", "a database of SQLite"),
         ("BZh91AY&SY", "compressed by bzip2"),
     ] {
-        for step in [1, 4, 1000] {
-            assert_eq!(rows(input.as_bytes(), step), Err(format!("this is {name}")), "{input}");
+        for chunk_size in [1, 4, 1000] {
+            assert_eq!(read_records(input.as_bytes(), chunk_size), Err(format!("this is {name}")), "{input}");
         }
     }
 }
 
 #[test]
-fn half_a_file_is_told_as_such() {
-    for (packed, name) in
+fn reports_truncated_and_corrupt_input() {
+    for (compressed, name) in
         [(gzip(LINES.as_bytes()), "gzip"), (zstd::encode_all(LINES.as_bytes(), 1).unwrap(), "zstd")]
     {
-        for length in 5..packed.len() {
-            let told = rows(&packed[..length], 1000).unwrap_err();
-            assert_eq!(told, format!("the {name} file is cut off"), "{length}");
+        for length in 5..compressed.len() {
+            let error = read_records(&compressed[..length], 1000).unwrap_err();
+            assert_eq!(error, format!("the {name} file is cut off"), "{length}");
         }
     }
     let mut damaged = gzip(LINES.as_bytes());
-    let at = damaged.len() / 2;
-    damaged[at] ^= 0xff;
-    assert!(rows(&damaged, 1000).unwrap_err().contains("damaged gzip"));
-    assert!(rows(b"[{\"a\":1},\n{\"a\":2}", 3).unwrap_err().contains("the list is cut off"));
+    let middle = damaged.len() / 2;
+    damaged[middle] ^= 0xff;
+    assert!(read_records(&damaged, 1000).unwrap_err().contains("damaged gzip"));
+    assert!(read_records(b"[{\"a\":1},\n{\"a\":2}", 3).unwrap_err().contains("the list is cut off"));
 }
 
 #[test]
-fn a_small_archive_of_something_endless_is_refused() {
-    let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
-    let zeros = vec![b' '; 1 << 20];
-    (0..80).for_each(|_| packed.write_all(&zeros).unwrap());
-    let packed = packed.finish().unwrap();
-    assert!(rows(&packed, 1000).unwrap_err().contains("more than 64 MiB"));
+fn rejects_a_decompression_bomb() {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let spaces = vec![b' '; 1 << 20];
+    (0..80).for_each(|_| encoder.write_all(&spaces).unwrap());
+    let compressed = encoder.finish().unwrap();
+    assert!(read_records(&compressed, 1000).unwrap_err().contains("more than 64 MiB"));
 }
 
 #[test]
-fn places_are_found_again_in_plain_lines_alone() {
+fn only_plain_lines_are_resumable() {
     let read = |input: &[u8], offset| {
         let mut lines = Vec::new();
-        Intake::places(input, offset).read_to_end(&mut lines).map(|_| lines).map_err(|error| error.kind())
+        InputReader::resumable_records(input, offset)
+            .read_to_end(&mut lines)
+            .map(|_| lines)
+            .map_err(|error| error.kind())
     };
     assert_eq!(read(LINES.as_bytes(), 0), Ok(LINES.as_bytes().to_vec()));
-    assert_eq!(read(b"a,b\n1,2\n", 9), Ok(b"a,b\n1,2\n".to_vec()), "somebody has looked at its beginning");
+    assert_eq!(
+        read(b"a,b\n1,2\n", 9),
+        Ok(b"a,b\n1,2\n".to_vec()),
+        "format detection is skipped when resuming"
+    );
     for input in [gzip(LINES.as_bytes()), b"\xef\xbb\xbf{}\n".to_vec(), b"[{}]".to_vec()] {
         assert_eq!(read(&input, 0), Err(ErrorKind::InvalidData));
     }
@@ -198,22 +208,22 @@ fn records() -> impl Strategy<Value = Vec<Value>> {
 
 proptest! {
     #[test]
-    fn records_come_out_as_jq_would_write_them(records in records(), step in 1_usize..40) {
+    fn compacts_records_like_jq(records in records(), chunk_size in 1_usize..40) {
         let lines: Vec<_> = records.iter().map(Value::to_string).collect();
         let pretty: Vec<_> = records.iter().map(|row| serde_json::to_string_pretty(row).unwrap()).collect();
         let list = serde_json::to_string_pretty(&records).unwrap();
         for input in [pretty.join("\n"), format!("[{}]", lines.join(" , ")), list] {
-            let got = rows(input.as_bytes(), step).unwrap();
-            let got: Vec<_> = got.lines().filter(|line| !line.is_empty()).collect();
-            prop_assert_eq!(got, lines.clone(), "{}", input);
+            let output = read_records(input.as_bytes(), chunk_size).unwrap();
+            let output: Vec<_> = output.lines().filter(|line| !line.is_empty()).collect();
+            prop_assert_eq!(output, lines.clone(), "{}", input);
         }
         let plain = lines.join("\n");
-        prop_assert_eq!(rows(plain.as_bytes(), step).unwrap(), plain);
+        prop_assert_eq!(read_records(plain.as_bytes(), chunk_size).unwrap(), plain);
     }
 
     #[test]
-    fn no_bytes_make_it_panic_or_run_on(input in prop::collection::vec(any::<u8>(), 0..300), step in 1_usize..40) {
-        let _ = Intake::rows(Slow(&input, step)).read_to_end(&mut Vec::new());
-        let _ = Intake::text(Slow(&input, step)).read_to_end(&mut Vec::new());
+    fn arbitrary_bytes_never_panic_or_hang(input in prop::collection::vec(any::<u8>(), 0..300), chunk_size in 1_usize..40) {
+        let _ = InputReader::records(ChunkedReader(&input, chunk_size)).read_to_end(&mut Vec::new());
+        let _ = InputReader::text(ChunkedReader(&input, chunk_size)).read_to_end(&mut Vec::new());
     }
 }

@@ -1,0 +1,146 @@
+//! Decompresses an input and decodes it to UTF-8, chunk by chunk.
+
+use std::io::{self, ErrorKind, Read};
+
+use crate::Error;
+use crate::decompress::Decompressor;
+use crate::encoding::{Encoding, Utf16Decoder};
+use crate::foreign::ForeignFormat;
+
+/// The number of bytes read or decompressed per step.
+const CHUNK_BYTES: usize = 128 << 10;
+
+pub(crate) struct TextDecoder<R> {
+    pub(crate) input: R,
+    decompressor: Option<Decompressor>,
+    utf16: Option<Utf16Decoder>,
+    /// Compressed bytes from the input, of which the first `consumed` are processed.
+    compressed: Vec<u8>,
+    consumed: usize,
+    /// Whether the last step filled the buffer, so that the decompressor may hold more output.
+    may_have_output: bool,
+    /// Whether the text started with a byte order mark.
+    has_bom: bool,
+    buffer: Vec<u8>,
+}
+
+impl<R: Read> TextDecoder<R> {
+    pub(crate) fn new(input: R) -> Self {
+        let (decompressor, utf16, compressed) = (None, None, Vec::new());
+        let buffer = vec![0; CHUNK_BYTES];
+        Self {
+            input,
+            decompressor,
+            utf16,
+            compressed,
+            consumed: 0,
+            may_have_output: false,
+            has_bom: false,
+            buffer,
+        }
+    }
+
+    /// Detects compression and encoding, and appends the first chunk to `text`. Returns `false` if the input
+    /// is empty.
+    pub(crate) fn read_first_chunk(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
+        let mut head = Vec::new();
+        while head.len() < ForeignFormat::MAGIC_BYTES
+            && !head.contains(&b'\n')
+            && self.read_bytes(&mut head)?
+        {}
+        if let Some(foreign) = ForeignFormat::detect_binary(&head) {
+            return Err(Error::ForeignFormat(foreign).into());
+        }
+        self.decompressor = Decompressor::detect(&head)?;
+        if self.decompressor.is_some() {
+            self.compressed = std::mem::take(&mut head);
+            while head.len() < 4 && self.read_bytes(&mut head)? {}
+        }
+        let (encoding, bom_len) = Encoding::detect(&head);
+        self.has_bom = bom_len > 0;
+        match encoding {
+            Encoding::Utf8 => text.extend_from_slice(&head[bom_len..]),
+            Encoding::Utf16 { big_endian } => {
+                self.utf16.insert(Utf16Decoder::new(big_endian)).decode(&head[bom_len..], text)?;
+            }
+        }
+        Ok(!head.is_empty())
+    }
+
+    /// Appends the next chunk to `text`. Returns `false` at the end of the input.
+    pub(crate) fn read_chunk(&mut self, text: &mut Vec<u8>) -> io::Result<bool> {
+        if self.utf16.is_none() {
+            return self.read_bytes(text);
+        }
+        let mut bytes = Vec::new();
+        let has_more = self.read_bytes(&mut bytes)?;
+        if let Some(utf16) = &mut self.utf16 {
+            utf16.decode(&bytes, text)?;
+            if !has_more {
+                utf16.finish()?;
+            }
+        }
+        Ok(has_more)
+    }
+
+    /// Returns whether the text equals the input byte for byte, apart from a byte order mark.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.decompressor.is_none() && self.utf16.is_none()
+    }
+
+    pub(crate) fn has_bom(&self) -> bool {
+        self.has_bom
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.decompressor.is_some()
+    }
+
+    /// Returns whether text may be available without reading from the input.
+    pub(crate) fn has_buffered_data(&self) -> bool {
+        self.may_have_output || self.consumed < self.compressed.len()
+    }
+
+    fn read_bytes(&mut self, out: &mut Vec<u8>) -> io::Result<bool> {
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let result = self.fill(&mut buffer);
+        out.extend_from_slice(&buffer[..result.as_ref().copied().unwrap_or_default()]);
+        self.buffer = buffer;
+        result.map(|count| count > 0)
+    }
+
+    fn fill(&mut self, buf: &mut [u8]) -> io::Result<usize> {
+        let Some(decompressor) = &mut self.decompressor else {
+            return read_uninterrupted(&mut self.input, buf);
+        };
+        loop {
+            let (consumed, produced) = decompressor.decompress(&self.compressed[self.consumed..], buf)?;
+            self.consumed += consumed;
+            self.may_have_output = produced == buf.len();
+            if produced > 0 {
+                return Ok(produced);
+            }
+            if consumed == 0 && self.consumed < self.compressed.len() {
+                return Err(Error::Corrupt("archive", "no more comes out of it".to_owned()).into());
+            }
+            if self.consumed == self.compressed.len() {
+                let length = read_uninterrupted(&mut self.input, buf)?;
+                self.compressed.clear();
+                self.compressed.extend_from_slice(&buf[..length]);
+                self.consumed = 0;
+                if length == 0 {
+                    return decompressor.finish().map(|()| 0).map_err(Into::into);
+                }
+            }
+        }
+    }
+}
+
+fn read_uninterrupted(input: &mut impl Read, buf: &mut [u8]) -> io::Result<usize> {
+    loop {
+        match input.read(buf) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
+}
