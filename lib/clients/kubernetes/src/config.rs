@@ -207,7 +207,7 @@ fn credentials(user: &Field, folder: &Path) -> Option<Credentials> {
     let key = material(&mut keys, "client-key", folder);
     match (certificate, key) {
         (Found::Pem(certificate), Found::Pem(key)) => {
-            match x509::certificates(&certificate) {
+            match x509::parse_certificates(&certificate) {
                 Ok(found) => who.expires = found.first().map(|first| first.not_after),
                 Err(error) => user.report(format!("the client certificate: {error}")),
             }

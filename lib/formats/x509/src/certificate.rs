@@ -1,4 +1,4 @@
-//! One certificate (RFC 5280).
+//! The fields of an X.509 certificate (RFC 5280), and checks of its signature and host names.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -11,72 +11,72 @@ use x509_parser::time::ASN1Time;
 
 use crate::Error;
 
-/// What a certificate says.
+/// A parsed X.509 certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
-    /// The certificate itself, DER.
+    /// The DER encoding of the certificate.
     pub der: Vec<u8>,
-    /// Whom it names, such as `O=system:masters, CN=kubernetes-admin`.
+    /// The subject's distinguished name, such as `O=system:masters, CN=kubernetes-admin`.
     pub subject: String,
-    /// Who issued it.
+    /// The issuer's distinguished name.
     pub issuer: String,
-    /// Its number, in hex.
+    /// The serial number in hex.
     pub serial: String,
-    /// It does not hold before.
+    /// The start of the validity period.
     pub not_before: SystemTime,
-    /// It does not hold after.
+    /// The end of the validity period.
     pub not_after: SystemTime,
-    /// The DNS names it holds for.
-    pub names: Vec<String>,
-    /// The addresses it holds for.
-    pub addresses: Vec<IpAddr>,
-    /// Whether it may sign others.
+    /// The DNS names in the subject alternative name extension.
+    pub dns_names: Vec<String>,
+    /// The IP addresses in the subject alternative name extension.
+    pub ip_addresses: Vec<IpAddr>,
+    /// Whether this is a CA certificate, which may sign others.
     pub is_ca: bool,
-    /// The kind of its key, such as `rsa-2048` or `ecdsa-p256`.
-    pub key: String,
-    /// Its public key: DER of `SubjectPublicKeyInfo`.
+    /// The key algorithm and size, such as `rsa-2048` or `ecdsa-p256`.
+    pub key_type: String,
+    /// The public key as a DER-encoded `SubjectPublicKeyInfo`.
     pub public_key: Vec<u8>,
-    /// SHA-256 of the certificate, in hex.
+    /// The SHA-256 fingerprint of the certificate in hex.
     pub sha256: String,
 }
 
 impl Certificate {
-    /// Reads one.
+    /// Parses a DER-encoded certificate.
     ///
     /// # Errors
-    /// Fails if it is broken, or something follows it.
+    /// Fails if it is malformed or followed by extra data.
     pub fn from_der(der: &[u8]) -> Result<Self, Error> {
         let (rest, parsed) = X509Certificate::from_der(der)
             .map_err(|_| Error::Certificate("it is cut off, or not a certificate".into()))?;
         if !rest.is_empty() {
             return Err(Error::Certificate("extra data after it".into()));
         }
-        let (names, addresses) = holders(&parsed);
+        let (dns_names, ip_addresses) = subject_alt_names(&parsed);
         Ok(Self {
             der: der.to_vec(),
             subject: parsed.subject().to_string(),
             issuer: parsed.issuer().to_string(),
-            serial: serial(parsed.raw_serial()),
-            not_before: moment(parsed.validity().not_before),
-            not_after: moment(parsed.validity().not_after),
-            names,
-            addresses,
+            serial: format_serial(parsed.raw_serial()),
+            not_before: to_system_time(parsed.validity().not_before),
+            not_after: to_system_time(parsed.validity().not_after),
+            dns_names,
+            ip_addresses,
             is_ca: parsed.is_ca(),
-            key: kind(&parsed),
+            key_type: key_type(&parsed),
             public_key: parsed.public_key().raw.to_vec(),
             sha256: files::sha256_hex(der),
         })
     }
 
-    /// Whether `issuer` signed it: by its signature, not by its word. The word
-    /// alone counts where ring does not know the curve, such as P-521.
+    /// Verifies the signature with the public key of `issuer`. For curves that ring does not support, such as
+    /// P-521, only the issuer name is compared.
     pub fn is_signed_by(&self, issuer: &Self) -> bool {
         let parsed = X509Certificate::from_der(&self.der);
-        let by = X509Certificate::from_der(&issuer.der);
-        match (parsed, by) {
-            (Ok((_, parsed)), Ok((_, by))) => match parsed.verify_signature(Some(by.public_key())) {
+        let signer = X509Certificate::from_der(&issuer.der);
+        match (parsed, signer) {
+            (Ok((_, parsed)), Ok((_, signer))) => match parsed.verify_signature(Some(signer.public_key())) {
                 Err(X509Error::SignatureUnsupportedAlgorithm) => {
-                    issuer.key.starts_with("ecdsa") && self.issuer == issuer.subject
+                    issuer.key_type.starts_with("ecdsa") && self.issuer == issuer.subject
                 }
                 verified => verified.is_ok(),
             },
@@ -84,19 +84,20 @@ impl Certificate {
         }
     }
 
-    /// The pin of its public key as kubeadm writes it: `sha256:` and the
-    /// SHA-256 of its `SubjectPublicKeyInfo` (RFC 7469 section 2.4), in hex.
-    pub fn pin(&self) -> String {
+    /// Returns the public key pin in kubeadm's format: `sha256:` and the hex SHA-256 of the
+    /// `SubjectPublicKeyInfo` (RFC 7469 section 2.4).
+    pub fn public_key_pin(&self) -> String {
         format!("sha256:{}", files::sha256_hex(&self.public_key))
     }
 
-    /// Whether it holds for a name (a wildcard stands for one label) or an address.
-    pub fn holds_for(&self, host: &str) -> bool {
+    /// Returns whether the certificate covers a host name or IP address. A wildcard matches exactly one
+    /// label.
+    pub fn matches_host(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<IpAddr>() {
-            return self.addresses.contains(&address);
+            return self.ip_addresses.contains(&address);
         }
         let host = host.to_lowercase();
-        self.names.iter().any(|name| {
+        self.dns_names.iter().any(|name| {
             let name = name.to_lowercase();
             name == host
                 || name.strip_prefix("*.").is_some_and(|domain| {
@@ -106,16 +107,16 @@ impl Certificate {
     }
 }
 
-/// The DNS names and addresses of subjectAltName.
-fn holders(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
+/// Returns the DNS names and IP addresses in the `subjectAltName` extension.
+fn subject_alt_names(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
     let (mut names, mut addresses) = (Vec::new(), Vec::new());
-    let alternatives = parsed.subject_alternative_name().ok().flatten();
-    for name in alternatives.iter().flat_map(|extension| &extension.value.general_names) {
+    let extension = parsed.subject_alternative_name().ok().flatten();
+    for name in extension.iter().flat_map(|extension| &extension.value.general_names) {
         match name {
             GeneralName::DNSName(name) => names.push((*name).to_owned()),
             GeneralName::IPAddress(bytes) => {
-                let four = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
-                addresses.extend(four.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from)));
+                let ipv4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+                addresses.extend(ipv4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from)));
             }
             _ => {}
         }
@@ -123,10 +124,10 @@ fn holders(parsed: &X509Certificate) -> (Vec<String>, Vec<IpAddr>) {
     (names, addresses)
 }
 
-fn kind(parsed: &X509Certificate) -> String {
+fn key_type(parsed: &X509Certificate) -> String {
     match parsed.public_key().parsed() {
         Ok(PublicKey::RSA(key)) => format!("rsa-{}", key.key_size()),
-        // The size counts whole bytes: 528 bits for P-521.
+        // The size is rounded up to whole bytes, which gives 528 bits for P-521.
         Ok(PublicKey::EC(key)) => format!("ecdsa-p{}", key.key_size().min(521)),
         _ => match parsed.public_key().algorithm.algorithm.to_id_string().as_str() {
             // RFC 8410 section 3.
@@ -136,14 +137,14 @@ fn kind(parsed: &X509Certificate) -> String {
     }
 }
 
-fn moment(time: ASN1Time) -> SystemTime {
+fn to_system_time(time: ASN1Time) -> SystemTime {
     let seconds = time.timestamp();
     let distance = Duration::from_secs(seconds.unsigned_abs());
     if seconds < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance }
 }
 
-/// A number as openssl writes it: the zero in front that keeps it from being negative is none of it.
-fn serial(number: &[u8]) -> String {
+/// Formats a serial number as openssl does: in hex, without the leading zero byte that keeps it positive.
+fn format_serial(number: &[u8]) -> String {
     let digits = if let [0, rest @ ..] = number
         && !rest.is_empty()
     {
@@ -157,11 +158,11 @@ fn serial(number: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{certificates, public_key};
+    use crate::{parse_certificates, public_key};
     use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 
-    /// Made by `openssl req -x509` with a key of secp521r1.
-    const P521: &str = "-----BEGIN CERTIFICATE-----
+    /// Generated by `openssl req -x509` with a secp521r1 key.
+    const P521_CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----
 MIIB9jCCAVigAwIBAgIUKC8ZwMfXnWv3LT8JFhZLjK+b99swCgYIKoZIzj0EAwIw
 DDEKMAgGA1UEAwwBazAgFw0yNjEyMTcxMDQ4MDVaGA8yMTI2MTEyMzEwNDgwNVow
 DDEKMAgGA1UEAwwBazCBmzAQBgcqhkjOPQIBBgUrgQQAIwOBhgAEABg0+1tSpkPC
@@ -177,21 +178,22 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
 ";
 
     #[test]
-    fn a_key_is_called_by_its_curve() {
-        let (ca, ..) = signed();
-        assert_eq!(ca.key, "ecdsa-p256");
-        assert_eq!(certificates(P521.as_bytes()).unwrap()[0].key, "ecdsa-p521");
+    fn names_an_ecdsa_key_by_its_curve() {
+        let (ca, ..) = generate_chain();
+        assert_eq!(ca.key_type, "ecdsa-p256");
+        assert_eq!(parse_certificates(P521_CERTIFICATE.as_bytes()).unwrap()[0].key_type, "ecdsa-p521");
     }
 
     #[test]
-    fn a_serial_number_has_no_zero_in_front() {
-        for (number, told) in [(&[0, 0x8d, 1][..], "8d01"), (&[8, 0], "0800"), (&[0], "00")] {
-            assert_eq!(serial(number), told);
+    fn formats_serial_numbers_without_the_sign_byte() {
+        for (number, expected) in [(&[0, 0x8d, 1][..], "8d01"), (&[8, 0], "0800"), (&[0], "00")] {
+            assert_eq!(format_serial(number), expected);
         }
     }
 
-    /// A CA and what it signed for cp1, *.lab and 10.77.0.100, with its key.
-    fn signed() -> (Certificate, Certificate, String) {
+    /// Returns a CA, a leaf certificate that it signed for `cp1`, `*.lab` and 10.77.0.100, and the leaf's
+    /// private key.
+    fn generate_chain() -> (Certificate, Certificate, String) {
         let ca_key = KeyPair::generate().unwrap();
         let mut ca = CertificateParams::new(Vec::new()).unwrap();
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -200,49 +202,49 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
         let names = ["cp1", "*.lab", "10.77.0.100"].map(String::from);
         let leaf = CertificateParams::new(names).unwrap();
         let leaf = leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
-        let one = |pem: String| certificates(pem.as_bytes()).unwrap().remove(0);
-        (one(ca_pem), one(leaf.pem()), key.serialize_pem())
+        let parse_first = |pem: String| parse_certificates(pem.as_bytes()).unwrap().remove(0);
+        (parse_first(ca_pem), parse_first(leaf.pem()), key.serialize_pem())
     }
 
     #[test]
-    fn a_signature_tells_who_issued_it_and_a_name_alone_does_not() {
-        let (ca, leaf, _) = signed();
-        let (other, _, _) = signed();
+    fn identifies_the_issuer_by_signature_not_by_name() {
+        let (ca, leaf, _) = generate_chain();
+        let (other, _, _) = generate_chain();
         assert_eq!(ca.subject, other.subject);
         assert!(leaf.is_signed_by(&ca) && !leaf.is_signed_by(&other) && !ca.is_signed_by(&leaf));
         assert!(ca.is_ca && !leaf.is_ca);
     }
 
     #[test]
-    fn a_signature_on_an_unknown_curve_is_no_forgery() {
-        let (ca, ..) = signed();
-        let root = certificates(P521.as_bytes()).unwrap().remove(0);
+    fn falls_back_to_the_issuer_name_for_an_unsupported_curve() {
+        let (ca, ..) = generate_chain();
+        let root = parse_certificates(P521_CERTIFICATE.as_bytes()).unwrap().remove(0);
         assert!(root.is_signed_by(&root) && !root.is_signed_by(&ca) && !ca.is_signed_by(&root));
     }
 
     #[test]
-    fn a_wildcard_stands_for_one_label() {
-        let (_, leaf, _) = signed();
+    fn a_wildcard_matches_exactly_one_label() {
+        let (_, leaf, _) = generate_chain();
         for host in ["cp1", "CP1", "a.lab", "10.77.0.100"] {
-            assert!(leaf.holds_for(host), "{host}");
+            assert!(leaf.matches_host(host), "{host}");
         }
         for host in ["cp2", "lab", "a.b.lab", ".lab", "10.77.0.101"] {
-            assert!(!leaf.holds_for(host), "{host}");
+            assert!(!leaf.matches_host(host), "{host}");
         }
     }
 
     #[test]
-    fn a_key_matches_its_certificate_alone() {
-        let (ca, leaf, key) = signed();
+    fn a_private_key_matches_only_its_certificate() {
+        let (ca, leaf, key) = generate_chain();
         assert_eq!(public_key(key.as_bytes()).unwrap(), leaf.public_key);
         assert_ne!(public_key(key.as_bytes()).unwrap(), ca.public_key);
         assert_eq!(public_key(b"nothing"), Err(Error::Key));
     }
 
     #[test]
-    fn what_is_no_certificate_is_said() {
-        assert_eq!(certificates(b"hello"), Err(Error::None));
+    fn rejects_missing_and_malformed_certificates() {
+        assert_eq!(parse_certificates(b"hello"), Err(Error::NoCertificate));
         let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
-        assert!(matches!(certificates(broken.as_bytes()), Err(Error::Certificate(_))));
+        assert!(matches!(parse_certificates(broken.as_bytes()), Err(Error::Certificate(_))));
     }
 }

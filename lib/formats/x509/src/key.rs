@@ -1,4 +1,4 @@
-//! Private keys, as far as they can be matched with certificates.
+//! Derives the public key from a private key, to match it with a certificate.
 
 use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::PrivateKeyDer;
@@ -6,11 +6,11 @@ use rustls::pki_types::pem::PemObject;
 
 use crate::Error;
 
-/// The public key (DER of `SubjectPublicKeyInfo`, RFC 5280 section 4.1.2.7)
-/// that belongs to the first private key of a PEM text.
+/// Returns the public key of the first private key in a PEM text, as a DER-encoded `SubjectPublicKeyInfo`
+/// (RFC 5280 section 4.1.2.7).
 ///
 /// # Errors
-/// Fails if there is none that can be read.
+/// Fails if there is no valid private key of a supported type.
 pub fn public_key(pem: &[u8]) -> Result<Vec<u8>, Error> {
     let key = PrivateKeyDer::from_pem_slice(pem).map_err(|_| Error::Key)?;
     let key = any_supported_type(&key).map_err(|_| Error::Key)?;

@@ -1,75 +1,75 @@
-//! The certificates of a kubeconfig: whom it believes, and who it is.
+//! Finds the CA and client certificates in a kubeconfig.
 
 use data_encoding::BASE64;
 use yaml::{Field, Problem, Problems};
 
-use crate::{Certificate, certificates};
+use crate::{Certificate, parse_certificates};
 
-/// A certificate's place in a kubeconfig.
+/// A certificate field of a kubeconfig.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Held {
-    /// The field, such as `users[0].user.client-certificate-data`.
+pub struct KubeconfigEntry {
+    /// The path of the field, such as `users[0].user.client-certificate-data`.
     pub field: String,
-    /// Its line, from 1.
+    /// The 1-based line of the field.
     pub line: u32,
-    /// What is there.
-    pub what: Material,
+    /// The embedded certificates or the path of their file.
+    pub source: CertificateSource,
 }
 
-/// What a kubeconfig has of a certificate.
+/// The way a kubeconfig provides a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Material {
-    /// The certificates themselves.
-    Inside(Vec<Certificate>),
-    /// The file they are in, as it is written.
+pub enum CertificateSource {
+    /// Certificates embedded in a `*-data` field.
+    Embedded(Vec<Certificate>),
+    /// The path of a certificate file, as written in the kubeconfig.
     File(String),
 }
 
-/// The certificates of all clusters and users of a kubeconfig, in its order.
+/// Returns the certificate fields of all clusters and then all users of a kubeconfig.
 ///
 /// # Errors
-/// All that is wrong with it. No message quotes what it holds.
-pub fn kubeconfig(text: &str) -> Result<Vec<Held>, Vec<Problem>> {
+/// Returns all problems found. Messages never quote the content, which may be secret.
+pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
     let root = Field::root(&tree, &problems);
-    let mut found = Vec::new();
+    let mut results = Vec::new();
     if let Some(mut keys) = root.mapping() {
-        let lists = [
+        let sections = [
             ("clusters", "cluster", "certificate-authority", "certificate-authority-data"),
             ("users", "user", "client-certificate", "client-certificate-data"),
         ];
-        let mut any = false;
-        for (list, inside, file, data) in lists {
-            let Some(entries) = keys.get(list) else { continue };
-            any = true;
-            let entries = entries.list(|entry| entry.mapping()?.get(inside)?.mapping());
+        let mut has_section = false;
+        for (list_key, item_key, file_key, data_key) in sections {
+            let Some(entries) = keys.get(list_key) else { continue };
+            has_section = true;
+            let entries = entries.list(|entry| entry.mapping()?.get(item_key)?.mapping());
             for mut entry in entries.unwrap_or_default() {
-                // As kubectl does: data comes before the file.
-                let held = match entry.get(data) {
-                    Some(data) => inside_of(&data).map(|what| (data, what)),
-                    None => {
-                        entry.get(file).and_then(|file| Some((file.clone(), Material::File(file.text()?))))
-                    }
+                // As in kubectl, embedded data takes precedence over the file.
+                let certificate = match entry.get(data_key) {
+                    Some(data) => parse_embedded(&data).map(|source| (data, source)),
+                    None => entry
+                        .get(file_key)
+                        .and_then(|file| Some((file.clone(), CertificateSource::File(file.text()?)))),
                 };
-                found.extend(held.map(|(field, what)| Held {
+                results.extend(certificate.map(|(field, source)| KubeconfigEntry {
                     line: tree.locate(field.path()).0,
                     field: field.path().to_owned(),
-                    what,
+                    source,
                 }));
             }
         }
-        if !any {
+        if !has_section {
             root.report("not a kubeconfig: it has neither clusters nor users");
         }
     }
-    if problems.is_empty() { Ok(found) } else { Err(problems.into_sorted()) }
+    if problems.is_empty() { Ok(results) } else { Err(problems.into_sorted()) }
 }
 
-fn inside_of(data: &Field) -> Option<Material> {
+fn parse_embedded(data: &Field) -> Option<CertificateSource> {
     let text: String = data.text()?.split_whitespace().collect();
     let pem = BASE64.decode(text.as_bytes()).map_err(|_| data.report("not base64")).ok()?;
-    certificates(&pem).map_err(|error| data.report(error)).ok().map(Material::Inside)
+    parse_certificates(&pem).map_err(|error| data.report(error)).ok().map(CertificateSource::Embedded)
 }
 
 #[cfg(test)]
@@ -82,47 +82,49 @@ mod tests {
     }
 
     #[test]
-    fn certificates_of_clusters_and_users_are_found_with_their_lines() {
-        let (ca, own) = (BASE64.encode(pem("ca").as_bytes()), BASE64.encode(pem("admin").as_bytes()));
+    fn finds_cluster_and_user_certificates_with_their_lines() {
+        let (ca, client) = (BASE64.encode(pem("ca").as_bytes()), BASE64.encode(pem("admin").as_bytes()));
         let text = format!(
-            "kind: Config\nclusters:\n- name: lab\n  cluster:\n    server: https://10.0.0.1:6443\n    certificate-authority-data: {ca}\nusers:\n- name: admin\n  user:\n    client-certificate-data: {own}\n    client-key-data: x\n- name: kubelet\n  user: {{client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem}}\n- name: token\n  user: {{token: x}}\n"
+            "kind: Config\nclusters:\n- name: lab\n  cluster:\n    server: https://10.0.0.1:6443\n    certificate-authority-data: {ca}\nusers:\n- name: admin\n  user:\n    client-certificate-data: {client}\n    client-key-data: x\n- name: kubelet\n  user: {{client-certificate: /var/lib/kubelet/pki/kubelet-client-current.pem}}\n- name: token\n  user: {{token: x}}\n"
         );
-        let found = kubeconfig(&text).unwrap();
-        let places: Vec<_> = found.iter().map(|held| (held.field.as_str(), held.line)).collect();
+        let entries = kubeconfig_certificates(&text).unwrap();
+        let locations: Vec<_> = entries.iter().map(|entry| (entry.field.as_str(), entry.line)).collect();
         assert_eq!(
-            places,
+            locations,
             [
                 ("clusters[0].cluster.certificate-authority-data", 6),
                 ("users[0].user.client-certificate-data", 10),
                 ("users[1].user.client-certificate", 13)
             ]
         );
-        assert!(matches!(&found[1].what, Material::Inside(own) if own[0].names == ["admin"]));
-        assert!(matches!(&found[2].what, Material::File(file) if file.ends_with("current.pem")));
+        assert!(
+            matches!(&entries[1].source, CertificateSource::Embedded(certs) if certs[0].dns_names == ["admin"])
+        );
+        assert!(matches!(&entries[2].source, CertificateSource::File(file) if file.ends_with("current.pem")));
     }
 
     #[test]
-    fn what_is_wrong_is_told_without_what_it_holds() {
+    fn errors_do_not_quote_the_content() {
         let text = "clusters:\n- cluster: {certificate-authority-data: '%secret'}\nusers:\n- user: {client-certificate-data: c2VjcmV0}\n";
-        let problems = kubeconfig(text).unwrap_err();
-        let told: Vec<_> = problems.iter().map(ToString::to_string).collect();
+        let problems = kubeconfig_certificates(text).unwrap_err();
+        let messages: Vec<_> = problems.iter().map(ToString::to_string).collect();
         assert_eq!(
-            told,
+            messages,
             [
                 "line 2 column 41: clusters[0].cluster.certificate-authority-data: not base64",
                 "line 4 column 35: users[0].user.client-certificate-data: no certificate in it"
             ]
         );
-        assert!(kubeconfig("a: 1\n").is_err() && kubeconfig("- 1\n").is_err());
+        assert!(kubeconfig_certificates("a: 1\n").is_err() && kubeconfig_certificates("- 1\n").is_err());
     }
 
     proptest! {
         #[test]
-        fn no_text_panics(text in ".{0,80}", data in "[A-Za-z0-9+/=]{0,64}") {
-            let _ = kubeconfig(&text);
-            let _ = kubeconfig(&format!("users:\n- user: {{client-certificate-data: {data}}}\n"));
-            let _ = certificates(text.as_bytes());
-            let _ = certificates(format!("-----BEGIN CERTIFICATE-----\n{data}\n-----END CERTIFICATE-----\n").as_bytes());
+        fn arbitrary_input_never_panics(text in ".{0,80}", data in "[A-Za-z0-9+/=]{0,64}") {
+            let _ = kubeconfig_certificates(&text);
+            let _ = kubeconfig_certificates(&format!("users:\n- user: {{client-certificate-data: {data}}}\n"));
+            let _ = parse_certificates(text.as_bytes());
+            let _ = parse_certificates(format!("-----BEGIN CERTIFICATE-----\n{data}\n-----END CERTIFICATE-----\n").as_bytes());
         }
     }
 }

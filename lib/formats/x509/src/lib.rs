@@ -1,15 +1,14 @@
-//! What a certificate says, and whether another one signed it.
+//! Parses X.509 certificates for inspection: validity period, names, issuer and key.
 //!
-//! [`certificates`] reads every certificate of a PEM text. Nothing here
-//! decides about trust: that is for whoever opens a connection. It answers
-//! an operator's questions: how long, for which names, signed by whom, and
-//! with which key.
+//! [`parse_certificates`] returns every [`Certificate`] in a PEM text, and [`kubeconfig_certificates`] finds
+//! those in a kubeconfig. This crate makes no trust decisions; those belong to the code that opens a TLS
+//! connection.
 //!
 //! ```
 //! # let pem = rcgen::generate_simple_self_signed(vec!["cp1".into()]).unwrap().cert.pem();
-//! let found = x509::certificates(pem.as_bytes())?;
-//! assert_eq!(found[0].names, ["cp1"]);
-//! assert!(found[0].is_signed_by(&found[0]));
+//! let certs = x509::parse_certificates(pem.as_bytes())?;
+//! assert_eq!(certs[0].dns_names, ["cp1"]);
+//! assert!(certs[0].is_signed_by(&certs[0]));
 //! # Ok::<(), x509::Error>(())
 //! ```
 
@@ -19,25 +18,25 @@ mod kubeconfig;
 
 pub use certificate::Certificate;
 pub use key::public_key;
-pub use kubeconfig::{Held, Material, kubeconfig};
+pub use kubeconfig::{CertificateSource, KubeconfigEntry, kubeconfig_certificates};
 
 use fault::{Fault, FaultKind};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::{self, PemObject};
 
-/// Why there is no certificate or key.
+/// An error from parsing a certificate or private key.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The PEM text holds no certificate.
+    /// The PEM text contains no certificate.
     #[error("no certificate in it")]
-    None,
-    /// A PEM block cannot be read.
+    NoCertificate,
+    /// A PEM block is malformed.
     #[error("broken PEM: {0}")]
     Pem(String),
-    /// A certificate cannot be read.
+    /// A certificate is malformed.
     #[error("broken certificate: {0}")]
     Certificate(String),
-    /// A private key cannot be read.
+    /// The private key is missing, malformed or of an unsupported type.
     #[error("no readable private key")]
     Key,
 }
@@ -48,21 +47,21 @@ impl Fault for Error {
     }
 }
 
-/// Every certificate of a PEM text, in its order; other blocks are passed over.
+/// Parses all certificates in a PEM text, in order. Skips other blocks.
 ///
 /// # Errors
-/// Fails if there is none, or one cannot be read.
-pub fn certificates(pem: &[u8]) -> Result<Vec<Certificate>, Error> {
-    let mut found = Vec::new();
+/// Fails if there is no certificate or one is malformed.
+pub fn parse_certificates(pem: &[u8]) -> Result<Vec<Certificate>, Error> {
+    let mut certificates = Vec::new();
     for der in CertificateDer::pem_slice_iter(pem) {
-        let der = der.map_err(|error| Error::Pem(said(&error)))?;
-        found.push(Certificate::from_der(&der)?);
+        let der = der.map_err(|error| Error::Pem(describe_pem_error(&error)))?;
+        certificates.push(Certificate::from_der(&der)?);
     }
-    if found.is_empty() { Err(Error::None) } else { Ok(found) }
+    if certificates.is_empty() { Err(Error::NoCertificate) } else { Ok(certificates) }
 }
 
-/// In words: the library's own list the bytes of a marker, or quote what is inside.
-fn said(error: &pem::Error) -> String {
+/// Describes a PEM error. The library's own messages list the bytes of a marker or quote the content.
+fn describe_pem_error(error: &pem::Error) -> String {
     match error {
         pem::Error::MissingSectionEnd { .. } => "a block has no end".into(),
         pem::Error::IllegalSectionStart { .. } => "a block begins with an invalid marker".into(),

@@ -63,8 +63,8 @@ pub fn judge(config_map: &str, token: &Token, pin: Option<&str>) -> std::result:
     }
     let genuine = cluster(kubeconfig).map_err(|why| unreadable(&why))?;
     // There are two while one replaces the other; kubeadm takes the pin of either.
-    let authorities = x509::certificates(&genuine.ca).unwrap_or_default();
-    match pin.filter(|pinned| authorities.iter().all(|ca| ca.pin() != *pinned)) {
+    let authorities = x509::parse_certificates(&genuine.ca).unwrap_or_default();
+    match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
         Some(pinned) => Err(Distrust::OtherCa { found: genuine.ca_pin, pinned: pinned.to_owned() }),
         None => Ok(genuine),
     }

@@ -152,22 +152,22 @@ pub fn judge_pin(pin: &str) -> Result<()> {
 /// # Errors
 /// Fails if there is none.
 pub fn ca_pin(text: &[u8]) -> Result<String> {
-    let found = x509::certificates(text).or_else(|error| match of_kubeconfig(text) {
+    let found = x509::parse_certificates(text).or_else(|error| match of_kubeconfig(text) {
         found if found.is_empty() => Err(error),
         found => Ok(found),
     })?;
     match found.iter().find(|certificate| certificate.is_ca) {
-        Some(ca) => Ok(ca.pin()),
+        Some(ca) => Ok(ca.public_key_pin()),
         None => value(format!("{} is not a certificate authority", found[0].subject)),
     }
 }
 
 /// The certificates inside a kubeconfig; none if it is none.
 fn of_kubeconfig(text: &[u8]) -> Vec<x509::Certificate> {
-    let held = x509::kubeconfig(&String::from_utf8_lossy(text)).unwrap_or_default();
-    let inside = held.into_iter().filter_map(|held| match held.what {
-        x509::Material::Inside(found) => Some(found),
-        x509::Material::File(_) => None,
+    let held = x509::kubeconfig_certificates(&String::from_utf8_lossy(text)).unwrap_or_default();
+    let inside = held.into_iter().filter_map(|held| match held.source {
+        x509::CertificateSource::Embedded(found) => Some(found),
+        x509::CertificateSource::File(_) => None,
     });
     inside.flatten().collect()
 }

@@ -55,7 +55,7 @@ impl Site {
     /// The pins of the CAs that the node trusts; there are two during a rotation.
     pub(crate) fn ca_pins(&self) -> Result<Vec<String>> {
         let Some(pem) = self.read("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
-        Ok(x509::certificates(pem.as_bytes())?.iter().map(x509::Certificate::pin).collect())
+        Ok(x509::parse_certificates(pem.as_bytes())?.iter().map(x509::Certificate::public_key_pin).collect())
     }
 
     /// The name in the kubelet's client certificate.
@@ -67,7 +67,7 @@ impl Site {
             (None, Some(path)) => self.read(path)?.map(String::into_bytes),
             (None, None) => None,
         };
-        let certificates = pem.and_then(|pem| x509::certificates(&pem).ok()).unwrap_or_default();
+        let certificates = pem.and_then(|pem| x509::parse_certificates(&pem).ok()).unwrap_or_default();
         let name =
             certificates.first().and_then(|certificate| certificate.subject.split_once("CN=system:node:"));
         Ok(name.map(|(_, rest)| rest.split(',').next().unwrap_or(rest).to_owned()))

@@ -126,14 +126,16 @@ impl Judge<'_> {
                 "remove it and its key, kubeadm init phase certs etcd-server (or etcd-peer)"
             };
             Finding {
-                current: Some(own.addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
+                current: Some(
+                    own.ip_addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+                ),
                 want: Some(address.to_string()),
                 fix: Some(fix.to_owned()),
                 reference: Some(RENEWAL.into()),
                 ..fail(seen, "san", Severity::High, why)
             }
         };
-        let holds = |address: &IpAddr| own.addresses.contains(address);
+        let holds = |address: &IpAddr| own.ip_addresses.contains(address);
         let mut found: Vec<_> = platform
             .network
             .vips
@@ -338,7 +340,7 @@ mod tests {
     /// A file and a server, each with the certificate of a file of the examples.
     fn scan(file: &str, server: &str, shows: &str) -> Scan {
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/examples/pki");
-        let chain = |name| x509::certificates(&std::fs::read(examples.join(name)).unwrap()).unwrap();
+        let chain = |name| x509::parse_certificates(&std::fs::read(examples.join(name)).unwrap()).unwrap();
         let place = Place::File { path: Path::new("/etc/kubernetes/pki").join(file), leads_to: None };
         let read = Seen { source: file.into(), place, group: 0, chain: chain("apiserver.crt") };
         let place = Place::Server(server.parse().unwrap());

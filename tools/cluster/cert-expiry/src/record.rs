@@ -22,7 +22,7 @@ fn record(
         Place::File { leads_to, .. } => (None, leads_to.as_ref().map(|path| path.display().to_string())),
         Place::Server(_) => (None, None),
     };
-    let addresses = own.addresses.iter().map(ToString::to_string);
+    let addresses = own.ip_addresses.iter().map(ToString::to_string);
     cluster_records::Certificate {
         source: seen.source.clone(),
         field,
@@ -34,9 +34,9 @@ fn record(
         not_before: moment(own.not_before),
         not_after: moment(own.not_after),
         remaining_s: remaining(own.not_after, at),
-        sans: own.names.iter().cloned().chain(addresses).collect(),
+        sans: own.dns_names.iter().cloned().chain(addresses).collect(),
         is_ca: own.is_ca,
-        key: own.key.clone(),
+        key: own.key_type.clone(),
         sha256: own.sha256.clone(),
     }
 }

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use cli::{Context, Error, HostPort};
 use probe::{Cause, Failure, Phase, Target, Trust};
-use x509::{Certificate, Material};
+use x509::{Certificate, CertificateSource};
 
 /// Where to look.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,8 +94,10 @@ impl Scan {
         if let Some(path) = expected {
             let doing = "reading what servers should show";
             let pem = files::read(path, LIMIT_BYTES).doing(doing)?;
-            let own =
-                x509::certificates(&pem).doing(format!("reading {}", path.display()))?.into_iter().next();
+            let own = x509::parse_certificates(&pem)
+                .doing(format!("reading {}", path.display()))?
+                .into_iter()
+                .next();
             scan.expected = own.map(|own| (path.to_owned(), own));
         }
         let mut servers = Vec::new();
@@ -160,7 +162,7 @@ impl Scan {
                 Err(error) => self.wrong.push(format!("{source}: {error}")),
             }
         } else if named || text.contains("clusters") {
-            match x509::kubeconfig(&text) {
+            match x509::kubeconfig_certificates(&text) {
                 Ok(held) => held.into_iter().for_each(|held| self.held(path, held, group)),
                 Err(problems) => {
                     self.wrong.extend(problems.iter().map(|problem| format!("{source}: {problem}")));
@@ -169,11 +171,11 @@ impl Scan {
         }
     }
 
-    fn held(&mut self, kubeconfig: &Path, held: x509::Held, group: usize) {
+    fn held(&mut self, kubeconfig: &Path, held: x509::KubeconfigEntry, group: usize) {
         let source = kubeconfig.display().to_string();
-        let chain = match held.what {
-            Material::Inside(chain) => chain,
-            Material::File(file) => {
+        let chain = match held.source {
+            CertificateSource::Embedded(chain) => chain,
+            CertificateSource::File(file) => {
                 let path = kubeconfig.parent().unwrap_or(Path::new("")).join(&file);
                 let chain = read(&path).and_then(|pem| certificates(&pem).map_err(|error| error.to_string()));
                 match chain {
@@ -242,7 +244,7 @@ fn certificates(content: &[u8]) -> Result<Vec<Certificate>, x509::Error> {
     match content.first() {
         // SEQUENCE, which no text begins with.
         Some(0x30) if !content.is_ascii() => Certificate::from_der(content).map(|own| vec![own]),
-        _ => x509::certificates(content),
+        _ => x509::parse_certificates(content),
     }
 }
 

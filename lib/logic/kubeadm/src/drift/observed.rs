@@ -125,11 +125,13 @@ fn certificates(site: &Site, directory: &str) -> Result<Option<Settings>> {
     let mut settings = Settings::new();
     for file in [API_CERTIFICATE, "etcd/server.crt", "etcd/peer.crt"] {
         let Some(pem) = site.read(&format!("{directory}/{file}"))? else { continue };
-        for certificate in x509::certificates(pem.as_bytes())?.into_iter().take(1) {
-            let names =
-                certificate.names.into_iter().chain(certificate.addresses.iter().map(ToString::to_string));
+        for certificate in x509::parse_certificates(pem.as_bytes())?.into_iter().take(1) {
+            let names = certificate
+                .dns_names
+                .into_iter()
+                .chain(certificate.ip_addresses.iter().map(ToString::to_string));
             settings.extend(names.map(|name| certificate_name(file, &name)));
-            settings.insert(format!("{file} key"), certificate.key);
+            settings.insert(format!("{file} key"), certificate.key_type);
         }
     }
     Ok(Some(settings).filter(|settings| !settings.is_empty()))
