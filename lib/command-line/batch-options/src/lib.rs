@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use batch_spool::{Failure, Handover, Left, Pipeline, Settings};
+use batch_spool::{CommandFailure, DeliverySummary, Pipeline, Spool, SpoolSettings};
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
 use process::StopSignal;
@@ -40,24 +40,24 @@ impl Into {
         lock: &files::Lock,
         source: &impl Serialize,
         stop: &Arc<StopSignal>,
-    ) -> Result<Option<Handover>> {
+    ) -> Result<Option<Spool>> {
         let doing = "continuing from the state";
         if !self.is_asked() {
-            let (batches, rows) = batch_spool::waiting(state).doing(doing)?;
+            let (batches, rows) = batch_spool::pending_counts(state).doing(doing)?;
             if batches == 0 {
                 return Ok(None);
             }
             let why = format!("{} for the command of --into", waiting(batches, rows));
             return Err(Error::invalid(doing, why).hint("use --into again; --into cat prints them"));
         }
-        let settings = Settings {
+        let settings = SpoolSettings {
             commands: self.commands.clone(),
-            bytes: self.roll_bytes.bytes,
-            age: self.roll_age.into(),
-            variable: cli::BATCH,
+            max_batch_bytes: self.roll_bytes.bytes,
+            max_batch_age: self.roll_age.into(),
+            batch_id_variable: cli::BATCH,
         };
         let source = serde_json::to_value(source).invalid(doing)?;
-        Handover::open(state, lock, source, settings, Arc::clone(stop)).map(Some).doing(doing)
+        Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).doing(doing)
     }
 }
 
@@ -67,23 +67,24 @@ impl Into {
 /// # Errors
 /// Fails if a command did, with status 2 if trying again changes nothing, or if the end was asked for
 /// before all was taken.
-pub fn finish(handover: Handover, state: &impl Serialize, stop: &StopSignal, endless: bool) -> Result<()> {
-    let Left { mut failures, batches, rows } = handover.finish(state).doing("handing over")?;
+pub fn finish(handover: Spool, state: &impl Serialize, stop: &StopSignal, endless: bool) -> Result<()> {
+    let DeliverySummary { mut failures, pending_batches, pending_rows } =
+        handover.finish(state).doing("handing over")?;
     // The status is that of one that another try could help.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last = failures.pop();
-    for Failure { command, error } in failures {
+    for CommandFailure { command, error } in failures {
         cli::warn(format!("handing over to {command}: {error}"));
     }
-    let left = format!("{} for the next run", waiting(batches, rows));
+    let left = format!("{} for the next run", waiting(pending_batches, pending_rows));
     let error = match last {
-        None if batches == 0 => return Ok(()),
+        None if pending_batches == 0 => return Ok(()),
         None if endless && !stop.is_timed_out() => {
             cli::warn(left);
             return Ok(());
         }
         None => Error::unavailable("handing over", stop.reason()),
-        Some(Failure { command, error }) => {
+        Some(CommandFailure { command, error }) => {
             let doing = format!("handing over to {command}");
             match error.kind() {
                 FaultKind::Invalid => Error::invalid(doing, error),
@@ -91,7 +92,7 @@ pub fn finish(handover: Handover, state: &impl Serialize, stop: &StopSignal, end
             }
         }
     };
-    Err(if batches > 0 { error.hint(left) } else { error })
+    Err(if pending_batches > 0 { error.hint(left) } else { error })
 }
 
 fn waiting(batches: usize, rows: u64) -> String {

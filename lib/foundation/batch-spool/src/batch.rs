@@ -1,4 +1,4 @@
-//! Rows in a file beside the state.
+//! Batch files, which hold rows next to the state file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
@@ -7,124 +7,129 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::Doing;
+use crate::error::IoContext;
 use crate::{Error, Result};
 
-/// A batch, as the state knows it.
+/// The entry for one batch in the state file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
-    /// Batches are taken in the order of their numbers.
+    /// The sequence number; batches are delivered in this order.
     pub number: u64,
-    /// How many rows it has.
+    /// The number of rows.
     pub rows: u64,
-    /// Their bytes.
+    /// The total size of the rows in bytes.
     pub bytes: u64,
     pub(crate) crc32: u32,
 }
 
-fn path(state: &Path, number: u64) -> PathBuf {
-    let mut name = state.as_os_str().to_owned();
+fn batch_path(state_path: &Path, number: u64) -> PathBuf {
+    let mut name = state_path.as_os_str().to_owned();
     name.push(format!(".{number}.batch"));
     name.into()
 }
 
 impl Batch {
-    /// Its rows, and nothing else.
-    pub(crate) fn open(&self, state: &Path) -> Result<File> {
-        let path = path(state, self.number);
-        File::open(&path).doing(format!("reading {}", path.display()))
+    /// Opens the batch file, which holds exactly the batch's rows.
+    pub(crate) fn open(&self, state_path: &Path) -> Result<File> {
+        let path = batch_path(state_path, self.number);
+        File::open(&path).context(format!("reading {}", path.display()))
     }
 
-    /// The same for who only looks: what is written behind them meanwhile is left out.
+    /// Opens the rows for inspection, ignoring anything that is appended to the file meanwhile.
     ///
     /// # Errors
-    /// Fails if they cannot be read, or were taken since.
-    pub fn rows(&self, state: &Path) -> io::Result<impl Read + use<>> {
-        File::open(path(state, self.number)).map(|file| file.take(self.bytes))
+    /// Fails if the file cannot be opened, or the batch was delivered and deleted since.
+    pub fn read_rows(&self, state_path: &Path) -> io::Result<impl Read + use<>> {
+        File::open(batch_path(state_path, self.number)).map(|file| file.take(self.bytes))
     }
 
-    /// Whether these are its rows, as they were written: a disk may have been full, or repaired, since.
+    /// Whether `rows` has the size and checksum recorded for this batch. A full disk or a file system repair
+    /// may have damaged the file.
     ///
     /// # Errors
-    /// Fails if they cannot be read.
-    pub fn is_whole(&self, rows: impl Read) -> io::Result<bool> {
-        sum(rows).map(|sum| sum == (self.bytes, self.crc32))
+    /// Fails if `rows` cannot be read.
+    pub fn is_intact(&self, rows: impl Read) -> io::Result<bool> {
+        size_and_checksum(rows).map(|actual| actual == (self.bytes, self.crc32))
     }
 
-    /// The same of a run that gives them on.
-    pub(crate) fn check(&self, state: &Path) -> Result<()> {
-        let (bytes, crc32) = sum(self.open(state)?).doing(format!("reading batch {}", self.number))?;
+    /// Verifies the size and checksum of the batch file before it is delivered.
+    pub(crate) fn verify(&self, state_path: &Path) -> Result<()> {
+        let (bytes, crc32) =
+            size_and_checksum(self.open(state_path)?).context(format!("reading batch {}", self.number))?;
         if (bytes, crc32) == (self.bytes, self.crc32) {
             return Ok(());
         }
-        let path = path(state, self.number);
-        Err(Error::Kept(format!(
+        let path = batch_path(state_path, self.number);
+        Err(Error::InvalidState(format!(
             "{} is not what was written: {bytes} of {} bytes",
             path.display(),
             self.bytes
         )))
     }
 
-    /// Takes away what was written behind it and never named.
-    pub(crate) fn cut(&self, state: &Path) -> Result<()> {
-        let path = path(state, self.number);
-        let cut = OpenOptions::new().write(true).open(&path).and_then(|file| match file.metadata()?.len() {
-            length if length > self.bytes => file.set_len(self.bytes),
-            _ => Ok(()),
-        });
-        cut.doing(format!("reading {}", path.display()))
+    /// Removes trailing bytes that the state file never recorded.
+    pub(crate) fn truncate(&self, state_path: &Path) -> Result<()> {
+        let path = batch_path(state_path, self.number);
+        let truncated =
+            OpenOptions::new().write(true).open(&path).and_then(|file| match file.metadata()?.len() {
+                length if length > self.bytes => file.set_len(self.bytes),
+                _ => Ok(()),
+            });
+        truncated.context(format!("reading {}", path.display()))
     }
 
-    pub(crate) fn remove(&self, state: &Path) {
-        // One that stays is removed by the next run.
-        let _ = fs::remove_file(path(state, self.number));
+    pub(crate) fn remove(&self, state_path: &Path) {
+        // The next run removes the file if this fails.
+        let _ = fs::remove_file(batch_path(state_path, self.number));
     }
 }
 
-/// How many bytes there are, and their checksum.
-fn sum(mut rows: impl Read) -> io::Result<(u64, u32)> {
-    let (mut crc, mut bytes, mut room) = (crc32fast::Hasher::new(), 0, vec![0; 256 << 10]);
+/// Returns the size in bytes and the CRC-32 of `rows`.
+fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
+    let (mut crc, mut bytes, mut buffer) = (crc32fast::Hasher::new(), 0, vec![0; 256 << 10]);
     loop {
-        match rows.read(&mut room)? {
+        match rows.read(&mut buffer)? {
             0 => return Ok((bytes, crc.finalize())),
-            read => {
-                crc.update(&room[..read]);
-                bytes += read as u64;
+            count => {
+                crc.update(&buffer[..count]);
+                bytes += count as u64;
             }
         }
     }
 }
 
-/// Removes batches the state does not name: a killed run was about to, or had not finished them.
-pub(crate) fn sweep(state: &Path, named: &[Batch]) -> io::Result<()> {
-    let folder = state.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let start = format!("{}.", state.file_name().unwrap_or_default().to_string_lossy());
-    for entry in fs::read_dir(folder)? {
+/// Removes batch files that the state file does not list. A killed run leaves them half written or not yet
+/// deleted.
+pub(crate) fn remove_orphans(state_path: &Path, listed: &[Batch]) -> io::Result<()> {
+    let directory =
+        state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let prefix = format!("{}.", state_path.file_name().unwrap_or_default().to_string_lossy());
+    for entry in fs::read_dir(directory)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        let number = name.strip_prefix(&start).and_then(|rest| rest.strip_suffix(".batch"));
+        let number = name.strip_prefix(&prefix).and_then(|rest| rest.strip_suffix(".batch"));
         if let Some(number) = number.and_then(|number| number.parse().ok())
-            && named.iter().all(|batch| batch.number != number)
+            && listed.iter().all(|batch| batch.number != number)
         {
-            fs::remove_file(path(state, number))?;
+            fs::remove_file(batch_path(state_path, number))?;
         }
     }
     Ok(())
 }
 
-/// A batch that rows are still added to.
+/// A batch that rows are still being appended to.
 #[derive(Debug)]
-pub(crate) struct Draft {
+pub(crate) struct OpenBatch {
     path: PathBuf,
     file: BufWriter<File>,
     pub(crate) batch: Batch,
     crc: crc32fast::Hasher,
 }
 
-impl Draft {
-    pub(crate) fn new(state: &Path, number: u64) -> Result<Self> {
-        let path = path(state, number);
+impl OpenBatch {
+    pub(crate) fn new(state_path: &Path, number: u64) -> Result<Self> {
+        let path = batch_path(state_path, number);
         let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path);
-        let file = BufWriter::with_capacity(256 << 10, file.doing(format!("writing {}", path.display()))?);
+        let file = BufWriter::with_capacity(256 << 10, file.context(format!("writing {}", path.display()))?);
         let batch = Batch { number, rows: 0, bytes: 0, crc32: 0 };
         Ok(Self { path, file, batch, crc: crc32fast::Hasher::new() })
     }
@@ -133,21 +138,21 @@ impl Draft {
         self.batch.rows += rows;
         self.batch.bytes += lines.len() as u64;
         self.crc.update(lines);
-        self.file.write_all(lines).doing(format!("writing {}", self.path.display()))
+        self.file.write_all(lines).context(format!("writing {}", self.path.display()))
     }
 
-    /// Its rows are given again by the source.
+    /// Deletes the file; the source produces these rows again.
     pub(crate) fn discard(self) {
-        // One that stays is removed by the next run.
+        // The next run removes the file if this fails.
         let _ = fs::remove_file(&self.path);
     }
 
-    /// All of it is on the disk; the state may name it.
+    /// Syncs the rows to disk, after which the state file may list the batch.
     pub(crate) fn sync(&mut self) -> Result<Batch> {
         self.file
             .flush()
             .and_then(|()| self.file.get_ref().sync_data())
-            .doing(format!("writing {}", self.path.display()))?;
+            .context(format!("writing {}", self.path.display()))?;
         Ok(Batch { crc32: self.crc.clone().finalize(), ..self.batch })
     }
 }

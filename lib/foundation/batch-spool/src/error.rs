@@ -1,58 +1,58 @@
-//! What can go wrong on the way.
+//! The error type of the spool.
 
 use std::io;
 
 use fault::{Fault, FaultKind};
 
-/// Why rows are not handed over.
+/// An error in spooling or delivering rows.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The state or a batch could not be read or written.
     #[error(transparent)]
     File(#[from] files::Error),
-    /// The system refused something else.
-    #[error("{doing}: {source}")]
+    /// Another I/O operation failed.
+    #[error("{context}: {source}")]
     Io {
-        /// What was being done.
-        doing: String,
-        /// What the system said.
+        /// The operation that failed.
+        context: String,
+        /// The underlying error.
         source: io::Error,
     },
-    /// What earlier runs left is not what they wrote, or not for these commands.
+    /// The state file or a batch is corrupt, or does not fit the given commands.
     #[error("{0}")]
-    Kept(String),
-    /// There is no shell that tells how each command of a pipeline ended.
+    InvalidState(String),
+    /// No shell with the `pipefail` option was found.
     #[error("neither bash nor an sh with pipefail found")]
     NoShell,
-    /// A command ended otherwise than with 0.
-    #[error("{who} ended with status {status}")]
+    /// A command exited with a non-zero status.
+    #[error("{command} ended with status {status}")]
     Status {
-        /// Which.
-        who: &'static str,
-        /// Its status.
+        /// The command, as the message names it.
+        command: &'static str,
+        /// The exit status.
         status: i32,
     },
-    /// A signal ended it.
-    #[error("{who} was ended by signal {signal}")]
+    /// A command was terminated by a signal.
+    #[error("{command} was ended by signal {signal}")]
     Signal {
-        /// Which.
-        who: &'static str,
-        /// The signal.
+        /// The command, as the message names it.
+        command: &'static str,
+        /// The signal number.
         signal: i32,
     },
-    /// It ended well in the middle of the rows.
-    #[error("{who} succeeded, but left {left_bytes} of {bytes} bytes unread")]
+    /// A command succeeded without reading all of its input.
+    #[error("{command} succeeded, but left {unread_bytes} of {bytes} bytes unread")]
     Unread {
-        /// Which.
-        who: &'static str,
-        /// What it did not read.
-        left_bytes: u64,
-        /// All there was to read.
+        /// The command, as the message names it.
+        command: &'static str,
+        /// The number of bytes that the command did not read.
+        unread_bytes: u64,
+        /// The size of the input in bytes.
         bytes: u64,
     },
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {
@@ -60,25 +60,27 @@ impl Fault for Error {
         match self {
             Self::File(error) => error.kind(),
             Self::Io { source, .. } => Fault::kind(source),
-            // Invalid, and programs that are not there or cannot be run: another try changes nothing.
-            Self::Kept(_) | Self::NoShell | Self::Status { status: 2 | 126 | 127, .. } => FaultKind::Invalid,
+            // Status 2 is invalid input, 126 and 127 a program that cannot be run: a retry would not help.
+            Self::InvalidState(_) | Self::NoShell | Self::Status { status: 2 | 126 | 127, .. } => {
+                FaultKind::Invalid
+            }
             Self::Status { .. } | Self::Signal { .. } | Self::Unread { .. } => FaultKind::Unavailable,
         }
     }
 }
 
-pub(crate) trait Doing<T> {
-    fn doing(self, doing: impl Into<String>) -> Result<T>;
+pub(crate) trait IoContext<T> {
+    fn context(self, context: impl Into<String>) -> Result<T>;
 }
 
-impl<T> Doing<T> for io::Result<T> {
-    fn doing(self, doing: impl Into<String>) -> Result<T> {
-        self.map_err(|source| Error::Io { doing: doing.into(), source })
+impl<T> IoContext<T> for io::Result<T> {
+    fn context(self, context: impl Into<String>) -> Result<T> {
+        self.map_err(|source| Error::Io { context: context.into(), source })
     }
 }
 
-impl<T> Doing<T> for nix::Result<T> {
-    fn doing(self, doing: impl Into<String>) -> Result<T> {
-        self.map_err(io::Error::from).doing(doing)
+impl<T> IoContext<T> for nix::Result<T> {
+    fn context(self, context: impl Into<String>) -> Result<T> {
+        self.map_err(io::Error::from).context(context)
     }
 }

@@ -1,4 +1,4 @@
-//! What the state's file knows of batches, beside the source's own place.
+//! The ledger: the part of the state file that tracks batches, next to the source's own position.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
@@ -10,109 +10,124 @@ use serde_json::Value;
 use crate::batch::Batch;
 use crate::{Error, Result};
 
-/// The field of the state that is ours.
-const FIELD: &str = "into";
+/// The key of the ledger in the state file's JSON object.
+const LEDGER_KEY: &str = "into";
 
-/// The newest format we know.
+/// The newest supported version of the ledger format.
 const VERSION: u32 = 1;
 
-/// A million rows of an overlap, and some.
-const LIMIT_BYTES: u64 = 1 << 28;
+/// The maximum size of the state file: enough for a source that remembers an overlap of a million rows.
+const MAX_STATE_BYTES: u64 = 1 << 28;
 
-/// Which batches wait, and for whom.
+/// The pending batches, and how far each command has acknowledged them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
     pub(crate) version: u32,
-    /// What tells the batches of this state from those of any other.
+    /// A random ID that distinguishes this spool's batches from those of any other.
     pub(crate) stream: String,
     /// The number of the next batch.
-    pub(crate) next: u64,
-    /// Of each command, in their order, the number of the first batch it has not taken.
-    pub(crate) taken: Vec<u64>,
-    /// Those that wait, oldest first.
+    #[serde(rename = "next")]
+    pub(crate) next_number: u64,
+    /// For each command, in order, the number of the first batch that it has not acknowledged.
+    #[serde(rename = "taken")]
+    pub(crate) first_unacked: Vec<u64>,
+    /// The pending batches, oldest first.
     pub(crate) batches: Vec<Batch>,
-    /// What is safe already of the one that still grows, if its source said so.
+    /// The durable part of the open batch, if the source has asked for it to be synced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) growing: Option<Batch>,
+    #[serde(rename = "growing")]
+    pub(crate) open_batch: Option<Batch>,
 }
 
 impl Ledger {
-    /// What earlier runs left for so many commands, or a new one.
-    pub(crate) fn open(state: &Path, commands: usize) -> Result<Self> {
-        let mut ledger = read(state)?.unwrap_or_else(|| Self {
+    /// Loads the ledger of earlier runs, or creates one, for `command_count` commands.
+    pub(crate) fn open(state_path: &Path, command_count: usize) -> Result<Self> {
+        let mut ledger = read_ledger(state_path)?.unwrap_or_else(|| Self {
             version: VERSION,
             stream: format!("{:016x}", RandomState::new().build_hasher().finish()),
-            next: 1,
-            taken: Vec::new(),
+            next_number: 1,
+            first_unacked: Vec::new(),
             batches: Vec::new(),
-            growing: None,
+            open_batch: None,
         });
-        // Its run ended before it was whole: what was safe is a batch now.
-        if let Some(batch) = ledger.growing.take() {
-            batch.cut(state)?;
-            ledger.next = batch.number + 1;
+        // The last run ended with a batch still open: its durable part becomes a sealed batch.
+        if let Some(batch) = ledger.open_batch.take() {
+            batch.truncate(state_path)?;
+            ledger.next_number = batch.number + 1;
             ledger.batches.push(batch);
         }
-        if let Some(left) = ledger.taken.iter().skip(commands).position(|taken| *taken < ledger.next) {
-            let why =
-                format!("batches wait for command {}, and only {commands} are given", commands + left + 1);
-            return Err(Error::Kept(why));
+        if let Some(extra_index) = ledger
+            .first_unacked
+            .iter()
+            .skip(command_count)
+            .position(|first_unacked| *first_unacked < ledger.next_number)
+        {
+            let message = format!(
+                "batches wait for command {}, and only {command_count} are given",
+                command_count + extra_index + 1
+            );
+            return Err(Error::InvalidState(message));
         }
-        // A command that is new gets what comes from now on.
-        ledger.taken.resize(commands, ledger.next);
+        // A new command gets only future batches.
+        ledger.first_unacked.resize(command_count, ledger.next_number);
         Ok(ledger)
     }
 
-    /// How many batches wait, and their rows.
-    pub(crate) fn waiting(&self) -> (usize, u64) {
-        let batches = self.batches.iter().chain(&self.growing);
+    /// Returns the number of pending batches and of their rows.
+    pub(crate) fn pending_counts(&self) -> (usize, u64) {
+        let batches = self.batches.iter().chain(&self.open_batch);
         (batches.clone().count(), batches.map(|batch| batch.rows).sum())
     }
 
-    /// Takes what all commands have out of it.
-    pub(crate) fn drop_taken(&mut self) -> Vec<Batch> {
-        let first = self.taken.iter().min().copied().unwrap_or(self.next);
-        let waits = self.batches.iter().position(|batch| batch.number >= first).unwrap_or(self.batches.len());
-        self.batches.drain(..waits).collect()
+    /// Removes and returns the batches that all commands have acknowledged.
+    pub(crate) fn drain_acknowledged(&mut self) -> Vec<Batch> {
+        let first_unacked = self.first_unacked.iter().min().copied().unwrap_or(self.next_number);
+        let acked_count =
+            self.batches.iter().position(|batch| batch.number >= first_unacked).unwrap_or(self.batches.len());
+        self.batches.drain(..acked_count).collect()
     }
 
-    /// Replaces the state's file: the source's place and ours at once.
-    pub(crate) fn write(&self, path: &Path, source: &Value) -> Result<()> {
-        let wrong = |why: serde_json::Error| Error::Kept(why.to_string());
-        let mut state = source.clone();
-        state[FIELD] = serde_json::to_value(self).map_err(wrong)?;
-        let mut line = serde_json::to_vec(&state).map_err(wrong)?;
+    /// Atomically replaces the state file with the source's state and this ledger.
+    pub(crate) fn write(&self, path: &Path, source_state: &Value) -> Result<()> {
+        let invalid_state = |error: serde_json::Error| Error::InvalidState(error.to_string());
+        let mut state_path = source_state.clone();
+        state_path[LEDGER_KEY] = serde_json::to_value(self).map_err(invalid_state)?;
+        let mut line = serde_json::to_vec(&state_path).map_err(invalid_state)?;
         line.push(b'\n');
         Ok(files::replace(path, &line, &files::Attributes::mode(0o600))?)
     }
 }
 
-fn read(state: &Path) -> Result<Option<Ledger>> {
-    if !state.exists() {
+fn read_ledger(state_path: &Path) -> Result<Option<Ledger>> {
+    if !state_path.exists() {
         return Ok(None);
     }
-    let text = files::read(state, LIMIT_BYTES)?;
-    let wrong = |why: &dyn std::fmt::Display| Error::Kept(format!("{}: {why}", state.display()));
-    let mut found: Value = serde_json::from_slice(&text).map_err(|why| wrong(&why))?;
-    let Some(ours) = found.get_mut(FIELD).map(Value::take) else { return Ok(None) };
-    if let Some(version) = ours["version"].as_u64().filter(|version| *version > u64::from(VERSION)) {
-        return Err(wrong(&format!("its batches have version {version}: written by a newer release")));
+    let text = files::read(state_path, MAX_STATE_BYTES)?;
+    let invalid_state =
+        |error: &dyn std::fmt::Display| Error::InvalidState(format!("{}: {error}", state_path.display()));
+    let mut state: Value = serde_json::from_slice(&text).map_err(|error| invalid_state(&error))?;
+    let Some(ledger) = state.get_mut(LEDGER_KEY).map(Value::take) else { return Ok(None) };
+    if let Some(version) = ledger["version"].as_u64().filter(|version| *version > u64::from(VERSION)) {
+        return Err(invalid_state(&format!(
+            "its batches have version {version}: written by a newer release"
+        )));
     }
-    serde_json::from_value(ours).map(Some).map_err(|why| wrong(&why))
+    serde_json::from_value(ledger).map(Some).map_err(|error| invalid_state(&error))
 }
 
-/// The batches that wait beside a state, oldest first.
+/// Returns the pending batches of a state file, oldest first.
 ///
 /// # Errors
-/// Fails if the state cannot be read.
-pub fn batches(state: &Path) -> Result<Vec<Batch>> {
-    Ok(read(state)?.map_or(Vec::new(), |ledger| ledger.batches.into_iter().chain(ledger.growing).collect()))
+/// Fails if the state file cannot be read.
+pub fn pending_batches(state_path: &Path) -> Result<Vec<Batch>> {
+    Ok(read_ledger(state_path)?
+        .map_or(Vec::new(), |ledger| ledger.batches.into_iter().chain(ledger.open_batch).collect()))
 }
 
-/// How many batches wait beside a state, and their rows.
+/// Returns the number of pending batches of a state file, and of their rows.
 ///
 /// # Errors
-/// Fails if the state cannot be read.
-pub fn waiting(state: &Path) -> Result<(usize, u64)> {
-    Ok(read(state)?.map_or((0, 0), |ledger| ledger.waiting()))
+/// Fails if the state file cannot be read.
+pub fn pending_counts(state_path: &Path) -> Result<(usize, u64)> {
+    Ok(read_ledger(state_path)?.map_or((0, 0), |ledger| ledger.pending_counts()))
 }

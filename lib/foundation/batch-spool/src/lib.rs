@@ -1,27 +1,27 @@
-//! Rows that are kept until a command has taken them.
+//! On-disk spool that delivers batches of rows to shell commands at least once.
 //!
-//! A source writes rows, and says with [`Handover::mark`] where it would go on behind them.
-//! Both become durable together: the rows as a batch beside the state's file, then the state,
-//! which names it. Each [`Pipeline`] gets every batch on standard input, the same bytes however
-//! often; one that has taken it by ending with status 0 is not given it again, and a batch that
-//! all have taken is dropped.
+//! A source writes rows to a [`Spool`] and calls [`Spool::mark`] with the state from which it could resume
+//! after them. Rows and state become durable together: first the rows, as a [`Batch`] file next to the state
+//! file, then the state file, which lists the batch. Each [`Pipeline`] gets every batch on standard input,
+//! with the same bytes on every retry. A pipeline acknowledges a batch by exiting with status 0 and does not
+//! get it again. A batch that all pipelines have acknowledged is deleted.
 //!
-//! A command that was killed may leave half of its output to the one behind it, which cannot
-//! tell that from a whole. So the last command of a pipeline begins when all before it have
-//! ended well, and reads what they made from a file.
+//! A killed command may leave partial output, which the next command of the pipeline cannot tell from
+//! complete output. The last command therefore starts only after all earlier ones have succeeded, and reads
+//! their output from a file.
 //!
-//! What survives a kill at any moment is one file, replaced whole: the state. A batch it does
-//! not name is nobody's.
+//! The state file is replaced atomically, so it survives a kill at any moment. A batch file that it does not
+//! list is an orphan.
 
 mod batch;
 mod error;
-mod handover;
 mod ledger;
 mod pipeline;
 mod shell;
+mod spool;
 
 pub use batch::Batch;
 pub use error::{Error, Result};
-pub use handover::{Failure, Handover, Left, Settings};
-pub use ledger::{batches, waiting};
+pub use ledger::{pending_batches, pending_counts};
 pub use pipeline::Pipeline;
+pub use spool::{CommandFailure, DeliverySummary, Spool, SpoolSettings};

@@ -1,18 +1,18 @@
-//! A pipeline of the shell, and where its last command begins.
+//! Splits a shell pipeline before its last command.
 
 use std::str::FromStr;
 
-/// Commands with `|` between them.
+/// A shell pipeline: commands separated by `|`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pipeline {
-    /// What stands before the last command; `None` if there is but one.
-    pub(crate) before: Option<String>,
+    /// The commands before the last one; `None` if there is only one command.
+    pub(crate) upstream: Option<String>,
     /// The last command.
     pub(crate) last: String,
 }
 
 impl Pipeline {
-    /// What the last command is called; what follows may be nobody's business.
+    /// Returns the program name of the last command, without its arguments, which may hold secrets.
     pub fn name(&self) -> &str {
         let mut words = self.last.split(|c: char| c.is_whitespace() || "({;".contains(c));
         words.find(|word| !word.is_empty() && !word.contains('=')).unwrap_or("the command")
@@ -24,53 +24,57 @@ impl FromStr for Pipeline {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim();
-        let (before, last) = match last_bar(text)? {
-            Some(bar) => (Some(text[..bar].trim()), text[bar + 1..].trim()),
+        let (upstream, last) = match find_last_pipe(text)? {
+            Some(pipe_index) => (Some(text[..pipe_index].trim()), text[pipe_index + 1..].trim()),
             None => (None, text),
         };
-        if last.is_empty() || before.is_some_and(str::is_empty) {
+        if last.is_empty() || upstream.is_some_and(str::is_empty) {
             return Err("a command is missing".to_owned());
         }
-        Ok(Self { before: before.map(str::to_owned), last: last.to_owned() })
+        Ok(Self { upstream: upstream.map(str::to_owned), last: last.to_owned() })
     }
 }
 
-/// The last `|` in no quotes and no brackets. What is more than a pipeline is refused: in
-/// brackets it is one command.
-#[expect(clippy::match_same_arms, reason = "the order is the shell's: what is inside something comes first")]
-fn last_bar(text: &str) -> Result<Option<usize>, String> {
-    let mut bar = None;
-    // What ends the quotes and brackets we are in.
-    let mut open: Vec<char> = Vec::new();
-    let (mut last, mut chars) = (' ', text.char_indices().peekable());
-    while let Some((at, c)) = chars.next() {
+/// Finds the last `|` outside quotes and brackets. Rejects command lists such as `a; b` unless they are in
+/// brackets, where they count as one command.
+#[expect(
+    clippy::match_same_arms,
+    reason = "arms are in the shell's order of precedence: quoting comes first"
+)]
+fn find_last_pipe(text: &str) -> Result<Option<usize>, String> {
+    let mut pipe_index = None;
+    // The closing characters of the open quotes and brackets, innermost last.
+    let mut closers: Vec<char> = Vec::new();
+    let (mut previous, mut chars) = (' ', text.char_indices().peekable());
+    while let Some((index, c)) = chars.next() {
         let next = chars.peek().map_or(' ', |(_, next)| *next);
-        match (open.last(), c) {
-            (Some(end), c) if *end == c => drop(open.pop()),
+        match (closers.last(), c) {
+            (Some(closer), c) if *closer == c => drop(closers.pop()),
             (Some('\''), _) => {}
             (_, '\\') => drop(chars.next()),
-            (_, '`') => open.push('`'),
-            (quoted, '(' | '{') if quoted != Some(&'"') || last == '$' => {
-                open.push(if c == '(' { ')' } else { '}' });
+            (_, '`') => closers.push('`'),
+            (innermost, '(' | '{') if innermost != Some(&'"') || previous == '$' => {
+                closers.push(if c == '(' { ')' } else { '}' });
             }
-            (inside, '\'' | '"') if inside != Some(&'"') => open.push(c),
+            (innermost, '\'' | '"') if innermost != Some(&'"') => closers.push(c),
             (Some(_), _) => {}
             // `>|`, `2>&1`, `&>`: redirections.
-            (None, '|') if last == '>' => {}
-            (None, '&') if last == '>' || last == '<' || next == '>' => {}
-            (None, '|') if next != '|' && next != '&' => bar = Some(at),
-            (None, '\n') if bar.is_some_and(|bar| text[bar + 1..at].trim().is_empty()) => {}
+            (None, '|') if previous == '>' => {}
+            (None, '&') if previous == '>' || previous == '<' || next == '>' => {}
+            (None, '|') if next != '|' && next != '&' => pipe_index = Some(index),
+            (None, '\n')
+                if pipe_index.is_some_and(|pipe_index| text[pipe_index + 1..index].trim().is_empty()) => {}
             (None, '|' | '&' | ';' | '\n') => {
                 return Err("more than one pipeline: put ( ) around it".to_owned());
             }
-            (None, '#') if last.is_whitespace() => return Err("a comment is not a command".to_owned()),
+            (None, '#') if previous.is_whitespace() => return Err("a comment is not a command".to_owned()),
             (None, _) => {}
         }
-        last = c;
+        previous = c;
     }
-    match open.last() {
-        Some(end) => Err(format!("a {end} is missing")),
-        None => Ok(bar),
+    match closers.last() {
+        Some(closer) => Err(format!("a {closer} is missing")),
+        None => Ok(pipe_index),
     }
 }
 
@@ -80,13 +84,13 @@ mod tests {
 
     use super::*;
 
-    fn parts(text: &str) -> Result<(Option<String>, String), String> {
-        text.parse::<Pipeline>().map(|pipeline| (pipeline.before, pipeline.last))
+    fn split_pipeline(text: &str) -> Result<(Option<String>, String), String> {
+        text.parse::<Pipeline>().map(|pipeline| (pipeline.upstream, pipeline.last))
     }
 
     #[test]
-    fn the_last_command_begins_behind_the_last_bar_of_the_pipeline_itself() {
-        for (text, before, last) in [
+    fn splits_at_the_last_top_level_pipe() {
+        for (text, upstream, last) in [
             ("lake-sink --url file:lake", None, "lake-sink --url file:lake"),
             ("a | b 'x | y' | c", Some("a | b 'x | y'"), "c"),
             (r#"jq -c ".a | .b" | c"#, Some(r#"jq -c ".a | .b""#), "c"),
@@ -99,13 +103,13 @@ mod tests {
             ("a \\\n | b", Some("a \\"), "b"),
             ("a `b | c` | d#e", Some("a `b | c`"), "d#e"),
         ] {
-            let wanted = (before.map(str::to_owned), last.to_owned());
-            assert_eq!(parts(text), Ok(wanted), "{text}");
+            let expected = (upstream.map(str::to_owned), last.to_owned());
+            assert_eq!(split_pipeline(text), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn what_is_no_single_pipeline_is_refused() {
+    fn rejects_anything_but_a_single_pipeline() {
         for text in [
             "",
             " ",
@@ -120,14 +124,14 @@ mod tests {
             "a 'b",
             "a # b | c",
         ] {
-            assert!(parts(text).is_err(), "{text}");
+            assert!(split_pipeline(text).is_err(), "{text}");
         }
     }
 
-    /// Whatever bash takes for a pipeline, both halves are commands to it.
+    /// If bash accepts a generated pipeline, it must also accept both halves of the split.
     #[test]
-    fn bash_reads_both_halves() {
-        let pieces = [
+    fn bash_accepts_both_halves() {
+        let fragments = [
             "b ",
             "| c ",
             "'x | y' ",
@@ -153,27 +157,30 @@ mod tests {
             "<(m | n) ",
             "$'o' ",
         ];
-        let takes = |text: &str| {
-            Command::new("bash").args(["-n", "-c", text]).output().is_ok_and(|said| said.status.success())
+        let bash_accepts = |text: &str| {
+            Command::new("bash").args(["-n", "-c", text]).output().is_ok_and(|output| output.status.success())
         };
-        let (mut seed, mut split) = (7_u64, 0);
-        while split < 200 {
+        let (mut seed, mut split_count) = (7_u64, 0);
+        while split_count < 200 {
             let mut text = String::from("a ");
             for _ in 0..8 {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-                text += pieces[usize::try_from(seed >> 33).unwrap() % pieces.len()];
+                text += fragments[usize::try_from(seed >> 33).unwrap() % fragments.len()];
             }
-            if let Ok((Some(before), last)) = parts(&text)
-                && takes(&text)
+            if let Ok((Some(upstream), last)) = split_pipeline(&text)
+                && bash_accepts(&text)
             {
-                split += 1;
-                assert!(takes(&before) && takes(&last), "{text:?} is {before:?} and {last:?}");
+                split_count += 1;
+                assert!(
+                    bash_accepts(&upstream) && bash_accepts(&last),
+                    "{text:?} is {upstream:?} and {last:?}"
+                );
             }
         }
     }
 
     #[test]
-    fn a_command_is_called_by_its_name_alone() {
+    fn name_omits_arguments_and_variable_assignments() {
         let name = |text: &str| text.parse::<Pipeline>().unwrap().name().to_owned();
         assert_eq!(name("a | TOKEN=x curl -H secret"), "curl");
         assert_eq!(name("( lake-sink --url x )"), "lake-sink");

@@ -1,4 +1,4 @@
-//! Commands of the shell, started with a batch and waited for.
+//! Runs a shell pipeline with a batch as its standard input.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -16,130 +16,136 @@ use nix::unistd::Pid;
 use process::StopSignal;
 use rustix::process::{PidfdFlags, pidfd_open};
 
-use crate::error::Doing;
+use crate::error::IoContext;
 use crate::{Error, Pipeline, Result};
 
-/// Once the end was asked for a command has so long to finish by itself, and again when it was told to.
-const PATIENCE_MS: u16 = 3000;
+/// The time that a command gets to finish after a stop request, and again between SIGTERM and SIGKILL.
+const STOP_GRACE_MS: u16 = 3000;
 
-/// A shell that tells of every command of a pipeline how it ended.
+/// A shell with `pipefail`, so that a failure anywhere in a pipeline is reported.
 #[derive(Debug)]
 pub(crate) struct Shell {
     program: &'static str,
-    /// Where there is room for what commands make: beside the state.
-    folder: PathBuf,
-    /// The variable with the batch's name.
-    variable: &'static str,
+    /// The directory for intermediate output, which is that of the state file.
+    temp_dir: PathBuf,
+    /// The name of the environment variable that passes the batch ID to a command.
+    batch_id_variable: &'static str,
     pub(crate) stop: Arc<StopSignal>,
 }
 
 impl Shell {
-    pub(crate) fn find(folder: PathBuf, variable: &'static str, stop: Arc<StopSignal>) -> Result<Self> {
-        let knows = |program: &&str| {
+    pub(crate) fn find(
+        temp_dir: PathBuf,
+        batch_id_variable: &'static str,
+        stop: Arc<StopSignal>,
+    ) -> Result<Self> {
+        let has_pipefail = |program: &&str| {
             let mut command = Command::new(program);
             command.args(["-o", "pipefail", "-c", ":"]).stdin(Stdio::null()).stderr(Stdio::null());
             command.status().is_ok_and(|status| status.success())
         };
-        let program = ["bash", "sh"].into_iter().find(knows).ok_or(Error::NoShell)?;
-        Ok(Self { program, folder, variable, stop })
+        let program = ["bash", "sh"].into_iter().find(has_pipefail).ok_or(Error::NoShell)?;
+        Ok(Self { program, temp_dir, batch_id_variable, stop })
     }
 
-    /// Gives a batch to a pipeline; well only if all of it has taken all of it.
-    pub(crate) fn give(&self, pipeline: &Pipeline, id: &str, batch: File) -> Result<()> {
-        let rows = match &pipeline.before {
-            Some(words) => self.through(words, id, batch)?,
+    /// Delivers a batch to a pipeline. Succeeds only if all commands succeed and the input was fully read.
+    pub(crate) fn deliver(&self, pipeline: &Pipeline, batch_id: &str, batch: File) -> Result<()> {
+        let rows = match &pipeline.upstream {
+            Some(script) => self.run_upstream(script, batch_id, batch)?,
             None => batch,
         };
-        if rows.metadata().doing("reading a batch")?.len() == 0 {
-            // They took out all there was: nobody is bothered with nothing.
+        if rows.metadata().context("reading a batch")?.len() == 0 {
+            // The upstream commands filtered out every row, so the last command is not started.
             return Ok(());
         }
-        let mut child = self.start(&pipeline.last, id, &rows, Stdio::inherit())?;
+        let mut child = self.spawn(&pipeline.last, batch_id, &rows, Stdio::inherit())?;
         let status = self.wait(&mut child)?;
-        judge(status, rows, "it")
+        check_exit(status, rows, "it")
     }
 
-    /// What the commands before the last one make of a batch, once it is whole.
-    fn through(&self, words: &str, id: &str, batch: File) -> Result<File> {
-        let doing = "keeping what comes before the last command";
-        let mut made = tempfile::tempfile_in(&self.folder).doing(doing)?;
-        let mut child = self.start(words, id, &batch, Stdio::piped())?;
-        // A pipe, as they would have: a file that two of them open would be written over.
+    /// Runs the commands before the last one on a batch, and returns a file with their complete output.
+    fn run_upstream(&self, script: &str, batch_id: &str, batch: File) -> Result<File> {
+        let context = "keeping what comes before the last command";
+        let mut output = tempfile::tempfile_in(&self.temp_dir).context(context)?;
+        let mut child = self.spawn(script, batch_id, &batch, Stdio::piped())?;
+        // Copy through a pipe: two commands that each opened an output file would overwrite each other.
         let pipe = child.stdout.take();
         thread::scope(|scope| {
-            let copy = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut made)));
-            let ended = self.wait(&mut child);
+            let copy = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut output)));
+            let status = self.wait(&mut child);
             let copied = copy.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            judge(ended?, batch, "an earlier command of the pipe")?;
-            copied.doing(doing)
+            check_exit(status?, batch, "an earlier command of the pipe")?;
+            copied.context(context)
         })?;
-        made.rewind().doing(doing)?;
-        Ok(made)
+        output.rewind().context(context)?;
+        Ok(output)
     }
 
-    fn start(&self, words: &str, id: &str, rows: &File, out: Stdio) -> Result<Child> {
-        let doing = || format!("starting {}", self.program);
+    fn spawn(&self, script: &str, batch_id: &str, rows: &File, stdout: Stdio) -> Result<Child> {
+        let context = || format!("starting {}", self.program);
         Command::new(self.program)
-            .args(["-o", "pipefail", "-c", words])
-            .env(self.variable, id)
-            .stdin(rows.try_clone().doing(doing())?)
-            .stdout(out)
+            .args(["-o", "pipefail", "-c", script])
+            .env(self.batch_id_variable, batch_id)
+            .stdin(rows.try_clone().context(context())?)
+            .stdout(stdout)
             .process_group(0)
             .spawn()
-            .doing(doing())
+            .context(context())
     }
 
-    /// Waits for its end. Once the end of all is asked for it may finish, then it is told to, then it has to.
+    /// Waits for the command to exit. After a stop request it gets a grace period, then SIGTERM, then
+    /// SIGKILL.
     fn wait(&self, child: &mut Child) -> Result<ExitStatus> {
-        let doing = "waiting for a command";
+        let context = "waiting for a command";
         let group = Pid::from_raw(child.id().cast_signed());
         let pid = rustix::process::Pid::from_child(child);
-        let ended = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).doing(doing)?;
+        let pidfd = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).context(context)?;
         let mut signals = [Signal::SIGTERM, Signal::SIGKILL].into_iter();
         loop {
-            let asked = self.stop.is_requested();
-            let mut wanted = [
-                PollFd::new(ended.as_fd(), PollFlags::POLLIN),
+            let is_stopping = self.stop.is_requested();
+            let mut fds = [
+                PollFd::new(pidfd.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
-            let (wanted, patience) = if asked {
-                (&mut wanted[..1], PollTimeout::from(PATIENCE_MS))
+            let (fds, timeout) = if is_stopping {
+                (&mut fds[..1], PollTimeout::from(STOP_GRACE_MS))
             } else {
-                (&mut wanted[..], PollTimeout::NONE)
+                (&mut fds[..], PollTimeout::NONE)
             };
-            match poll(wanted, patience) {
+            match poll(fds, timeout) {
                 Ok(0) => drop(signals.next().map(|signal| killpg(group, signal))),
-                Ok(_) if wanted[0].any() == Some(true) => break,
+                Ok(_) if fds[0].any() == Some(true) => break,
                 Ok(_) | Err(Errno::EINTR) => {}
-                Err(error) => return Err(error).doing(doing),
+                Err(error) => return Err(error).context(context),
             }
         }
-        // Before its number can be another's: what a shell that was killed has left must not go on.
-        let fine = rustix::process::waitid(
+        // Kill the processes that a failed shell leaves behind. This must happen before the shell is reaped,
+        // after which its process group ID could be reused.
+        let exit = rustix::process::waitid(
             rustix::process::WaitId::Pid(pid),
             rustix::process::WaitIdOptions::EXITED | rustix::process::WaitIdOptions::NOWAIT,
         );
-        if !fine.is_ok_and(|ended| ended.is_some_and(|ended| ended.exit_status() == Some(0))) {
+        if !exit.is_ok_and(|status| status.is_some_and(|status| status.exit_status() == Some(0))) {
             let _ = killpg(group, Signal::SIGKILL);
         }
-        child.wait().doing(doing)
+        child.wait().context(context)
     }
 }
 
-/// Whether a command has taken its rows.
-fn judge(status: ExitStatus, mut rows: File, who: &'static str) -> Result<()> {
+/// Checks that a command exited with status 0 and did not stop partway through its input.
+fn check_exit(status: ExitStatus, mut rows: File, command: &'static str) -> Result<()> {
     match (status.code(), status.signal()) {
         (Some(0), _) => {}
-        // The shell's word for a command that a signal ended.
-        (Some(code @ 129..=192), _) => return Err(Error::Signal { who, signal: code - 128 }),
-        (Some(status), _) => return Err(Error::Status { who, status }),
-        (None, signal) => return Err(Error::Signal { who, signal: signal.unwrap_or_default() }),
+        // The shell reports a command that was terminated by signal N as status 128 + N.
+        (Some(code @ 129..=192), _) => return Err(Error::Signal { command, signal: code - 128 }),
+        (Some(status), _) => return Err(Error::Status { command, status }),
+        (None, signal) => return Err(Error::Signal { command, signal: signal.unwrap_or_default() }),
     }
-    // The file's place is the command's as well, unless it opened /dev/stdin anew: then it stays at 0.
-    let doing = "looking how far a batch was read";
-    let (read, bytes) = (rows.stream_position().doing(doing)?, rows.metadata().doing(doing)?.len());
-    if read > 0 && read < bytes {
-        return Err(Error::Unread { who, left_bytes: bytes - read, bytes });
+    // The command shares this file offset, unless it reopened /dev/stdin: then the offset stays at 0.
+    let context = "looking how far a batch was read";
+    let (offset, bytes) = (rows.stream_position().context(context)?, rows.metadata().context(context)?.len());
+    if offset > 0 && offset < bytes {
+        return Err(Error::Unread { command, unread_bytes: bytes - offset, bytes });
     }
     Ok(())
 }

@@ -60,14 +60,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if !state.exists() {
             return Err(Error::invalid(doing, "no such file"));
         }
-        for batch in batch_spool::batches(state).doing(&doing)? {
+        for batch in batch_spool::pending_batches(state).doing(&doing)? {
             // What is gone was taken meanwhile.
-            let mut rows = match batch.rows(state) {
+            let mut rows = match batch.read_rows(state) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 rows => rows.doing(&doing)?,
             };
             waits = true;
-            let whole = batch.is_whole(&mut rows).doing(&doing)?;
+            let whole = batch.is_intact(&mut rows).doing(&doing)?;
             if !whole {
                 let why = format!("batch {} differs from what was written", batch.number);
                 damaged.get_or_insert(Error::invalid(&doing, why));
@@ -77,7 +77,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let state = state.display().to_string();
                 out.emit(&WaitingBatch { state, batch: number, rows, bytes, whole })?;
             } else if whole {
-                print(batch.rows(state).doing(&doing)?, &doing, out)?;
+                print(batch.read_rows(state).doing(&doing)?, &doing, out)?;
             }
         }
     }

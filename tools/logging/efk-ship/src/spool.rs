@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use batch_spool::{Handover, Pipeline, Settings};
+use batch_spool::{Pipeline, Spool, SpoolSettings};
 use cli::{Answer, Context, Error};
 use ndjson::LineReader;
 use process::StopSignal;
@@ -25,10 +25,13 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().doing("catching signals")?);
     let lock = files::Lock::acquire_sidecar(path).doing("locked: locking the spool")?;
     let state = json!({"version": 1});
-    let settings =
-        Settings { commands: vec![ourselves()?], bytes: BATCH_BYTES, age: BATCH_AGE, variable: cli::BATCH };
-    let mut spool =
-        Handover::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).doing(SPOOLING)?;
+    let settings = SpoolSettings {
+        commands: vec![ourselves()?],
+        max_batch_bytes: BATCH_BYTES,
+        max_batch_age: BATCH_AGE,
+        batch_id_variable: cli::BATCH,
+    };
+    let mut spool = Spool::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).doing(SPOOLING)?;
     let mut lines = LineReader::new(args.events.rows(&stop)?, LINE_BYTES);
     let doing = format!("reading {}", args.events);
     let mut went = Ok(true);
@@ -38,10 +41,11 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         spool.mark(&state).doing(SPOOLING)?;
         while !lines.input().is_ready() && spool.is_open() && !stop.sleep(TICK) {
-            spool.tick(&state).doing(SPOOLING)?;
+            spool.seal_if_due(&state).doing(SPOOLING)?;
         }
         // The source cannot repeat its events: after a failed delivery, those that it has ready are spooled.
-        let can_continue = spool.is_open() || spool.has_room() && lines.input().is_ready_within(BATCH_AGE);
+        let can_continue =
+            spool.is_open() || spool.has_capacity() && lines.input().is_ready_within(BATCH_AGE);
         if !can_continue {
             break;
         }

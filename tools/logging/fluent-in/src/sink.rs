@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use batch_spool::Handover;
+use batch_spool::Spool;
 use cli::{Context, Error, Out};
 use process::StopSignal;
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,7 @@ pub(crate) struct Counts {
 
 pub(crate) struct Sink<'a> {
     out: &'a mut Out,
-    into: Option<Handover>,
+    into: Option<Spool>,
     /// Held as long as we live.
     _lock: Option<files::Lock>,
     known: Known,
@@ -66,12 +66,12 @@ impl<'a> Sink<'a> {
 
     /// Whether events are taken without waiting.
     pub(crate) fn has_room(&self) -> bool {
-        self.into.as_ref().is_none_or(Handover::has_room)
+        self.into.as_ref().is_none_or(Spool::has_capacity)
     }
 
     /// Whether anybody takes them at all.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Handover::is_open)
+        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
     }
 
     /// Gives events, and says so to those who brought them once they are safe.
@@ -80,7 +80,7 @@ impl<'a> Sink<'a> {
             self.write(parcel)?;
         }
         match &mut self.into {
-            Some(into) => into.secure(&State::of(&self.known)).doing(HANDING)?,
+            Some(into) => into.mark_durable(&State::of(&self.known)).doing(HANDING)?,
             // What the reader leaves in the pipe when it goes was not given.
             None if !self.out.taken()? => return Ok(()),
             None => {}
@@ -121,7 +121,7 @@ impl<'a> Sink<'a> {
     /// While nothing comes, what came does not wait for more.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
         let Some(into) = &mut self.into else { return Ok(()) };
-        into.tick(&State::of(&self.known)).map(drop).doing(HANDING)
+        into.seal_if_due(&State::of(&self.known)).map(drop).doing(HANDING)
     }
 
     /// Nothing more comes.

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use batch_spool::Spool;
 use cli::{Context, Out, State};
-use batch_spool::Handover;
 use serde::Serialize;
 
 use crate::place::{Place, VERSION};
@@ -15,7 +15,7 @@ const HANDING: &str = "keeping events for --into";
 
 pub(crate) struct Sink<'a> {
     pub(crate) out: &'a mut Out,
-    pub(crate) into: Option<Handover>,
+    pub(crate) into: Option<Spool>,
     pub(crate) state: &'a State,
     /// When the state was kept; none if it knows all that was given.
     pub(crate) since: Option<Instant>,
@@ -38,13 +38,13 @@ impl<'a> Content<'a> {
 impl Sink<'_> {
     /// Whether anybody takes them at all.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Handover::is_open)
+        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
     }
 
     /// Saves the state before any event is given.
     pub(crate) fn save_start(&mut self, place: &Place) -> cli::Result<()> {
         match &mut self.into {
-            Some(into) => into.keep(&Content::of(place)).doing(HANDING),
+            Some(into) => into.seal(&Content::of(place)).doing(HANDING),
             None => self.state.save(VERSION, place),
         }
     }
@@ -63,7 +63,7 @@ impl Sink<'_> {
     /// Nothing comes for a while: what was given does not wait for more.
     pub(crate) fn rest(&mut self, place: &Place) -> cli::Result<()> {
         match &mut self.into {
-            Some(into) => into.tick(&Content::of(place)).map(drop).doing(HANDING),
+            Some(into) => into.seal_if_due(&Content::of(place)).map(drop).doing(HANDING),
             None => self.flush(place, false),
         }
     }

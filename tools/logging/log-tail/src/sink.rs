@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use batch_spool::Handover;
+use batch_spool::Spool;
 use cli::{Context, Out};
 use logging_records::LogLines;
 
@@ -16,7 +16,7 @@ const HANDING: &str = "keeping lines for --into";
 
 pub(crate) struct Sink<'a> {
     pub(crate) out: &'a mut Out,
-    pub(crate) into: Option<Handover>,
+    pub(crate) into: Option<Spool>,
     pub(crate) state: Option<State>,
     /// When the state was kept; none if it knows all that was given.
     pub(crate) since: Option<Instant>,
@@ -28,12 +28,12 @@ impl Sink<'_> {
     /// Whether lines are taken without waiting. While they are not, logs are still looked at, so that no
     /// file is deleted unseen.
     pub(crate) fn has_room(&self) -> bool {
-        self.into.as_ref().is_none_or(Handover::has_room)
+        self.into.as_ref().is_none_or(Spool::has_capacity)
     }
 
     /// Whether anybody takes them at all.
     pub(crate) fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.into.as_ref().is_none_or(Handover::is_open)
+        !self.out.is_closed() && self.into.as_ref().is_none_or(Spool::is_open)
     }
 
     /// Gives lines as they are, behind a record that says whose they are.
@@ -54,7 +54,7 @@ impl Sink<'_> {
     /// Saves the state before any line is given.
     pub(crate) fn save_start(&mut self, logs: &[Log]) -> cli::Result<()> {
         match (&mut self.into, &self.state) {
-            (Some(into), _) => into.keep(&Content::of(logs)).doing(HANDING),
+            (Some(into), _) => into.seal(&Content::of(logs)).doing(HANDING),
             (None, Some(state)) => state.keep(logs),
             (None, None) => Ok(()),
         }
@@ -71,7 +71,7 @@ impl Sink<'_> {
         if self.since.take().is_some() {
             into.mark(&Content::of(logs)).map(drop).doing(HANDING)
         } else {
-            into.tick(&Content::of(logs)).map(drop).doing(HANDING)
+            into.seal_if_due(&Content::of(logs)).map(drop).doing(HANDING)
         }
     }
 

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use batch_spool::Handover;
+use batch_spool::Spool;
 use cli::{Answer, Context, Error, Kept, Out};
 use database::{
     Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, WaitPolicy,
@@ -131,7 +131,7 @@ struct Run<'a> {
     doing: String,
     out: &'a mut Out,
     file: Option<Kept>,
-    into: Option<Handover>,
+    into: Option<Spool>,
     state: Option<State>,
     checkpoint: Checkpoint,
     acks: Option<Acks>,
@@ -235,7 +235,7 @@ impl Run<'_> {
             // A slot that is made from here on is ours.
             self.checkpoint.log = Some(LogPosition::default());
             match (&mut self.into, &self.state) {
-                (Some(into), _) => into.keep(&self.checkpoint).doing(HANDING)?,
+                (Some(into), _) => into.seal(&self.checkpoint).doing(HANDING)?,
                 (None, Some(state)) => state.keep(&self.checkpoint)?,
                 (None, None) => {}
             }
@@ -260,7 +260,10 @@ impl Run<'_> {
                 self.wait()?;
                 kept
             } else {
-                self.into.as_mut().map_or(Ok(false), |into| into.tick(&self.checkpoint)).doing(HANDING)?
+                self.into
+                    .as_mut()
+                    .map_or(Ok(false), |into| into.seal_if_due(&self.checkpoint))
+                    .doing(HANDING)?
             };
             // The slot has no memory of what it gave and was not told is safe.
             if let Some(place) = self.checkpoint.log.as_ref().filter(|_| kept) {

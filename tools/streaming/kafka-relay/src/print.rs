@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use batch_spool::Handover;
+use batch_spool::Spool;
 use cli::{Context, Out};
 use kafka::TopicPartition;
 use process::StopSignal;
@@ -19,7 +19,7 @@ const HANDING: &str = "keeping messages for --into";
 pub(crate) struct Print<'a> {
     pub(crate) out: &'a mut Out,
     pub(crate) state: Option<State>,
-    pub(crate) into: Option<Handover>,
+    pub(crate) into: Option<Spool>,
     /// Lines that are not handed over yet, and how many.
     pub(crate) block: (Vec<u8>, u64),
 }
