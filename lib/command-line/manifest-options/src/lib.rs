@@ -176,7 +176,7 @@ pub fn warn_of(finding: &Finding) {
 
 impl Edited<'_> {
     fn tell(&self, out: &mut Out) -> Result<()> {
-        out.emit(&file_transaction::text(&self.text.name, &self.text.content, &self.after))
+        out.emit(&file_transaction::text_change(&self.text.name, &self.text.content, &self.after))
     }
 
     fn write(&self) -> Result<()> {

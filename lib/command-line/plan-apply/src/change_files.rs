@@ -1,6 +1,8 @@
 //! check, plan, apply and undo of files, as every command says them.
 
-use file_transaction::{Error as Refusal, Report, Taken, Tree, Wanted, Writer};
+use file_transaction::{
+    DesiredEntry, Error as Refusal, FileTree, InspectionReport, RevertedChange, TreeWriter,
+};
 
 use cli::{Answer, Context, Out, Result, Steps};
 use records::{Finding, Rule, Severity};
@@ -9,7 +11,7 @@ use records::{Finding, Rule, Severity};
 ///
 /// # Errors
 /// Fails if standard output does.
-pub fn check(tree: &Tree, report: &Report, out: &mut Out) -> Result {
+pub fn check(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
     let words: Vec<_> = std::env::args().skip(1).collect();
     let findings = report.findings.iter().map(|judged| {
         let mut finding = judged.finding.clone();
@@ -22,7 +24,7 @@ pub fn check(tree: &Tree, report: &Report, out: &mut Out) -> Result {
 }
 
 /// Returns a finding if an interrupted run left a change half done.
-fn unfinished(tree: &Tree) -> Result<Option<Finding>> {
+fn unfinished(tree: &FileTree) -> Result<Option<Finding>> {
     let rule = Rule::new("", "unfinished-change", Severity::High, "an apply or undo was interrupted")
         .fix("apply rolls it back and starts again");
     let id = tree.unfinished().doing("reading the journals")?;
@@ -46,7 +48,7 @@ fn applied(tool: &str, words: &[String]) -> String {
 ///
 /// # Errors
 /// Fails if a file cannot be compared.
-pub fn plan(tree: &Tree, wanted: &[Wanted], out: &mut Out) -> Result {
+pub fn plan(tree: &FileTree, wanted: &[DesiredEntry], out: &mut Out) -> Result {
     let plan = tree.plan(wanted).doing("comparing")?;
     plan.changes().try_for_each(|change| out.emit(change))?;
     let answer = out.findings(unfinished(tree)?)?;
@@ -58,9 +60,9 @@ pub fn plan(tree: &Tree, wanted: &[Wanted], out: &mut Out) -> Result {
 ///
 /// # Errors
 /// Fails if a file cannot be compared.
-pub fn plan_report(tree: &Tree, report: &Report, out: &mut Out) -> Result {
-    let planned = plan(tree, &report.wanted, out)?;
-    Ok(if out.findings(report.left())? == Answer::Yes { planned } else { Answer::No })
+pub fn plan_report(tree: &FileTree, report: &InspectionReport, out: &mut Out) -> Result {
+    let planned = plan(tree, &report.desired, out)?;
+    Ok(if out.findings(report.unfixable_failures())? == Answer::Yes { planned } else { Answer::No })
 }
 
 /// Takes back what a killed run left unfinished, before the files are looked
@@ -69,7 +71,7 @@ pub fn plan_report(tree: &Tree, report: &Report, out: &mut Out) -> Result {
 ///
 /// # Errors
 /// Fails if somebody else is at it, or a file cannot be written.
-pub fn recover(tree: &Tree, out: &mut Out) -> Result<()> {
+pub fn recover(tree: &FileTree, out: &mut Out) -> Result<()> {
     if tree.has_journals().doing("comparing")? { take_back(&mut open(tree)?, out) } else { Ok(()) }
 }
 
@@ -80,7 +82,7 @@ pub fn recover(tree: &Tree, out: &mut Out) -> Result<()> {
 /// # Errors
 /// Fails if somebody else is at it, or a file cannot be written: then all
 /// are as they were.
-pub fn apply(tree: &Tree, wanted: &[Wanted], keep: usize, out: &mut Out) -> Result {
+pub fn apply(tree: &FileTree, wanted: &[DesiredEntry], keep: usize, out: &mut Out) -> Result {
     if !tree.has_journals().doing("comparing")? && tree.plan(wanted).doing("comparing")?.is_empty() {
         return Ok(Answer::Yes);
     }
@@ -99,7 +101,7 @@ pub fn apply(tree: &Tree, wanted: &[Wanted], keep: usize, out: &mut Out) -> Resu
 /// # Errors
 /// Fails if there is nothing to undo, somebody else is at it, or a file
 /// cannot be written.
-pub fn undo(tree: &Tree, id: Option<u64>, out: &mut Out) -> Result {
+pub fn undo(tree: &FileTree, id: Option<u64>, out: &mut Out) -> Result {
     let mut writer = open(tree)?;
     take_back(&mut writer, out)?;
     match writer.undo(id) {
@@ -121,11 +123,11 @@ pub fn undo(tree: &Tree, id: Option<u64>, out: &mut Out) -> Result {
     }
 }
 
-fn open(tree: &Tree) -> Result<Writer> {
+fn open(tree: &FileTree) -> Result<TreeWriter> {
     tree.open().doing("taking the lock")
 }
 
-fn take_back(writer: &mut Writer, out: &mut Out) -> Result<()> {
+fn take_back(writer: &mut TreeWriter, out: &mut Out) -> Result<()> {
     for taken in writer.recover().doing("undoing an unfinished change")? {
         cli::warn(format!("change {} was left unfinished: undone", taken.id));
         tell(Some(&taken), out)?;
@@ -133,9 +135,9 @@ fn take_back(writer: &mut Writer, out: &mut Out) -> Result<()> {
     Ok(())
 }
 
-fn tell(taken: Option<&Taken>, out: &mut Out) -> Result<()> {
+fn tell(taken: Option<&RevertedChange>, out: &mut Out) -> Result<()> {
     let Some(taken) = taken else { return Ok(()) };
-    for path in &taken.foreign {
+    for path in &taken.conflicts {
         cli::warn(format!("{} was changed by another program: left alone", path.display()));
     }
     taken.changes.iter().try_for_each(|change| out.emit(change))
@@ -158,8 +160,8 @@ mod tests {
     fn where_nothing_has_to_change_nothing_is_written_not_even_a_lock() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("f"), "a\n").unwrap();
-        let tree = Tree::new(dir.path(), "t", "cp1");
-        let wanted = [Wanted::file("/f", "a\n", 0o644)];
+        let tree = FileTree::new(dir.path(), "t", "cp1");
+        let wanted = [DesiredEntry::file("/f", "a\n", 0o644)];
         let answer = apply(&tree, &wanted, 5, &mut Out::new(Format::Json)).unwrap();
         assert_eq!(answer, Answer::Yes);
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
@@ -168,9 +170,9 @@ mod tests {
     #[test]
     fn an_undo_refuses_what_somebody_edited_since_and_touches_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        let tree = Tree::new(dir.path(), "t", "cp1");
+        let tree = FileTree::new(dir.path(), "t", "cp1");
         let out = &mut Out::new(Format::Json);
-        apply(&tree, &[Wanted::file("/f", "a\n", 0o644)], 5, out).unwrap();
+        apply(&tree, &[DesiredEntry::file("/f", "a\n", 0o644)], 5, out).unwrap();
         fs::write(dir.path().join("f"), "edited\n").unwrap();
         assert_eq!(undo(&tree, None, out).unwrap(), Answer::No);
         assert_eq!(fs::read_to_string(dir.path().join("f")).unwrap(), "edited\n");

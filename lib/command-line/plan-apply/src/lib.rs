@@ -1,7 +1,7 @@
 //! check, plan, apply and undo, as every command says them.
 //!
 //! A command that changes files flattens [`Place`] into its arguments, makes the
-//! [`file_transaction::Tree`] of it, and hands over what it wants there. One that changes what
+//! [`file_transaction::FileTree`] of it, and hands over what it wants there. One that changes what
 //! a server keeps by name takes its verbs from [`Verb`] and says how one object is
 //! read and written ([`Objects`]).
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use file_transaction::Tree;
+use file_transaction::FileTree;
 use platform::{Host, Platform};
 
 use cli::{Context, Error, Out, Result};
@@ -107,12 +107,12 @@ impl Place {
     ///
     /// # Errors
     /// Fails if the root cannot be opened.
-    pub fn tree(&self, tool: &str, host: &str) -> Result<Tree> {
+    pub fn tree(&self, tool: &str, host: &str) -> Result<FileTree> {
         let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
-        let tree = Tree::new(root, tool, host);
+        let tree = FileTree::new(root, tool, host);
         let tree = if self.host.is_some() { tree.explicit_target() } else { tree };
         Ok(match &self.journal {
-            Some(journal) => tree.journals_in(journal),
+            Some(journal) => tree.with_journal_dir(journal),
             None => tree,
         })
     }

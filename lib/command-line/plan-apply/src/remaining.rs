@@ -1,7 +1,7 @@
 //! Reports what an apply has left for the user.
 
 use cli::{Out, Result};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use records::{Finding, Status};
 
 /// Prints the findings that remain after `fixed` changes. If one fails, prints both counts and answers no.
@@ -22,8 +22,8 @@ pub fn report_remaining(fixed: usize, remaining: &[Finding], out: &mut Out) -> R
 ///
 /// # Errors
 /// Fails if standard output does.
-pub fn verify(before: &Report, after: &Report, out: &mut Out) -> Result {
-    let failures = |report: &Report| -> Vec<Finding> {
+pub fn verify(before: &InspectionReport, after: &InspectionReport, out: &mut Out) -> Result {
+    let failures = |report: &InspectionReport| -> Vec<Finding> {
         let findings = report.findings.iter().map(|judged| &judged.finding);
         findings.filter(|finding| finding.status == Status::Fail).cloned().collect()
     };

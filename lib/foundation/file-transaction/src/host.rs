@@ -5,11 +5,11 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::journal::Journal;
-use crate::{Error, Result, Tree};
+use crate::{Error, FileTree, Result};
 
 const MAX_FILE_BYTES: u64 = 4096;
 
-/// An image tree may have neither value.
+/// The machine ID and hostname of a host. An image tree may have neither.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HostIdentity {
     machine_id: Option<String>,
@@ -17,9 +17,9 @@ pub(crate) struct HostIdentity {
 }
 
 impl HostIdentity {
-    pub(crate) fn read(tree: &Tree) -> Self {
+    pub(crate) fn read(tree: &FileTree) -> Self {
         let first_line = |path: &str| {
-            let content = files::read(&tree.place(Path::new(path)).ok()?, MAX_FILE_BYTES).ok()?;
+            let content = files::read(&tree.resolve(Path::new(path)).ok()?, MAX_FILE_BYTES).ok()?;
             let text = String::from_utf8_lossy(&content);
             text.lines()
                 .map(str::trim)
@@ -37,7 +37,7 @@ impl HostIdentity {
 }
 
 /// Fails with [`Error::OtherHost`] unless the journal was written on this tree's host.
-pub(crate) fn verify(journal: &Journal, tree: &Tree) -> Result<()> {
+pub(crate) fn verify(journal: &Journal, tree: &FileTree) -> Result<()> {
     let (recorded, current) = (&journal.host, HostIdentity::read(tree));
     let is_same_host = if tree.is_target_explicit {
         is_same_name(&tree.target, &journal.target)
@@ -65,7 +65,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::Wanted;
+    use crate::DesiredEntry;
 
     /// Applies as cp1 on a host with the files `before`, and tries to undo with the files `after`.
     fn undo(before: &[(&str, &str)], after: &[(&str, &str)], explicit_host: Option<&str>) -> bool {
@@ -76,10 +76,10 @@ mod tests {
         };
         fs::create_dir(&etc).unwrap();
         write(before);
-        let tree = Tree::new(root.path(), "t", "cp1");
-        tree.open().unwrap().apply(&tree.plan(&[Wanted::file("/f", "a", 0o644)]).unwrap(), 5).unwrap();
+        let tree = FileTree::new(root.path(), "t", "cp1");
+        tree.open().unwrap().apply(&tree.plan(&[DesiredEntry::file("/f", "a", 0o644)]).unwrap(), 5).unwrap();
         write(after);
-        let tree = explicit_host.map_or(tree, |host| Tree::new(root.path(), "t", host).explicit_target());
+        let tree = explicit_host.map_or(tree, |host| FileTree::new(root.path(), "t", host).explicit_target());
         let result = tree.open().unwrap().undo(None);
         assert!(matches!(result, Ok(Some(_)) | Err(Error::OtherHost(_))), "{result:?}");
         assert_eq!(root.path().join("f").exists(), result.is_err());
@@ -87,14 +87,14 @@ mod tests {
     }
 
     #[test]
-    fn the_machine_id_decides_where_both_have_one() {
+    fn compares_machine_ids_if_both_have_one() {
         let host = [("machine-id", "aa\n"), ("hostname", "cp1\n")];
         assert!(undo(&host, &[("hostname", "renamed\n")], None));
         assert!(!undo(&host, &[("machine-id", "bb\n")], None));
     }
 
     #[test]
-    fn the_hostname_decides_in_an_image() {
+    fn compares_hostnames_in_an_image() {
         let image = [("machine-id", "uninitialized\n"), ("hostname", "debian\n")];
         assert!(undo(&image, &[("machine-id", "aa\n")], None));
         assert!(undo(&image, &[("hostname", "CP1.example.org\n")], None));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn an_explicit_host_must_be_that_of_the_journal() {
+    fn explicit_host_must_match_the_journal() {
         assert!(undo(&[("machine-id", "aa\n")], &[("machine-id", "bb\n")], Some("cp1")));
         assert!(!undo(&[], &[], Some("cp2")));
     }

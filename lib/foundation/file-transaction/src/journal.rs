@@ -1,4 +1,4 @@
-//! The journal of one change, on disk.
+//! The on-disk journal of one change.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,95 +6,97 @@ use std::path::{Path, PathBuf};
 use files::Attributes;
 use serde::{Deserialize, Serialize};
 
-use crate::compare::{Face, Snapshot};
+use crate::compare::{Fingerprint, Snapshot};
 use crate::host::HostIdentity;
-use crate::plan::{Plan, Tree};
+use crate::plan::{FileTree, Plan};
 use crate::{Error, Result, compare};
 
-const JOURNAL_BYTES: u64 = 16 << 20;
-/// The newest form of a journal.
+const MAX_JOURNAL_BYTES: u64 = 16 << 20;
+/// The newest supported version of the journal format.
 const VERSION: u64 = 1;
 
-/// How far a change has come; see the crate's documentation.
+/// The progress of a journalled change; see the crate's documentation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum State {
-    /// Files may be old or new.
+pub enum JournalState {
+    /// The journal is written; each file may be old or new.
     Prepared,
-    /// All files are new; somebody has yet to say they may stay.
+    /// All files are new, and the change awaits confirmation.
     Unconfirmed,
-    /// All files are new and stay.
+    /// All files are new, and the change is committed.
     Done,
-    /// Files may be new or old.
+    /// An undo has started; each file may be new or old.
     Undoing,
-    /// All files are old again, by request.
+    /// All files were restored on request.
     Undone,
-    /// All files are old again, since the change failed or was not confirmed.
+    /// All files were restored because the change failed or was not confirmed.
     RolledBack,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Journal {
-    pub(crate) state: State,
-    /// The host, for change records.
+    pub(crate) state: JournalState,
+    /// The host name for change records.
     pub(crate) target: String,
     /// Empty in the journals of early releases.
     #[serde(default, skip_serializing_if = "HostIdentity::is_empty")]
     pub(crate) host: HostIdentity,
-    /// The process that wrote last; its temporary files carry this number.
+    /// The ID of the process that wrote last, which is part of the names of its temporary files.
     pub(crate) pid: u32,
-    /// Directories made for the files, outermost first, as paths of the tree.
+    /// The directories created for the files, outermost first, as paths inside the tree.
     pub(crate) directories: Vec<PathBuf>,
-    pub(crate) files: Vec<Entry>,
+    pub(crate) files: Vec<FileEntry>,
     #[serde(default)]
-    pub(crate) settings: Vec<Setting>,
+    pub(crate) settings: Vec<SettingEntry>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Entry {
+pub(crate) struct FileEntry {
     pub(crate) path: PathBuf,
-    pub(crate) before: Option<Face>,
-    pub(crate) after: Option<Face>,
-    pub(crate) secret: bool,
-    /// Whether the path itself is, or was to become, a link.
+    pub(crate) before: Option<Fingerprint>,
+    pub(crate) after: Option<Fingerprint>,
+    #[serde(rename = "secret")]
+    pub(crate) is_secret: bool,
+    /// Whether the path itself is the desired link, so that its last component is not followed.
     #[serde(default)]
-    pub(crate) unfollowed: bool,
+    #[serde(rename = "unfollowed")]
+    pub(crate) no_follow: bool,
 }
 
-/// A setting of the running machine.
+/// The old and new value of a setting of the running host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Setting {
+pub(crate) struct SettingEntry {
     pub(crate) name: String,
     pub(crate) before: Option<String>,
     pub(crate) after: Option<String>,
 }
 
 impl Journal {
-    /// The journal of a plan that is about to be carried out.
-    pub(crate) fn of(plan: &Plan, tree: &Tree) -> Self {
+    /// Creates the journal of a plan that is about to be applied.
+    pub(crate) fn from_plan(plan: &Plan, tree: &FileTree) -> Self {
         let mut directories: Vec<PathBuf> = Vec::new();
-        for item in plan.items.iter().filter(|item| item.after.is_some()) {
-            for missing in compare::missing_directories(&item.place) {
+        for file in plan.files.iter().filter(|file| file.after.is_some()) {
+            for missing in compare::missing_directories(&file.resolved_path) {
                 let directory = Path::new("/").join(missing.strip_prefix(&tree.root).unwrap_or(&missing));
                 if !directories.contains(&directory) {
                     directories.push(directory);
                 }
             }
         }
-        let files = plan.items.iter().map(|item| Entry {
-            path: item.path.clone(),
-            before: item.before.as_ref().map(Snapshot::face),
-            after: item.after.as_ref().map(Snapshot::face),
-            secret: item.secret,
-            unfollowed: item.unfollowed,
+        let files = plan.files.iter().map(|file| FileEntry {
+            path: file.path.clone(),
+            before: file.before.as_ref().map(Snapshot::fingerprint),
+            after: file.after.as_ref().map(Snapshot::fingerprint),
+            is_secret: file.is_secret,
+            no_follow: file.no_follow,
         });
-        let settings = plan.settings.iter().map(|setting| Setting {
+        let settings = plan.settings.iter().map(|setting| SettingEntry {
             name: setting.name.clone(),
             before: setting.before.clone(),
             after: setting.after.clone(),
         });
         Self {
-            state: State::Prepared,
+            state: JournalState::Prepared,
             target: tree.target.clone(),
             host: HostIdentity::read(tree),
             pid: std::process::id(),
@@ -104,59 +106,60 @@ impl Journal {
         }
     }
 
-    /// Reads a journal; `None` if its directory holds none (yet).
+    /// Reads a journal; `None` if the directory has no `journal.json`.
     pub(crate) fn load(directory: &Path) -> Result<Option<Self>> {
         let path = directory.join("journal.json");
         if !path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&path, JOURNAL_BYTES, VERSION)?;
+        let text = files::read_versioned(&path, MAX_JOURNAL_BYTES, VERSION)?;
         serde_json::from_slice(&text)
             .map(Some)
-            .map_err(|error| Error::Broken { path, why: error.to_string() })
+            .map_err(|error| Error::CorruptJournal { path, reason: error.to_string() })
     }
 
-    /// Writes it with a new state; it survives a power cut.
-    pub(crate) fn store(&mut self, directory: &Path, state: State) -> Result<()> {
+    /// Sets the state and writes the journal so that it survives a power loss.
+    pub(crate) fn store(&mut self, directory: &Path, state: JournalState) -> Result<()> {
         (self.state, self.pid) = (state, std::process::id());
         let path = directory.join("journal.json");
         let text = serde_json::to_vec_pretty(self)
-            .map_err(|error| Error::Broken { path: path.clone(), why: error.to_string() })?;
+            .map_err(|error| Error::CorruptJournal { path: path.clone(), reason: error.to_string() })?;
         Ok(files::replace(&path, &text, &Attributes::mode(0o600))?)
     }
 }
 
-impl Entry {
-    /// Where it really is.
-    pub(crate) fn place(&self, tree: &Tree) -> Result<PathBuf> {
-        if self.unfollowed { tree.place_unfollowed(&self.path) } else { tree.place(&self.path) }
+impl FileEntry {
+    /// Resolves the entry's path below the tree's root.
+    pub(crate) fn resolve(&self, tree: &FileTree) -> Result<PathBuf> {
+        if self.no_follow { tree.resolve_no_follow(&self.path) } else { tree.resolve(&self.path) }
     }
 
-    /// The content the file had, with its mode and owner, from the journal's copy.
-    pub(crate) fn kept(&self, number: usize, directory: &Path) -> Result<Option<Snapshot>> {
+    /// Reads the file's old content from its backup and verifies the checksum; `None` if the file did not
+    /// exist.
+    pub(crate) fn read_backup(&self, index: usize, directory: &Path) -> Result<Option<Snapshot>> {
         let Some(before) = &self.before else { return Ok(None) };
-        let path = directory.join(backup(number));
-        let content = files::read(&path, JOURNAL_BYTES)?;
+        let path = directory.join(backup_name(index));
+        let content = files::read(&path, MAX_JOURNAL_BYTES)?;
         if files::sha256_hex(&content) != before.sha256 {
-            return Err(Error::Broken { path, why: "not the saved content".into() });
+            return Err(Error::CorruptJournal { path, reason: "not the saved content".into() });
         }
-        Ok(Some(Snapshot { content, mode: before.mode, owner: before.owner, link: before.link }))
+        Ok(Some(Snapshot { content, mode: before.mode, owner: before.owner, is_link: before.is_link }))
     }
 }
 
-/// The name of the copy of the file with this number.
-pub(crate) fn backup(number: usize) -> String {
-    format!("{number}.before")
+/// Returns the file name of the backup of the journal entry at `index`.
+pub(crate) fn backup_name(index: usize) -> String {
+    format!("{index}.before")
 }
 
-/// The numbers of the journals below `directory`, oldest first.
-pub(crate) fn numbers(directory: &Path) -> Result<Vec<u64>> {
-    let io = |source| files::Error::Io { path: directory.to_owned(), source };
-    let mut numbers = Vec::new();
-    for entry in fs::read_dir(directory).map_err(io)? {
-        let name = entry.map_err(io)?.file_name();
-        numbers.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
+/// Returns the numbers of the journals in `directory`, oldest first.
+pub(crate) fn list_ids(directory: &Path) -> Result<Vec<u64>> {
+    let io_error = |source| files::Error::Io { path: directory.to_owned(), source };
+    let mut ids = Vec::new();
+    for entry in fs::read_dir(directory).map_err(io_error)? {
+        let name = entry.map_err(io_error)?.file_name();
+        ids.extend(name.to_str().and_then(|name| name.parse::<u64>().ok()));
     }
-    numbers.sort_unstable();
-    Ok(numbers)
+    ids.sort_unstable();
+    Ok(ids)
 }

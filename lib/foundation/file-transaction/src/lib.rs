@@ -1,93 +1,91 @@
-//! Files changed in one move that can be taken back.
+//! Changes a set of files in one transaction that can be undone.
 //!
-//! A [`Tree`] compares wanted files with what is there ([`Tree::plan`],
-//! touches nothing). [`Tree::open`] takes the tree's lock and gives a
-//! [`Writer`], which journals before it writes. A journal is a directory
-//! `N/` with the content each file had and `journal.json`, which names its state:
+//! [`FileTree::plan`] compares the [`DesiredEntry`] list with the current files and writes nothing.
+//! [`FileTree::open`] takes the tree's lock and returns a [`TreeWriter`], which writes a journal before it
+//! changes any file. A journal is a directory `N/` with a backup of each file and `journal.json`, which holds
+//! its [`JournalState`]:
 //!
 //! ```text
-//! (no journal.json)   nothing was touched yet: litter
-//! prepared            files may be old or new, each whole
-//! unconfirmed         all are new, somebody has yet to say they may stay
-//! done                all are new, `undo` takes them back
-//! undoing             files may be new or old, each whole
+//! (no journal.json)   nothing was changed yet; safe to delete
+//! prepared            files may be old or new, each one complete
+//! unconfirmed         all are new, and await confirmation
+//! done                all are new, `undo` reverts them
+//! undoing             files may be new or old, each one complete
 //! undone rolled-back  all are old
 //! ```
 //!
-//! One rule mends every crash: what is prepared, undoing, or unconfirmed
-//! with nobody waiting is taken back ([`Writer::recover`]), then the caller
-//! starts anew. Journals are numbered, not dated: a clock that steps cannot
-//! put them out of order.
+//! One rule recovers from every crash: [`TreeWriter::recover`] rolls back each change that is prepared,
+//! undoing, or unconfirmed without a guard, and the caller then starts over. Journals are numbered rather
+//! than dated, so a clock step cannot reorder them.
 //!
 //! ```
-//! use file_transaction::{Tree, Wanted};
+//! use file_transaction::{FileTree, DesiredEntry};
 //! # let dir = tempfile::tempdir().unwrap();
-//! let tree = Tree::new(dir.path(), "hosts-render", "cp1");
-//! let wanted = [Wanted::file("/etc/hosts", "10.0.0.11 cp1\n", 0o644)];
-//! assert_eq!(tree.plan(&wanted).unwrap().changes().count(), 1);
+//! let tree = FileTree::new(dir.path(), "hosts-render", "cp1");
+//! let desired = [DesiredEntry::file("/etc/hosts", "10.0.0.11 cp1\n", 0o644)];
+//! assert_eq!(tree.plan(&desired).unwrap().changes().count(), 1);
 //!
 //! let mut writer = tree.open().unwrap();
 //! writer.recover().unwrap();
-//! writer.apply(&tree.plan(&wanted).unwrap(), 5).unwrap();
-//! assert!(tree.plan(&wanted).unwrap().is_empty());
+//! writer.apply(&tree.plan(&desired).unwrap(), 5).unwrap();
+//! assert!(tree.plan(&desired).unwrap().is_empty());
 //!
 //! writer.undo(None).unwrap();
 //! assert!(!dir.path().join("etc/hosts").exists());
 //! ```
 //!
-//! A machine is more than its files: a tree that is [`Tree::running`] takes
-//! settings as well ([`Wanted::setting`]: a kernel parameter, a swap area),
-//! which its [`Live`] reads and writes. They are written after the files,
-//! journalled with them, and taken back with them.
+//! On a running host ([`FileTree::with_live_settings`]) a transaction can also change settings such as a
+//! kernel parameter or a swap area ([`DesiredEntry::setting`]), through the [`LiveSettings`] trait. Settings
+//! are written after the files, and are journalled and reverted with them.
 //!
-//! Who judges a machine before it changes it collects both in a [`Report`]:
-//! what was found, and what is wanted so that it goes away.
+//! A command that inspects a host before changing it collects its findings, and the desired entries that fix
+//! them, in an [`InspectionReport`].
 //!
-//! Content, mode and owner come back; time stamps, links to the file and
-//! extended attributes do not: a file is replaced, not rewritten.
+//! Undo restores content, mode and owner. It does not restore timestamps, hard links or extended attributes,
+//! because files are replaced rather than rewritten.
 
 mod compare;
+mod desired;
 mod host;
 mod journal;
 mod live;
 mod plan;
 mod report;
 mod undo;
-mod wanted;
 mod writer;
 
-pub use compare::{setting, text};
-pub use journal::State;
-pub use live::{Live, Refused};
-pub use plan::{Plan, Tree};
-pub use report::{Judged, Report};
-pub use undo::Taken;
-pub use wanted::Wanted;
-pub use writer::Writer;
+pub use compare::{setting_change, text_change};
+pub use desired::DesiredEntry;
+pub use journal::JournalState;
+pub use live::{LiveSettings, SettingError};
+pub use plan::{FileTree, Plan};
+pub use report::{InspectionReport, ReportedFinding};
+pub use undo::RevertedChange;
+pub use writer::TreeWriter;
 
 use std::path::PathBuf;
 
 use fault::{Fault, FaultKind};
 
-/// Why files could not be compared, changed or taken back.
+/// An error in comparing, changing or reverting files.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read, written or locked.
     #[error(transparent)]
     Files(#[from] files::Error),
-    /// A wanted path does not start at the root of the tree.
+    /// A desired path is not absolute.
     #[error("{}: not an absolute path", .0.display())]
-    Relative(PathBuf),
-    /// Two wanted files have one place.
+    RelativePath(PathBuf),
+    /// Two desired entries resolve to the same path.
     #[error("{}: listed twice", .0.display())]
-    Twice(PathBuf),
-    /// Something is there that is no regular file.
+    DuplicatePath(PathBuf),
+    /// The path exists and is not a regular file.
     #[error("{}: not a regular file", .0.display())]
     NotAFile(PathBuf),
-    /// Somebody changed these files since they were journalled.
-    #[error("changed since by another program: {}", list(.0))]
+    /// Another program has changed these files since they were planned or journalled.
+    #[error("changed since by another program: {}", join_paths(.0))]
     ChangedSince(Vec<PathBuf>),
-    /// The journal was written on another host, which is named.
+    /// The journal was written on another host, whose name this holds.
     #[error("the journal was written on another host, {0}")]
     OtherHost(String),
     /// There is no journal of this number.
@@ -96,21 +94,21 @@ pub enum Error {
     /// No journal is left that could be undone.
     #[error("nothing to undo")]
     NothingToUndo,
-    /// A journal cannot be understood, or a kept content is not what it says.
-    #[error("{}: {why}", path.display())]
-    Broken {
-        /// The journal's file.
+    /// A journal cannot be parsed, or a backup does not match its checksum.
+    #[error("{}: {reason}", path.display())]
+    CorruptJournal {
+        /// The path of the damaged file.
         path: PathBuf,
-        /// What is wrong with it.
-        why: String,
+        /// The description of the damage.
+        reason: String,
     },
-    /// A setting of the running machine is wanted, and nothing runs here.
+    /// A live setting was requested for a tree that is not a running host.
     #[error("{0}: only a running machine has this setting, not an image tree")]
     NotRunning(String),
-    /// The running machine refused.
+    /// A live setting could not be read or written.
     #[error(transparent)]
-    Refused(#[from] Refused),
-    /// An earlier change waits to be confirmed.
+    Setting(#[from] SettingError),
+    /// An earlier change, whose journal number this holds, awaits confirmation.
     #[error("change {0} is waiting for confirmation")]
     Unconfirmed(u64),
 }
@@ -119,9 +117,9 @@ impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Files(error) => error.kind(),
-            // Another run compares anew.
+            // A retry makes a new plan from the current files.
             Self::Unconfirmed(_) | Self::ChangedSince(_) => FaultKind::Unavailable,
-            Self::Refused(refused) => refused.kind,
+            Self::Setting(error) => error.kind,
             _ => FaultKind::Invalid,
         }
     }
@@ -131,10 +129,10 @@ impl Fault for Error {
     }
 }
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-fn list(paths: &[PathBuf]) -> String {
+fn join_paths(paths: &[PathBuf]) -> String {
     paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ")
 }
 

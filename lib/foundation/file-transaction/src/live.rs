@@ -1,45 +1,45 @@
-//! Settings of the running machine, changed and taken back with its files.
+//! Settings of the running host, which are changed and reverted together with its files.
 
 use std::fmt::Debug;
 use std::path::PathBuf;
 
 use fault::FaultKind;
 
-/// Who reads and writes the settings of the running machine: kernel
-/// parameters, swap areas, the hostname. Names and values are its own affair.
-pub trait Live: Debug {
-    /// The value now; `None` if there is none.
+/// Reads and writes settings of the running host: kernel parameters, swap areas, the hostname. The
+/// implementation defines the names and values.
+pub trait LiveSettings: Debug {
+    /// Returns the current value; `None` if the setting is absent.
     ///
     /// # Errors
-    /// Fails if it cannot be told.
-    fn read(&self, name: &str) -> Result<Option<String>, Refused>;
+    /// Fails if the value cannot be determined.
+    fn read(&self, name: &str) -> Result<Option<String>, SettingError>;
 
-    /// Gives it a value, or takes it away.
+    /// Sets the value, or removes the setting if `value` is `None`.
     ///
     /// # Errors
-    /// Fails if the machine refuses.
-    fn write(&self, name: &str, value: Option<&str>) -> Result<(), Refused>;
+    /// Fails if the host rejects the change.
+    fn write(&self, name: &str, value: Option<&str>) -> Result<(), SettingError>;
 
-    /// Files have changed: whoever reads them is told, before any setting is written.
+    /// Notifies the services that read `files` that they have changed. Called before any setting is written.
     ///
     /// # Errors
-    /// Fails if somebody cannot be told.
-    fn settle(&self, files: &[PathBuf]) -> Result<(), Refused>;
+    /// Fails if a service cannot be notified.
+    fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError>;
 }
 
-/// Why a setting could not be read or written.
+/// An error in reading or writing a live setting.
 #[derive(Debug, thiserror::Error)]
-#[error("{why}")]
-pub struct Refused {
-    /// Whether another try could help.
+#[error("{message}")]
+pub struct SettingError {
+    /// Whether a retry could help.
     pub kind: FaultKind,
-    /// What was refused, and why.
-    pub why: String,
+    /// The operation that failed, and the reason.
+    pub message: String,
 }
 
-impl Refused {
-    /// The machine's trouble: another try may work.
-    pub fn unavailable(why: impl Into<String>) -> Self {
-        Self { kind: FaultKind::Unavailable, why: why.into() }
+impl SettingError {
+    /// Creates a retryable error.
+    pub fn unavailable(message: impl Into<String>) -> Self {
+        Self { kind: FaultKind::Unavailable, message: message.into() }
     }
 }

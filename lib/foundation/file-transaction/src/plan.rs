@@ -1,4 +1,4 @@
-//! Comparing what is wanted with what is there.
+//! Compares the desired state with the current one and produces a plan.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -7,30 +7,30 @@ use std::rc::Rc;
 use records::Change;
 
 use crate::compare::{self, Snapshot};
-use crate::journal::{self, Journal, State};
-use crate::wanted::Goal;
-use crate::{Error, Live, Refused, Result, Wanted, Writer};
+use crate::desired::EntryKind;
+use crate::journal::{self, Journal, JournalState};
+use crate::{DesiredEntry, Error, LiveSettings, Result, SettingError, TreeWriter};
 
-/// A tree of files, and the place of its journals.
+/// A file tree (the running host or an image) and the location of its journals.
 #[derive(Clone, Debug)]
-pub struct Tree {
+pub struct FileTree {
     pub(crate) root: PathBuf,
-    pub(crate) journals: PathBuf,
+    pub(crate) journal_dir: PathBuf,
     tool: String,
     pub(crate) target: String,
     pub(crate) is_target_explicit: bool,
-    live: Option<Rc<dyn Live>>,
+    live: Option<Rc<dyn LiveSettings>>,
 }
 
-impl Tree {
-    /// The tree below `root` (`/` for the live machine), changed by `tool`;
-    /// `target` names the host in change records. Journals go below
-    /// `/var/lib/bareplane/undo/TOOL` in the tree.
+impl FileTree {
+    /// Creates the tree below `root` (`/` for the running host), to be changed by the command `tool`.
+    /// `target` names the host in change records. Journals are stored in `/var/lib/bareplane/undo/TOOL`
+    /// inside the tree.
     pub fn new(root: impl Into<PathBuf>, tool: &str, target: &str) -> Self {
-        let journals = Path::new("/var/lib/bareplane/undo").join(tool);
+        let journal_dir = Path::new("/var/lib/bareplane/undo").join(tool);
         Self {
             root: root.into(),
-            journals,
+            journal_dir,
             tool: tool.to_owned(),
             target: target.to_owned(),
             is_target_explicit: false,
@@ -46,115 +46,120 @@ impl Tree {
         self
     }
 
-    /// The command that changes the tree.
+    /// Returns the name of the command that changes the tree.
     pub fn tool(&self) -> &str {
         &self.tool
     }
 
-    /// The host's name in records.
+    /// Returns the host's name in records.
     pub fn target(&self) -> &str {
         &self.target
     }
 
-    /// The tree of a running machine, whose settings may be wanted as well.
+    /// Marks the tree as a running host, whose settings can be changed through `live`.
     #[must_use]
-    pub fn running(mut self, live: Rc<dyn Live>) -> Self {
+    pub fn with_live_settings(mut self, live: Rc<dyn LiveSettings>) -> Self {
         self.live = Some(live);
         self
     }
 
-    /// Keeps the journals elsewhere in the tree.
+    /// Stores the journals in another directory inside the tree.
     #[must_use]
-    pub fn journals_in(mut self, path: impl Into<PathBuf>) -> Self {
-        self.journals = path.into();
+    pub fn with_journal_dir(mut self, path: impl Into<PathBuf>) -> Self {
+        self.journal_dir = path.into();
         self
     }
 
-    /// What would have to change; touches nothing.
+    /// Computes the changes that would produce the desired state. Writes nothing.
     ///
     /// # Errors
-    /// Fails if a path is relative, wanted twice or no regular file, or cannot
-    /// be read; or if a setting is wanted of what does not run.
-    pub fn plan(&self, wanted: &[Wanted]) -> Result<Plan> {
-        let mut seen = HashSet::new();
-        let mut plan = Plan { items: Vec::new(), settings: Vec::new() };
-        for one in wanted {
-            let (place, state) = match &one.goal {
-                Goal::File(state) => (self.place(&one.path)?, state.clone()),
-                Goal::Link(link) => (self.place_unfollowed(&one.path)?, Some(link.clone())),
-                Goal::Setting(value) => {
-                    let name = one.path.to_string_lossy().into_owned();
+    /// Fails if a path is relative, listed twice, not a regular file or unreadable, or if a setting is
+    /// desired on a tree that is not a running host.
+    pub fn plan(&self, desired: &[DesiredEntry]) -> Result<Plan> {
+        let mut seen_paths = HashSet::new();
+        let mut plan = Plan { files: Vec::new(), settings: Vec::new() };
+        for entry in desired {
+            let (resolved_path, snapshot) = match &entry.kind {
+                EntryKind::File(snapshot) => (self.resolve(&entry.path)?, snapshot.clone()),
+                EntryKind::Link(link) => (self.resolve_no_follow(&entry.path)?, Some(link.clone())),
+                EntryKind::Setting(value) => {
+                    let name = entry.path.to_string_lossy().into_owned();
                     plan.settings.extend(self.compare_setting(name, value.clone())?);
                     continue;
                 }
             };
-            if !seen.insert(place.clone()) {
-                return Err(Error::Twice(one.path.clone()));
+            if !seen_paths.insert(resolved_path.clone()) {
+                return Err(Error::DuplicatePath(entry.path.clone()));
             }
-            plan.items.extend(self.compare(one, place, state)?);
+            plan.files.extend(self.compare_file(entry, resolved_path, snapshot)?);
         }
         Ok(plan)
     }
 
-    fn compare(&self, file: &Wanted, place: PathBuf, state: Option<Snapshot>) -> Result<Option<Item>> {
-        let before = Snapshot::of(&place)?;
-        let after = state.map(|mut state| {
-            if !state.link {
-                state.owner = state.owner.or(before.as_ref().and_then(|before| before.owner));
+    fn compare_file(
+        &self,
+        file: &DesiredEntry,
+        resolved_path: PathBuf,
+        snapshot: Option<Snapshot>,
+    ) -> Result<Option<PlannedFile>> {
+        let before = Snapshot::read(&resolved_path)?;
+        let after = snapshot.map(|mut snapshot| {
+            if !snapshot.is_link {
+                snapshot.owner = snapshot.owner.or(before.as_ref().and_then(|before| before.owner));
             }
-            state
+            snapshot
         });
-        let face = |state: &Option<Snapshot>| state.as_ref().map(Snapshot::face);
-        if compare::same(face(&before).as_ref(), face(&after).as_ref()) {
+        let fingerprint = |snapshot: &Option<Snapshot>| snapshot.as_ref().map(Snapshot::fingerprint);
+        if compare::is_in_sync(fingerprint(&before).as_ref(), fingerprint(&after).as_ref()) {
             return Ok(None);
         }
-        let change = compare::change(&self.target, &file.path, before.as_ref(), after.as_ref(), file.secret);
-        let unfollowed = matches!(file.goal, Goal::Link(_));
-        Ok(Some(Item {
+        let change =
+            compare::file_change(&self.target, &file.path, before.as_ref(), after.as_ref(), file.is_secret);
+        let no_follow = matches!(file.kind, EntryKind::Link(_));
+        Ok(Some(PlannedFile {
             path: file.path.clone(),
-            place,
-            unfollowed,
+            resolved_path,
+            no_follow,
             before,
             after,
-            secret: file.secret,
+            is_secret: file.is_secret,
             change,
         }))
     }
 
-    fn compare_setting(&self, name: String, after: Option<String>) -> Result<Option<Setting>> {
-        let before = self.live(&name, |live| live.read(&name))?;
+    fn compare_setting(&self, name: String, after: Option<String>) -> Result<Option<PlannedSetting>> {
+        let before = self.access_live(&name, |live| live.read(&name))?;
         if before == after {
             return Ok(None);
         }
-        let change = compare::setting(&self.target, &name, before.as_deref(), after.as_deref());
-        Ok(Some(Setting { name, before, after, change }))
+        let change = compare::setting_change(&self.target, &name, before.as_deref(), after.as_deref());
+        Ok(Some(PlannedSetting { name, before, after, change }))
     }
 
-    /// Asks the running machine.
-    pub(crate) fn live<T>(
+    /// Runs `operation` on the live settings; fails if the tree is not a running host.
+    pub(crate) fn access_live<T>(
         &self,
         name: &str,
-        ask: impl FnOnce(&dyn Live) -> std::result::Result<T, Refused>,
+        operation: impl FnOnce(&dyn LiveSettings) -> std::result::Result<T, SettingError>,
     ) -> Result<T> {
         let live = self.live.as_ref().ok_or_else(|| Error::NotRunning(name.to_owned()))?;
-        Ok(ask(live.as_ref())?)
+        Ok(operation(live.as_ref())?)
     }
 
-    /// Lets whoever reads these files know; on a tree that does not run nobody does.
-    pub(crate) fn settle(&self, files: &[PathBuf]) -> Result<()> {
+    /// Notifies the services that read these files. Does nothing unless the tree is a running host.
+    pub(crate) fn reload(&self, files: &[PathBuf]) -> Result<()> {
         match &self.live {
-            Some(live) if !files.is_empty() => Ok(live.settle(files)?),
+            Some(live) if !files.is_empty() => Ok(live.reload(files)?),
             _ => Ok(()),
         }
     }
 
-    /// Whether anything was ever changed here: without journals there is
-    /// nothing to take back.
+    /// Whether the journal directory exists. Without it there is nothing to recover or undo.
     ///
     /// # Errors
-    /// Fails if the links on the way to them go round in circles.
+    /// Fails if the directory's path contains a symbolic link loop.
     pub fn has_journals(&self) -> Result<bool> {
-        Ok(self.place(&self.journals)?.exists())
+        Ok(self.resolve(&self.journal_dir)?.exists())
     }
 
     /// Returns the number of a change that is half applied or half undone. Its files may all look right
@@ -163,63 +168,63 @@ impl Tree {
     /// # Errors
     /// Fails if a journal is damaged.
     pub fn unfinished(&self) -> Result<Option<u64>> {
-        let directory = self.place(&self.journals)?;
+        let directory = self.resolve(&self.journal_dir)?;
         // There may be no journals, and an unprivileged plan cannot list them.
-        for id in journal::numbers(&directory).unwrap_or_default().into_iter().rev() {
+        for id in journal::list_ids(&directory).unwrap_or_default().into_iter().rev() {
             let state = Journal::load(&directory.join(id.to_string()))?.map(|journal| journal.state);
-            if matches!(state, Some(State::Prepared | State::Undoing)) {
+            if matches!(state, Some(JournalState::Prepared | JournalState::Undoing)) {
                 return Ok(Some(id));
             }
         }
         Ok(None)
     }
 
-    /// Takes the tree's lock, which lies with its journals.
+    /// Takes the lock in the journal directory and returns a writer.
     ///
     /// # Errors
-    /// Fails if somebody holds it, or the journals' directory cannot be made.
-    pub fn open(&self) -> Result<Writer> {
-        Writer::open(self, None)
+    /// Fails if another process holds the lock, or the journal directory cannot be created.
+    pub fn open(&self) -> Result<TreeWriter> {
+        TreeWriter::open(self, None)
     }
 
-    /// Takes `lock`, a path outside the tree, instead of the tree's own.
+    /// Like [`FileTree::open`], but takes `lock`, a path outside the tree, instead of the tree's own lock.
     ///
     /// # Errors
-    /// Fails if somebody holds it, or the journals' directory cannot be made.
-    pub fn open_with(&self, lock: &Path) -> Result<Writer> {
-        Writer::open(self, Some(lock))
+    /// Fails if another process holds the lock, or the journal directory cannot be created.
+    pub fn open_with_lock(&self, lock: &Path) -> Result<TreeWriter> {
+        TreeWriter::open(self, Some(lock))
     }
 
-    /// Where a path of the tree really is, links followed as from inside.
+    /// Resolves a path inside the tree to a real path, following symbolic links as in a chroot.
     ///
     /// # Errors
-    /// Fails if the path is relative, or its links go round in circles.
-    pub fn place(&self, path: &Path) -> Result<PathBuf> {
+    /// Fails if the path is relative or contains a symbolic link loop.
+    pub fn resolve(&self, path: &Path) -> Result<PathBuf> {
         if !path.is_absolute() {
-            return Err(Error::Relative(path.to_owned()));
+            return Err(Error::RelativePath(path.to_owned()));
         }
         Ok(files::resolve_in_root(&self.root, path)?)
     }
 
-    /// The same for a path that is, or becomes, a link itself.
-    pub(crate) fn place_unfollowed(&self, path: &Path) -> Result<PathBuf> {
+    /// Like [`FileTree::resolve`], but does not follow a link in the last component.
+    pub(crate) fn resolve_no_follow(&self, path: &Path) -> Result<PathBuf> {
         if !path.is_absolute() {
-            return Err(Error::Relative(path.to_owned()));
+            return Err(Error::RelativePath(path.to_owned()));
         }
         Ok(files::resolve_in_root_no_follow(&self.root, path)?)
     }
 }
 
-/// What would have to change, in the order it was wanted: files first, then settings.
+/// The changes to make: files first, then settings, each in the order in which they were listed.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    pub(crate) items: Vec<Item>,
-    pub(crate) settings: Vec<Setting>,
+    pub(crate) files: Vec<PlannedFile>,
+    pub(crate) settings: Vec<PlannedSetting>,
 }
 
-/// A setting that would change.
+/// The planned change of one setting.
 #[derive(Clone, Debug)]
-pub(crate) struct Setting {
+pub(crate) struct PlannedSetting {
     pub(crate) name: String,
     pub(crate) before: Option<String>,
     pub(crate) after: Option<String>,
@@ -227,32 +232,32 @@ pub(crate) struct Setting {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Item {
+pub(crate) struct PlannedFile {
     pub(crate) path: PathBuf,
-    pub(crate) place: PathBuf,
-    pub(crate) unfollowed: bool,
+    pub(crate) resolved_path: PathBuf,
+    pub(crate) no_follow: bool,
     pub(crate) before: Option<Snapshot>,
     pub(crate) after: Option<Snapshot>,
-    pub(crate) secret: bool,
+    pub(crate) is_secret: bool,
     change: Change,
 }
 
 impl Plan {
-    /// Whether everything is as wanted.
+    /// Whether the tree is already in the desired state.
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty() && self.settings.is_empty()
+        self.files.is_empty() && self.settings.is_empty()
     }
 
-    /// The records of what would change.
+    /// Returns a record for each planned change.
     pub fn changes(&self) -> impl Iterator<Item = &Change> {
         let settings = self.settings.iter().map(|setting| &setting.change);
-        self.items.iter().map(|item| &item.change).chain(settings)
+        self.files.iter().map(|file| &file.change).chain(settings)
     }
 
-    /// Each path that would change with the content it would get; `None` if the file would go.
+    /// Returns each changed path with its new content; `None` if the file would be deleted.
     pub fn contents(&self) -> impl Iterator<Item = (&Path, Option<&[u8]>)> {
-        self.items
+        self.files
             .iter()
-            .map(|item| (item.path.as_path(), item.after.as_ref().map(|after| after.content.as_slice())))
+            .map(|file| (file.path.as_path(), file.after.as_ref().map(|after| after.content.as_slice())))
     }
 }

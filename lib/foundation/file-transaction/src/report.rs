@@ -1,91 +1,92 @@
-//! Findings as they are made, and what is wanted with them.
+//! Collects the findings of an inspection and the desired entries that fix them.
 
 use records::{Finding, Severity, Status};
 
-use crate::Wanted;
+use crate::DesiredEntry;
 
-/// A finding, and whether what is wanted makes it go away.
+/// A finding, and whether apply fixes it.
 #[derive(Clone, Debug)]
-pub struct Judged {
-    /// What was found.
+pub struct ReportedFinding {
+    /// The result of the check.
     pub finding: Finding,
-    /// Whether the changes that are wanted mend it.
-    pub mended: bool,
+    /// Whether applying the desired entries fixes the finding.
+    pub is_fixable: bool,
 }
 
-/// What something is like, and what is wanted of it.
+/// The findings about a host, and the desired state that fixes them.
 #[derive(Clone, Debug)]
-pub struct Report {
-    /// What was found, passes as well.
-    pub findings: Vec<Judged>,
-    /// What has to be made so, files before settings.
-    pub wanted: Vec<Wanted>,
+pub struct InspectionReport {
+    /// All findings, including passed checks.
+    pub findings: Vec<ReportedFinding>,
+    /// The entries to apply, files before settings.
+    pub desired: Vec<DesiredEntry>,
     tool: String,
     target: String,
 }
 
-impl Report {
-    /// Nothing found yet by this command on this host.
+impl InspectionReport {
+    /// Creates an empty report of the command `tool` about the host `target`.
     pub fn new(tool: impl Into<String>, target: impl Into<String>) -> Self {
-        Self { findings: Vec::new(), wanted: Vec::new(), tool: tool.into(), target: target.into() }
+        Self { findings: Vec::new(), desired: Vec::new(), tool: tool.into(), target: target.into() }
     }
 
-    /// What another report of the same command found and wants comes after this one's.
-    pub fn add(&mut self, other: Self) {
+    /// Appends the findings and desired entries of another report of the same command.
+    pub fn append(&mut self, other: Self) {
         self.findings.extend(other.findings);
-        self.wanted.extend(other.wanted);
+        self.desired.extend(other.desired);
     }
 
-    /// What fails and no change mends.
-    pub fn left(&self) -> impl Iterator<Item = &Finding> {
-        let left = self.findings.iter().filter(|judged| !judged.mended).map(|judged| &judged.finding);
-        left.filter(|finding| finding.status == Status::Fail)
+    /// Returns the failed checks that apply does not fix.
+    pub fn unfixable_failures(&self) -> impl Iterator<Item = &Finding> {
+        let unfixable =
+            self.findings.iter().filter(|reported| !reported.is_fixable).map(|reported| &reported.finding);
+        unfixable.filter(|finding| finding.status == Status::Fail)
     }
 
-    /// It is as it should be.
-    pub fn pass(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
-        self.found(check, Status::Pass, Severity::Info, why.into(), false)
+    /// Records a passed check.
+    pub fn pass(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
+        self.push_finding(check, Status::Pass, Severity::Info, message.into(), false)
     }
 
-    /// It means nothing here.
-    pub fn not_applicable(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
-        self.found(check, Status::NotApplicable, Severity::Info, why.into(), false)
+    /// Records a check that does not apply to this host.
+    pub fn not_applicable(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
+        self.push_finding(check, Status::NotApplicable, Severity::Info, message.into(), false)
     }
 
-    /// It is wrong, and what is wanted mends it.
-    pub fn mends(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
+    /// Records a failed check that apply fixes.
+    pub fn fail_fixable(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
         let fix = format!("`{} apply`", self.tool);
-        self.found(check, Status::Fail, Severity::High, why.into(), true).fix(fix)
+        self.push_finding(check, Status::Fail, Severity::High, message.into(), true).fix(fix)
     }
 
-    /// It works as it is, and what is wanted makes it safer.
-    pub fn advises(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
+    /// Records a warning about something that works, and that apply makes safer.
+    pub fn warn_fixable(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
         let fix = format!("`{} apply`", self.tool);
-        self.found(check, Status::Warn, Severity::Low, why.into(), true).fix(fix)
+        self.push_finding(check, Status::Warn, Severity::Low, message.into(), true).fix(fix)
     }
 
-    /// It is wrong, and somebody has to do something.
-    pub fn fails(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
-        self.found(check, Status::Fail, Severity::High, why.into(), false)
+    /// Records a failed check that the user has to fix.
+    pub fn fail(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
+        self.push_finding(check, Status::Fail, Severity::High, message.into(), false)
     }
 
-    /// It works, but asks for trouble.
-    pub fn warns(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
-        self.found(check, Status::Warn, Severity::Medium, why.into(), false)
+    /// Records a warning about something that works but is risky.
+    pub fn warn(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
+        self.push_finding(check, Status::Warn, Severity::Medium, message.into(), false)
     }
 
-    /// It cannot be told.
-    pub fn unknown(&mut self, check: &str, why: impl Into<String>) -> &mut Finding {
-        self.found(check, Status::Unknown, Severity::Medium, why.into(), false)
+    /// Records a check whose result cannot be determined.
+    pub fn unknown(&mut self, check: &str, message: impl Into<String>) -> &mut Finding {
+        self.push_finding(check, Status::Unknown, Severity::Medium, message.into(), false)
     }
 
-    fn found(
+    fn push_finding(
         &mut self,
         check: &str,
         status: Status,
         severity: Severity,
-        why: String,
-        mended: bool,
+        message: String,
+        is_fixable: bool,
     ) -> &mut Finding {
         let finding = Finding {
             tool: self.tool.clone(),
@@ -93,11 +94,11 @@ impl Report {
             check: check.into(),
             status,
             severity,
-            why,
+            why: message,
             ..Finding::default()
         };
-        let at = self.findings.len();
-        self.findings.push(Judged { finding, mended });
-        &mut self.findings[at].finding
+        let index = self.findings.len();
+        self.findings.push(ReportedFinding { finding, is_fixable });
+        &mut self.findings[index].finding
     }
 }

@@ -1,4 +1,4 @@
-//! Taking a change back: by undo, after a failure, after a crash.
+//! Reverts a change: on undo, after a failure, or after a crash.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -7,174 +7,185 @@ use std::path::PathBuf;
 use records::Change;
 
 use crate::compare::{self, Snapshot};
-use crate::journal::{self, Entry, Journal, Setting, State};
-use crate::writer::{Writer, io, put};
+use crate::journal::{self, FileEntry, Journal, JournalState, SettingEntry};
+use crate::writer::{TreeWriter, io_error, write_snapshot};
 use crate::{Error, Result};
 
-/// A change that was taken back.
+/// A change that was reverted.
 #[derive(Clone, Debug)]
-pub struct Taken {
-    /// Its journal's number.
+pub struct RevertedChange {
+    /// The number of the journal.
     pub id: u64,
-    /// Every file it was about.
+    /// The paths of all files in the journal.
     pub paths: Vec<PathBuf>,
-    /// What was done to take it back.
+    /// The records of the changes that the revert made.
     pub changes: Vec<Change>,
-    /// Files left alone because somebody had changed them meanwhile.
-    pub foreign: Vec<PathBuf>,
+    /// The files that were not reverted because another program had changed them.
+    pub conflicts: Vec<PathBuf>,
 }
 
-impl Writer {
-    /// Takes back what an earlier run left unfinished, newest first, and clears its litter.
+impl TreeWriter {
+    /// Rolls back the changes that earlier runs left unfinished, newest first, and removes their leftover
+    /// files.
     ///
     /// # Errors
-    /// [`Error::Unconfirmed`] if a change waits for its confirmation and its
-    /// guard lives; otherwise if a journal or file cannot be read or written.
-    pub fn recover(&mut self) -> Result<Vec<Taken>> {
-        let mut taken = Vec::new();
-        for id in journal::numbers(&self.directory)?.into_iter().rev() {
-            let directory = self.journal(id);
+    /// [`Error::Unconfirmed`] if a change awaits confirmation and its guard is still held. Also fails if a
+    /// journal or file cannot be read or written.
+    pub fn recover(&mut self) -> Result<Vec<RevertedChange>> {
+        let mut reverted = Vec::new();
+        for id in journal::list_ids(&self.directory)?.into_iter().rev() {
+            let directory = self.journal_path(id);
             let Some(journal) = Journal::load(&directory)? else {
-                fs::remove_dir_all(&directory).map_err(io(&directory))?;
+                fs::remove_dir_all(&directory).map_err(io_error(&directory))?;
                 continue;
             };
             match journal.state {
-                State::Done | State::Undone | State::RolledBack => {}
-                State::Unconfirmed if self.is_guarded(id) => return Err(Error::Unconfirmed(id)),
-                State::Undoing => taken.push(self.take_back(id, journal, State::Undone)?),
-                State::Prepared | State::Unconfirmed => {
-                    taken.push(self.take_back(id, journal, State::RolledBack)?);
+                JournalState::Done | JournalState::Undone | JournalState::RolledBack => {}
+                JournalState::Unconfirmed if self.is_guarded(id) => return Err(Error::Unconfirmed(id)),
+                JournalState::Undoing => reverted.push(self.revert(id, journal, JournalState::Undone)?),
+                JournalState::Prepared | JournalState::Unconfirmed => {
+                    reverted.push(self.revert(id, journal, JournalState::RolledBack)?);
                 }
             }
         }
         let scratch = self.directory.join("scratch");
         match fs::remove_dir_all(&scratch) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(io(&scratch)(error).into()),
-            _ => Ok(taken),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(&scratch)(error).into()),
+            _ => Ok(reverted),
         }
     }
 
-    /// Takes an unfinished change back.
+    /// Rolls back an unfinished change.
     ///
     /// # Errors
-    /// Fails if a file cannot be written; the journal then stays for the next try.
-    pub fn roll_back(&mut self, id: u64) -> Result<Taken> {
-        let journal = Journal::load(&self.journal(id))?.ok_or(Error::NoJournal(id))?;
-        self.take_back(id, journal, State::RolledBack)
+    /// Fails if a file cannot be written; the journal is then kept for a retry.
+    pub fn roll_back(&mut self, id: u64) -> Result<RevertedChange> {
+        let journal = Journal::load(&self.journal_path(id))?.ok_or(Error::NoJournal(id))?;
+        self.revert(id, journal, JournalState::RolledBack)
     }
 
-    /// Takes back a change that was kept: this one, or the newest. `None` if
-    /// this one was taken back already.
+    /// Reverts the committed change `id`, or the newest one. Returns `None` if that change is not in the
+    /// committed state, for example because it was already undone.
     ///
     /// # Errors
-    /// [`Error::ChangedSince`] if somebody changed one of its files since:
-    /// then none is touched. [`Error::OtherHost`], [`Error::NothingToUndo`], [`Error::NoJournal`].
-    pub fn undo(&mut self, id: Option<u64>) -> Result<Option<Taken>> {
+    /// [`Error::ChangedSince`] if another program has changed one of the files; no file is touched then. Also
+    /// [`Error::OtherHost`], [`Error::NothingToUndo`] and [`Error::NoJournal`].
+    pub fn undo(&mut self, id: Option<u64>) -> Result<Option<RevertedChange>> {
         let id = match id {
             Some(id) => id,
-            None => self.newest(State::Done)?.ok_or(Error::NothingToUndo)?,
+            None => self.newest_in_state(JournalState::Done)?.ok_or(Error::NothingToUndo)?,
         };
-        let directory = self.journal(id);
+        let directory = self.journal_path(id);
         let mut journal = Journal::load(&directory)?.ok_or(Error::NoJournal(id))?;
-        if journal.state != State::Done {
+        if journal.state != JournalState::Done {
             return Ok(None);
         }
         crate::host::verify(&journal, &self.tree)?;
-        let mut foreign = Vec::new();
+        let mut conflicts = Vec::new();
         for entry in &journal.files {
-            let now = self.now(entry)?;
-            if !compare::same(now.as_ref().map(Snapshot::face).as_ref(), entry.after.as_ref()) {
-                foreign.push(entry.path.clone());
+            let current = self.read_current(entry)?;
+            if !compare::is_in_sync(
+                current.as_ref().map(Snapshot::fingerprint).as_ref(),
+                entry.after.as_ref(),
+            ) {
+                conflicts.push(entry.path.clone());
             }
         }
         for setting in &journal.settings {
-            let now = self.tree.live(&setting.name, |live| live.read(&setting.name))?;
-            if now.is_some() && now != setting.after && now != setting.before {
-                foreign.push(PathBuf::from(&setting.name));
+            let current = self.tree.access_live(&setting.name, |live| live.read(&setting.name))?;
+            if current.is_some() && current != setting.after && current != setting.before {
+                conflicts.push(PathBuf::from(&setting.name));
             }
         }
-        if !foreign.is_empty() {
-            return Err(Error::ChangedSince(foreign));
+        if !conflicts.is_empty() {
+            return Err(Error::ChangedSince(conflicts));
         }
-        // A damaged copy is told before anything is touched: half an undo would bar every later change.
-        for (number, entry) in journal.files.iter().enumerate() {
-            entry.kept(number, &directory)?;
+        // Verify all backups before touching anything: a half-done undo would block every later change.
+        for (index, entry) in journal.files.iter().enumerate() {
+            entry.read_backup(index, &directory)?;
         }
-        journal.store(&directory, State::Undoing)?;
-        self.take_back(id, journal, State::Undone).map(Some)
+        journal.store(&directory, JournalState::Undoing)?;
+        self.revert(id, journal, JournalState::Undone).map(Some)
     }
 
-    /// Puts back every file and setting that is still as the change left it.
-    fn take_back(&self, id: u64, mut journal: Journal, end: State) -> Result<Taken> {
-        let directory = self.journal(id);
-        let mut taken = Taken {
+    /// Restores every file and setting that is still as the change left it.
+    fn revert(&self, id: u64, mut journal: Journal, final_state: JournalState) -> Result<RevertedChange> {
+        let directory = self.journal_path(id);
+        let mut reverted = RevertedChange {
             id,
             paths: journal.files.iter().map(|entry| entry.path.clone()).collect(),
             changes: Vec::new(),
-            foreign: Vec::new(),
+            conflicts: Vec::new(),
         };
         for entry in &journal.files {
-            self.sweep(entry, journal.pid)?;
+            self.remove_temp_files(entry, journal.pid)?;
         }
-        // From here on temporary files are ours. A full disk keeps nobody from going back.
+        // Record this process's ID, which its temporary files carry. A full disk must not prevent the revert.
         let _ = journal.store(&directory, journal.state);
-        for (number, entry) in journal.files.iter().enumerate().rev() {
-            let now = self.now(entry)?;
-            let face = now.as_ref().map(Snapshot::face);
-            if compare::same(face.as_ref(), entry.before.as_ref()) {
+        for (index, entry) in journal.files.iter().enumerate().rev() {
+            let current = self.read_current(entry)?;
+            let fingerprint = current.as_ref().map(Snapshot::fingerprint);
+            if compare::is_in_sync(fingerprint.as_ref(), entry.before.as_ref()) {
                 continue;
             }
-            if !compare::same(face.as_ref(), entry.after.as_ref()) {
-                taken.foreign.push(entry.path.clone());
+            if !compare::is_in_sync(fingerprint.as_ref(), entry.after.as_ref()) {
+                reverted.conflicts.push(entry.path.clone());
                 continue;
             }
-            let before = entry.kept(number, &directory)?;
-            put(&entry.place(&self.tree)?, before.as_ref())?;
+            let before = entry.read_backup(index, &directory)?;
+            write_snapshot(&entry.resolve(&self.tree)?, before.as_ref())?;
             let (target, path) = (&journal.target, &entry.path);
-            taken.changes.push(compare::change(target, path, now.as_ref(), before.as_ref(), entry.secret));
+            reverted.changes.push(compare::file_change(
+                target,
+                path,
+                current.as_ref(),
+                before.as_ref(),
+                entry.is_secret,
+            ));
         }
         for path in journal.directories.iter().rev() {
-            // Somebody else may have put something there: then it stays.
-            let _ = fs::remove_dir(self.tree.place(path)?);
+            // The directory stays if another program has put files in it.
+            let _ = fs::remove_dir(self.tree.resolve(path)?);
         }
-        self.tree.settle(&taken.paths)?;
+        self.tree.reload(&reverted.paths)?;
         for setting in journal.settings.iter().rev() {
-            taken.changes.extend(self.take_back_setting(&journal.target, setting)?);
+            reverted.changes.extend(self.revert_setting(&journal.target, setting)?);
         }
-        journal.store(&directory, end)?;
-        Ok(taken)
+        journal.store(&directory, final_state)?;
+        Ok(reverted)
     }
 
-    /// A value that is no longer there needs no taking back; nor does one
-    /// somebody else has changed (an undo has refused before it comes here).
-    fn take_back_setting(&self, target: &str, setting: &Setting) -> Result<Option<Change>> {
-        let Setting { name, before, after } = setting;
-        let now = self.tree.live(name, |live| live.read(name))?;
-        if now != *after || now == *before {
+    /// Restores one setting, unless its value is gone or another program has changed it. An undo has already
+    /// refused the latter case.
+    fn revert_setting(&self, target: &str, setting: &SettingEntry) -> Result<Option<Change>> {
+        let SettingEntry { name, before, after } = setting;
+        let current = self.tree.access_live(name, |live| live.read(name))?;
+        if current != *after || current == *before {
             return Ok(None);
         }
-        self.set(name, before.as_deref())?;
-        // Not everything can come back: a swap file may have been deleted since.
-        let then = self.tree.live(name, |live| live.read(name))?;
-        Ok((then != now).then(|| compare::setting(target, name, now.as_deref(), then.as_deref())))
+        self.write_setting(name, before.as_deref())?;
+        // Read the value back, since restoring may have no effect: a swap file may have been deleted.
+        let restored = self.tree.access_live(name, |live| live.read(name))?;
+        Ok((restored != current)
+            .then(|| compare::setting_change(target, name, current.as_deref(), restored.as_deref())))
     }
 
-    /// Removes the temporary files a killed run left beside a file.
-    fn sweep(&self, entry: &Entry, pid: u32) -> Result<()> {
-        let place = entry.place(&self.tree)?;
-        let (Some(directory), Some(name)) = (place.parent(), place.file_name()) else { return Ok(()) };
+    /// Removes the temporary files that the killed process `pid` left next to a file.
+    fn remove_temp_files(&self, entry: &FileEntry, pid: u32) -> Result<()> {
+        let path = entry.resolve(&self.tree)?;
+        let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
         let prefix = format!(".{}.{pid}-", name.to_string_lossy());
-        for found in fs::read_dir(directory).into_iter().flatten().flatten() {
-            let name = found.file_name();
+        for sibling in fs::read_dir(directory).into_iter().flatten().flatten() {
+            let name = sibling.file_name();
             let name = name.to_string_lossy();
             if name.starts_with(&prefix) && name.ends_with(".tmp") {
-                files::remove(&found.path())?;
+                files::remove(&sibling.path())?;
             }
         }
         Ok(())
     }
 
-    fn now(&self, entry: &Entry) -> Result<Option<Snapshot>> {
-        Snapshot::of(&entry.place(&self.tree)?)
+    fn read_current(&self, entry: &FileEntry) -> Result<Option<Snapshot>> {
+        Snapshot::read(&entry.resolve(&self.tree)?)
     }
 }

@@ -1,4 +1,4 @@
-//! Carrying a plan out.
+//! Applies a plan, under the tree's lock and with a journal.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder};
@@ -8,87 +8,89 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use crate::compare::Snapshot;
-use crate::journal::{self, Journal, State};
-use crate::{Error, Plan, Result, Tree};
+use crate::journal::{self, Journal, JournalState};
+use crate::{Error, FileTree, Plan, Result};
 use files::{Attributes, Lock};
 
-/// The right to change a tree; others wait outside until it is dropped.
+/// Exclusive write access to a tree; holds the tree's lock until it is dropped.
 #[derive(Debug)]
-pub struct Writer {
-    pub(crate) tree: Tree,
+pub struct TreeWriter {
+    pub(crate) tree: FileTree,
     pub(crate) directory: PathBuf,
     _lock: Lock,
 }
 
-impl Writer {
-    pub(crate) fn open(tree: &Tree, lock: Option<&Path>) -> Result<Self> {
-        let directory = tree.place(&tree.journals)?;
-        let made = match directory.parent() {
+impl TreeWriter {
+    pub(crate) fn open(tree: &FileTree, lock: Option<&Path>) -> Result<Self> {
+        let directory = tree.resolve(&tree.journal_dir)?;
+        let created = match directory.parent() {
             Some(parent) => fs::create_dir_all(parent),
             None => Ok(()),
         };
-        // What is kept may be secret.
-        made.and_then(|()| make_private(&directory)).map_err(io(&directory))?;
-        let own = directory.join("lock");
-        let lock = Lock::acquire(lock.unwrap_or(&own))?;
+        // The directory is private because backups may hold secrets.
+        created.and_then(|()| create_private_dir(&directory)).map_err(io_error(&directory))?;
+        let default_lock = directory.join("lock");
+        let lock = Lock::acquire(lock.unwrap_or(&default_lock))?;
         Ok(Self { tree: tree.clone(), directory, _lock: lock })
     }
 
-    /// An empty private directory, gone at the next [`Writer::recover`].
+    /// Creates an empty private directory, which the next [`TreeWriter::recover`] removes.
     ///
     /// # Errors
-    /// Fails if it cannot be made.
-    pub fn scratch(&self) -> Result<PathBuf> {
+    /// Fails if the directory cannot be created.
+    pub fn create_scratch_dir(&self) -> Result<PathBuf> {
         let path = self.directory.join("scratch");
         let _ = fs::remove_dir_all(&path);
-        make_private(&path).map_err(io(&path))?;
+        create_private_dir(&path).map_err(io_error(&path))?;
         Ok(path)
     }
 
-    /// Carries a plan out; `None` if there is nothing to do. Journals of
-    /// finished changes beyond the newest `keep` are dropped.
+    /// Applies a plan and returns its journal number; `None` if the plan is empty. Deletes the journals of
+    /// finished changes except for the newest `max_journals`.
     ///
     /// # Errors
-    /// Fails if a file cannot be written; what was written is then taken back.
-    pub fn apply(&mut self, plan: &Plan, keep: usize) -> Result<Option<u64>> {
+    /// Fails if a file cannot be written; the change is then rolled back.
+    pub fn apply(&mut self, plan: &Plan, max_journals: usize) -> Result<Option<u64>> {
         if plan.is_empty() {
             return Ok(None);
         }
         let id = self.begin(plan)?;
         self.install(id, plan)?;
-        self.commit(id, keep)?;
+        self.commit(id, max_journals)?;
         Ok(Some(id))
     }
 
-    /// Journals a plan: from here on it can be taken back.
+    /// Writes the journal and backups of a plan, so that it can be rolled back, and returns the journal
+    /// number.
     ///
     /// # Errors
-    /// Fails if the journal cannot be written; nothing was touched then.
+    /// Fails if the journal cannot be written; no file was changed then.
     pub fn begin(&mut self, plan: &Plan) -> Result<u64> {
-        let id = journal::numbers(&self.directory)?.last().map_or(1, |last| last + 1);
-        let directory = self.journal(id);
-        let written = make_private(&directory).map_err(|e| io(&directory)(e).into()).and_then(|()| {
-            for (number, item) in plan.items.iter().enumerate() {
-                if let Some(before) = &item.before {
-                    let copy = directory.join(journal::backup(number));
-                    files::replace(&copy, &before.content, &Attributes::mode(0o600))?;
+        let id = journal::list_ids(&self.directory)?.last().map_or(1, |last| last + 1);
+        let directory = self.journal_path(id);
+        let written =
+            create_private_dir(&directory).map_err(|e| io_error(&directory)(e).into()).and_then(|()| {
+                for (index, file) in plan.files.iter().enumerate() {
+                    if let Some(before) = &file.before {
+                        let backup_path = directory.join(journal::backup_name(index));
+                        files::replace(&backup_path, &before.content, &Attributes::mode(0o600))?;
+                    }
                 }
-            }
-            files::sync_directory(&directory)?;
-            Journal::of(plan, &self.tree).store(&directory, State::Prepared)
-        });
+                files::sync_directory(&directory)?;
+                Journal::from_plan(plan, &self.tree).store(&directory, JournalState::Prepared)
+            });
         if written.is_err() {
             let _ = fs::remove_dir_all(&directory);
         }
         written.map(|()| id)
     }
 
-    /// Writes the files and settings of a plan that was journalled under `id`.
+    /// Writes the files and settings of a plan that was journalled as `id`.
     ///
     /// # Errors
-    /// [`Error::ChangedSince`] if a file is not what it was when planned, or
-    /// if one cannot be written; what was written is then taken back, as far
-    /// as the disk lets us (the next [`Writer::recover`] does the rest).
+    /// [`Error::ChangedSince`] if a file has changed since it was planned. Also fails if a file cannot be
+    /// written. The change is then rolled back as far as possible; the next [`TreeWriter::recover`] does the
+    /// rest.
     pub fn install(&mut self, id: u64, plan: &Plan) -> Result<()> {
         let written = self.write(id, plan);
         if written.is_err() {
@@ -98,34 +100,34 @@ impl Writer {
     }
 
     fn write(&self, id: u64, plan: &Plan) -> Result<()> {
-        let directory = self.journal(id);
+        let directory = self.journal_path(id);
         let journal = Journal::load(&directory)?.ok_or(Error::NoJournal(id))?;
         for path in &journal.directories {
-            let place = self.tree.place(path)?;
-            match fs::create_dir(&place) {
+            let resolved_path = self.tree.resolve(path)?;
+            match fs::create_dir(&resolved_path) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-                    return Err(io(&place)(error).into());
+                    return Err(io_error(&resolved_path)(error).into());
                 }
-                _ => files::sync_directory(&place)?,
+                _ => files::sync_directory(&resolved_path)?,
             }
         }
-        for item in &plan.items {
-            if Snapshot::of(&item.place)? != item.before {
-                return Err(Error::ChangedSince(vec![item.path.clone()]));
+        for file in &plan.files {
+            if Snapshot::read(&file.resolved_path)? != file.before {
+                return Err(Error::ChangedSince(vec![file.path.clone()]));
             }
-            put(&item.place, item.after.as_ref())?;
+            write_snapshot(&file.resolved_path, file.after.as_ref())?;
         }
-        let paths: Vec<PathBuf> = plan.items.iter().map(|item| item.path.clone()).collect();
-        self.tree.settle(&paths)?;
+        let paths: Vec<PathBuf> = plan.files.iter().map(|file| file.path.clone()).collect();
+        self.tree.reload(&paths)?;
         for setting in &plan.settings {
-            self.set(&setting.name, setting.after.as_deref())?;
+            self.write_setting(&setting.name, setting.after.as_deref())?;
         }
         Ok(())
     }
 
-    /// Gives a setting its value, unless it has it: one may follow from another.
-    pub(crate) fn set(&self, name: &str, value: Option<&str>) -> Result<()> {
-        self.tree.live(name, |live| {
+    /// Writes a setting unless it already has the value, which writing another setting may have caused.
+    pub(crate) fn write_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
+        self.tree.access_live(name, |live| {
             if live.read(name)?.as_deref() == value {
                 return Ok(());
             }
@@ -133,110 +135,110 @@ impl Writer {
         })
     }
 
-    /// Keeps a change for good: only `undo` takes it back.
+    /// Commits a change, after which only `undo` reverts it, and deletes old journals.
     ///
     /// # Errors
     /// Fails if the journal cannot be written.
-    pub fn commit(&mut self, id: u64, keep: usize) -> Result<()> {
-        self.mark(id, State::Done)?;
-        self.prune(keep)
+    pub fn commit(&mut self, id: u64, max_journals: usize) -> Result<()> {
+        self.set_state(id, JournalState::Done)?;
+        self.prune(max_journals)
     }
 
-    /// Keeps a change until it is confirmed, as long as somebody holds its [`Tree::guard`].
+    /// Marks a change as awaiting confirmation. It stays in place while a process holds its
+    /// [`FileTree::guard`].
     ///
     /// # Errors
     /// Fails if the journal cannot be written.
-    pub fn hold(&mut self, id: u64) -> Result<()> {
-        self.mark(id, State::Unconfirmed)
+    pub fn mark_unconfirmed(&mut self, id: u64) -> Result<()> {
+        self.set_state(id, JournalState::Unconfirmed)
     }
 
-    /// The change that waits to be confirmed, if one does.
+    /// Returns the number of the change that awaits confirmation, if there is one.
     ///
     /// # Errors
     /// Fails if a journal cannot be read.
     pub fn unconfirmed(&self) -> Result<Option<u64>> {
-        self.newest(State::Unconfirmed)
+        self.newest_in_state(JournalState::Unconfirmed)
     }
 
-    /// The directory of a change's journal, for what the caller wants to keep with it.
-    pub fn journal(&self, id: u64) -> PathBuf {
+    /// Returns the directory of a change's journal, where the caller may store files of its own.
+    pub fn journal_path(&self, id: u64) -> PathBuf {
         self.directory.join(id.to_string())
     }
 
-    fn mark(&self, id: u64, state: State) -> Result<()> {
-        let directory = self.journal(id);
+    fn set_state(&self, id: u64, state: JournalState) -> Result<()> {
+        let directory = self.journal_path(id);
         Journal::load(&directory)?.ok_or(Error::NoJournal(id))?.store(&directory, state)
     }
 
-    pub(crate) fn newest(&self, state: State) -> Result<Option<u64>> {
-        for id in journal::numbers(&self.directory)?.into_iter().rev() {
-            if Journal::load(&self.journal(id))?.is_some_and(|journal| journal.state == state) {
+    pub(crate) fn newest_in_state(&self, state: JournalState) -> Result<Option<u64>> {
+        for id in journal::list_ids(&self.directory)?.into_iter().rev() {
+            if Journal::load(&self.journal_path(id))?.is_some_and(|journal| journal.state == state) {
                 return Ok(Some(id));
             }
         }
         Ok(None)
     }
 
-    fn prune(&self, keep: usize) -> Result<()> {
-        for id in journal::numbers(&self.directory)?.into_iter().rev().skip(keep.max(1)) {
-            let directory = self.journal(id);
+    fn prune(&self, max_journals: usize) -> Result<()> {
+        for id in journal::list_ids(&self.directory)?.into_iter().rev().skip(max_journals.max(1)) {
+            let directory = self.journal_path(id);
             let state = Journal::load(&directory)?.map(|journal| journal.state);
-            if matches!(state, Some(State::Done | State::Undone | State::RolledBack)) {
-                // The journal goes first: without it the rest is litter.
+            if matches!(state, Some(JournalState::Done | JournalState::Undone | JournalState::RolledBack)) {
+                // Remove journal.json first: without it, recovery deletes whatever remains.
                 files::remove(&directory.join("journal.json"))?;
-                fs::remove_dir_all(&directory).map_err(io(&directory))?;
+                fs::remove_dir_all(&directory).map_err(io_error(&directory))?;
             }
         }
         Ok(())
     }
 
     pub(crate) fn is_guarded(&self, id: u64) -> bool {
-        matches!(Lock::acquire(&self.journal(id).join("guard")), Err(files::Error::Locked { .. }))
+        matches!(Lock::acquire(&self.journal_path(id).join("guard")), Err(files::Error::Locked { .. }))
     }
 }
 
-impl Tree {
-    /// How far a change has come; `None` if it has no journal. Needs no lock.
+impl FileTree {
+    /// Returns the state of a change; `None` if it has no journal. Needs no lock.
     ///
     /// # Errors
-    /// Fails if its journal cannot be read.
-    pub fn state(&self, id: u64) -> Result<Option<State>> {
-        Ok(Journal::load(&self.journal(id)?)?.map(|journal| journal.state))
+    /// Fails if the journal cannot be read.
+    pub fn state(&self, id: u64) -> Result<Option<JournalState>> {
+        Ok(Journal::load(&self.journal_path(id)?)?.map(|journal| journal.state))
     }
 
-    /// Watches over a change that waits to be confirmed: once this is
-    /// dropped, or its process dies, the next [`Writer::recover`] takes an
-    /// unconfirmed change back.
+    /// Takes the guard lock of a change that awaits confirmation. Once the lock is dropped or its process
+    /// dies, the next [`TreeWriter::recover`] rolls the change back unless it was confirmed.
     ///
     /// # Errors
-    /// Fails if somebody else watches over it, or it does not exist.
+    /// Fails if another process holds the guard, or the change does not exist.
     pub fn guard(&self, id: u64) -> Result<Lock> {
-        Ok(Lock::acquire(&self.journal(id)?.join("guard"))?)
+        Ok(Lock::acquire(&self.journal_path(id)?.join("guard"))?)
     }
 
-    fn journal(&self, id: u64) -> Result<PathBuf> {
-        Ok(self.place(&self.journals)?.join(id.to_string()))
+    fn journal_path(&self, id: u64) -> Result<PathBuf> {
+        Ok(self.resolve(&self.journal_dir)?.join(id.to_string()))
     }
 }
 
-pub(crate) fn put(place: &Path, state: Option<&Snapshot>) -> Result<()> {
-    match state {
-        Some(state) if state.link => {
-            files::replace_link(place, Path::new(OsStr::from_bytes(&state.content)))?;
+pub(crate) fn write_snapshot(path: &Path, snapshot: Option<&Snapshot>) -> Result<()> {
+    match snapshot {
+        Some(snapshot) if snapshot.is_link => {
+            files::replace_link(path, Path::new(OsStr::from_bytes(&snapshot.content)))?;
         }
-        Some(state) => files::replace(place, &state.content, &state.attributes())?,
-        None => files::remove(place)?,
+        Some(snapshot) => files::replace(path, &snapshot.content, &snapshot.attributes())?,
+        None => files::remove(path)?,
     }
     Ok(())
 }
 
-fn make_private(path: &Path) -> std::io::Result<()> {
+fn create_private_dir(path: &Path) -> std::io::Result<()> {
     match DirBuilder::new().mode(0o700).create(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
-        made => made,
+        result => result,
     }
 }
 
-pub(crate) fn io(path: &Path) -> impl FnOnce(std::io::Error) -> files::Error {
+pub(crate) fn io_error(path: &Path) -> impl FnOnce(std::io::Error) -> files::Error {
     |source| files::Error::Io { path: path.to_owned(), source }
 }

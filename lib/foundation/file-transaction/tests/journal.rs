@@ -4,21 +4,21 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use file_transaction::{Error, Tree, Wanted};
+use file_transaction::{DesiredEntry, Error, FileTree};
 
-struct Place {
+struct Fixture {
     dir: tempfile::TempDir,
-    tree: Tree,
+    tree: FileTree,
 }
 
-impl Place {
-    /// A tree with `/etc/a` ("old", 0640) and no `/etc/b`.
+impl Fixture {
+    /// Creates a tree with `/etc/a` ("old", mode 0640) and no `/etc/b`.
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("etc")).unwrap();
         fs::write(dir.path().join("etc/a"), "old\n").unwrap();
         fs::set_permissions(dir.path().join("etc/a"), PermissionsExt::from_mode(0o640)).unwrap();
-        let tree = Tree::new(dir.path(), "test", "lb1");
+        let tree = FileTree::new(dir.path(), "test", "lb1");
         Self { dir, tree }
     }
 
@@ -30,15 +30,15 @@ impl Place {
         fs::read_to_string(self.path(path)).unwrap()
     }
 
-    fn apply(&self, wanted: &[Wanted]) -> Option<u64> {
+    fn apply(&self, desired: &[DesiredEntry]) -> Option<u64> {
         let mut writer = self.tree.open().unwrap();
         assert!(writer.recover().unwrap().is_empty());
-        writer.apply(&self.tree.plan(wanted).unwrap(), 5).unwrap()
+        writer.apply(&self.tree.plan(desired).unwrap(), 5).unwrap()
     }
 }
 
-fn wanted() -> Vec<Wanted> {
-    vec![Wanted::file("/etc/a", "new\n", 0o600), Wanted::file("/etc/deep/er/b", "b\n", 0o644)]
+fn desired_entries() -> Vec<DesiredEntry> {
+    vec![DesiredEntry::file("/etc/a", "new\n", 0o600), DesiredEntry::file("/etc/deep/er/b", "b\n", 0o644)]
 }
 
 fn mode(path: &Path) -> u32 {
@@ -46,172 +46,187 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn a_plan_touches_nothing() {
-    let place = Place::new();
-    assert_eq!(place.tree.plan(&wanted()).unwrap().changes().count(), 2);
-    assert_eq!(place.read("etc/a"), "old\n");
-    assert!(!place.path("var").exists());
+fn plan_writes_nothing() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.tree.plan(&desired_entries()).unwrap().changes().count(), 2);
+    assert_eq!(fixture.read("etc/a"), "old\n");
+    assert!(!fixture.path("var").exists());
 }
 
 #[test]
-fn undo_restores_content_and_mode_and_takes_away_what_was_made() {
-    let place = Place::new();
-    place.apply(&wanted());
-    assert_eq!((place.read("etc/a").as_str(), mode(&place.path("etc/a"))), ("new\n", 0o600));
-    assert_eq!(place.read("etc/deep/er/b"), "b\n");
-    let taken = place.tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!((taken.id, taken.changes.len(), taken.foreign.len()), (1, 2, 0));
-    assert_eq!((place.read("etc/a").as_str(), mode(&place.path("etc/a"))), ("old\n", 0o640));
-    assert!(!place.path("etc/deep").exists());
+fn undo_restores_content_and_mode_and_removes_created_paths() {
+    let fixture = Fixture::new();
+    fixture.apply(&desired_entries());
+    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("new\n", 0o600));
+    assert_eq!(fixture.read("etc/deep/er/b"), "b\n");
+    let reverted = fixture.tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!((reverted.id, reverted.changes.len(), reverted.conflicts.len()), (1, 2, 0));
+    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("old\n", 0o640));
+    assert!(!fixture.path("etc/deep").exists());
 }
 
 #[test]
-fn a_second_apply_writes_nothing() {
-    let place = Place::new();
-    assert_eq!(place.apply(&wanted()), Some(1));
-    let seen = |path: &str| {
-        let found = fs::metadata(place.path(path)).unwrap();
-        (found.ino(), found.mtime_nsec(), found.ctime_nsec())
+fn second_apply_writes_nothing() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.apply(&desired_entries()), Some(1));
+    let inode_and_times = |path: &str| {
+        let metadata = fs::metadata(fixture.path(path)).unwrap();
+        (metadata.ino(), metadata.mtime_nsec(), metadata.ctime_nsec())
     };
-    let before = (seen("etc/a"), seen("etc/deep/er/b"), seen("var/lib/bareplane/undo/test"));
-    assert_eq!(place.apply(&wanted()), None);
-    assert_eq!((seen("etc/a"), seen("etc/deep/er/b"), seen("var/lib/bareplane/undo/test")), before);
+    let before = (
+        inode_and_times("etc/a"),
+        inode_and_times("etc/deep/er/b"),
+        inode_and_times("var/lib/bareplane/undo/test"),
+    );
+    assert_eq!(fixture.apply(&desired_entries()), None);
+    assert_eq!(
+        (
+            inode_and_times("etc/a"),
+            inode_and_times("etc/deep/er/b"),
+            inode_and_times("var/lib/bareplane/undo/test")
+        ),
+        before
+    );
 }
 
 #[test]
-fn undo_refuses_what_somebody_changed_and_touches_nothing() {
-    let place = Place::new();
-    place.apply(&wanted());
-    fs::write(place.path("etc/a"), "by hand\n").unwrap();
-    let refused = place.tree.open().unwrap().undo(None).unwrap_err();
-    assert!(matches!(&refused, Error::ChangedSince(paths) if paths == &[PathBuf::from("/etc/a")]));
-    assert_eq!(place.read("etc/deep/er/b"), "b\n");
+fn undo_refuses_after_an_external_edit_and_changes_nothing() {
+    let fixture = Fixture::new();
+    fixture.apply(&desired_entries());
+    fs::write(fixture.path("etc/a"), "by hand\n").unwrap();
+    let error = fixture.tree.open().unwrap().undo(None).unwrap_err();
+    assert!(matches!(&error, Error::ChangedSince(paths) if paths == &[PathBuf::from("/etc/a")]));
+    assert_eq!(fixture.read("etc/deep/er/b"), "b\n");
     // A changed mode alone counts too.
-    fs::write(place.path("etc/a"), "new\n").unwrap();
-    fs::set_permissions(place.path("etc/a"), PermissionsExt::from_mode(0o644)).unwrap();
-    assert!(matches!(place.tree.open().unwrap().undo(None), Err(Error::ChangedSince(_))));
+    fs::write(fixture.path("etc/a"), "new\n").unwrap();
+    fs::set_permissions(fixture.path("etc/a"), PermissionsExt::from_mode(0o644)).unwrap();
+    assert!(matches!(fixture.tree.open().unwrap().undo(None), Err(Error::ChangedSince(_))));
 }
 
 #[test]
-fn an_absent_file_comes_back_with_undo() {
-    let place = Place::new();
-    place.apply(&[Wanted::absent("/etc/a"), Wanted::absent("/etc/never-was")]);
-    assert!(!place.path("etc/a").exists());
-    place.tree.open().unwrap().undo(Some(1)).unwrap();
-    assert_eq!((place.read("etc/a").as_str(), mode(&place.path("etc/a"))), ("old\n", 0o640));
-    assert!(place.tree.open().unwrap().undo(Some(1)).unwrap().is_none(), "already undone");
+fn undo_restores_a_deleted_file() {
+    let fixture = Fixture::new();
+    fixture.apply(&[DesiredEntry::absent("/etc/a"), DesiredEntry::absent("/etc/never-was")]);
+    assert!(!fixture.path("etc/a").exists());
+    fixture.tree.open().unwrap().undo(Some(1)).unwrap();
+    assert_eq!((fixture.read("etc/a").as_str(), mode(&fixture.path("etc/a"))), ("old\n", 0o640));
+    assert!(fixture.tree.open().unwrap().undo(Some(1)).unwrap().is_none(), "already undone");
 }
 
 #[test]
-fn undo_walks_back_through_the_journals() {
-    let place = Place::new();
+fn repeated_undo_reverts_newest_first() {
+    let fixture = Fixture::new();
     for content in ["1", "2", "3"] {
-        place.apply(&[Wanted::file("/etc/a", content, 0o600)]);
+        fixture.apply(&[DesiredEntry::file("/etc/a", content, 0o600)]);
     }
     for content in ["2", "1", "old\n"] {
-        place.tree.open().unwrap().undo(None).unwrap();
-        assert_eq!(place.read("etc/a"), content);
+        fixture.tree.open().unwrap().undo(None).unwrap();
+        assert_eq!(fixture.read("etc/a"), content);
     }
-    assert!(matches!(place.tree.open().unwrap().undo(None), Err(Error::NothingToUndo)));
+    assert!(matches!(fixture.tree.open().unwrap().undo(None), Err(Error::NothingToUndo)));
 }
 
 #[test]
-fn only_the_newest_journals_are_kept_and_numbers_are_never_used_again() {
-    let place = Place::new();
+fn prunes_old_journals_and_never_reuses_numbers() {
+    let fixture = Fixture::new();
     for content in 0..9 {
-        place.apply(&[Wanted::file("/etc/a", content.to_string(), 0o600)]);
+        fixture.apply(&[DesiredEntry::file("/etc/a", content.to_string(), 0o600)]);
     }
-    let mut left: Vec<_> = fs::read_dir(place.path("var/lib/bareplane/undo/test"))
+    let mut remaining_ids: Vec<_> = fs::read_dir(fixture.path("var/lib/bareplane/undo/test"))
         .unwrap()
         .filter_map(|entry| entry.unwrap().file_name().to_str().unwrap().parse::<u64>().ok())
         .collect();
-    left.sort_unstable();
-    assert_eq!(left, [5, 6, 7, 8, 9]);
+    remaining_ids.sort_unstable();
+    assert_eq!(remaining_ids, [5, 6, 7, 8, 9]);
 }
 
 #[test]
-fn a_change_made_between_plan_and_install_is_not_overwritten() {
-    let place = Place::new();
-    let plan = place.tree.plan(&wanted()).unwrap();
-    let mut writer = place.tree.open().unwrap();
-    fs::write(place.path("etc/a"), "by hand\n").unwrap();
+fn does_not_overwrite_an_edit_made_after_planning() {
+    let fixture = Fixture::new();
+    let plan = fixture.tree.plan(&desired_entries()).unwrap();
+    let mut writer = fixture.tree.open().unwrap();
+    fs::write(fixture.path("etc/a"), "by hand\n").unwrap();
     let error = writer.apply(&plan, 5).unwrap_err();
     assert!(matches!(error, Error::ChangedSince(_)));
-    assert_eq!(fault::Fault::kind(&error), fault::FaultKind::Unavailable, "another run compares anew");
-    assert_eq!(place.read("etc/a"), "by hand\n");
-    assert!(!place.path("etc/deep").exists());
+    assert_eq!(fault::Fault::kind(&error), fault::FaultKind::Unavailable, "a retry makes a new plan");
+    assert_eq!(fixture.read("etc/a"), "by hand\n");
+    assert!(!fixture.path("etc/deep").exists());
 }
 
 #[test]
-fn an_unconfirmed_change_stays_while_it_is_guarded_and_goes_with_its_guard() {
-    let place = Place::new();
-    let plan = place.tree.plan(&wanted()).unwrap();
-    let mut writer = place.tree.open().unwrap();
+fn rolls_back_an_unconfirmed_change_once_its_guard_is_dropped() {
+    let fixture = Fixture::new();
+    let plan = fixture.tree.plan(&desired_entries()).unwrap();
+    let mut writer = fixture.tree.open().unwrap();
     let id = writer.begin(&plan).unwrap();
-    let guard = place.tree.guard(id).unwrap();
+    let guard = fixture.tree.guard(id).unwrap();
     writer.install(id, &plan).unwrap();
-    writer.hold(id).unwrap();
+    writer.mark_unconfirmed(id).unwrap();
     assert!(matches!(writer.recover(), Err(Error::Unconfirmed(1))));
     assert_eq!(writer.unconfirmed().unwrap(), Some(1));
     drop(guard);
     assert_eq!(writer.recover().unwrap()[0].changes.len(), 2);
-    assert_eq!(place.read("etc/a"), "old\n");
+    assert_eq!(fixture.read("etc/a"), "old\n");
 }
 
 #[test]
-fn what_a_killed_recovery_left_is_swept_by_the_next() {
-    let place = Place::new();
-    let plan = place.tree.plan(&wanted()).unwrap();
-    let mut writer = place.tree.open().unwrap();
+fn recovery_removes_temp_files_of_an_interrupted_recovery() {
+    let fixture = Fixture::new();
+    let plan = fixture.tree.plan(&desired_entries()).unwrap();
+    let mut writer = fixture.tree.open().unwrap();
     let id = writer.begin(&plan).unwrap();
     writer.install(id, &plan).unwrap();
-    // The change was another process's; its recovery, which is ours, breaks off at a damaged copy.
-    let (journal, copy) = (writer.journal(id).join("journal.json"), writer.journal(id).join("0.before"));
-    let own = std::process::id();
+    // Attribute the change to another process, and make this process's recovery fail at a damaged backup.
+    let (journal, backup) =
+        (writer.journal_path(id).join("journal.json"), writer.journal_path(id).join("0.before"));
+    let own_pid = std::process::id();
     let text = fs::read_to_string(&journal).unwrap();
-    fs::write(&journal, text.replace(&format!("\"pid\": {own}"), "\"pid\": 0")).unwrap();
-    fs::write(&copy, "o").unwrap();
-    assert!(matches!(writer.recover(), Err(Error::Broken { .. })));
-    fs::write(&copy, "old\n").unwrap();
-    fs::write(place.path(&format!("etc/.a.{own}-0.tmp")), "ol").unwrap();
+    fs::write(&journal, text.replace(&format!("\"pid\": {own_pid}"), "\"pid\": 0")).unwrap();
+    fs::write(&backup, "o").unwrap();
+    assert!(matches!(writer.recover(), Err(Error::CorruptJournal { .. })));
+    fs::write(&backup, "old\n").unwrap();
+    fs::write(fixture.path(&format!("etc/.a.{own_pid}-0.tmp")), "ol").unwrap();
     writer.recover().unwrap();
-    assert_eq!(place.read("etc/a"), "old\n");
-    assert_eq!(fs::read_dir(place.path("etc")).unwrap().count(), 1, "a temporary file stays");
+    assert_eq!(fixture.read("etc/a"), "old\n");
+    assert_eq!(fs::read_dir(fixture.path("etc")).unwrap().count(), 1, "a temporary file stays");
 }
 
 #[test]
-fn one_writer_at_a_time() {
-    let place = Place::new();
-    let held = place.tree.open().unwrap();
-    assert!(matches!(place.tree.open(), Err(Error::Files(files::Error::Locked { .. }))));
-    drop(held);
-    place.tree.open().unwrap();
+fn allows_one_writer_at_a_time() {
+    let fixture = Fixture::new();
+    let writer = fixture.tree.open().unwrap();
+    assert!(matches!(fixture.tree.open(), Err(Error::Files(files::Error::Locked { .. }))));
+    drop(writer);
+    fixture.tree.open().unwrap();
 }
 
 #[test]
-fn a_directory_a_relative_path_and_a_path_given_twice_are_refused() {
-    let place = Place::new();
-    let plan = |wanted: &[Wanted]| place.tree.plan(wanted).unwrap_err();
-    assert!(matches!(plan(&[Wanted::absent("/etc")]), Error::NotAFile(_)));
-    assert!(matches!(plan(&[Wanted::absent("etc/a")]), Error::Relative(_)));
-    assert!(matches!(plan(&[Wanted::absent("/etc/a"), Wanted::absent("/etc/./a")]), Error::Twice(_)));
+fn rejects_directories_and_relative_or_duplicate_paths() {
+    let fixture = Fixture::new();
+    let plan_error = |desired: &[DesiredEntry]| fixture.tree.plan(desired).unwrap_err();
+    assert!(matches!(plan_error(&[DesiredEntry::absent("/etc")]), Error::NotAFile(_)));
+    assert!(matches!(plan_error(&[DesiredEntry::absent("etc/a")]), Error::RelativePath(_)));
+    assert!(matches!(
+        plan_error(&[DesiredEntry::absent("/etc/a"), DesiredEntry::absent("/etc/./a")]),
+        Error::DuplicatePath(_)
+    ));
 }
 
 #[test]
-fn a_link_is_followed_inside_the_tree_and_stays_a_link() {
-    let place = Place::new();
-    std::os::unix::fs::symlink("/etc/a", place.path("etc/link")).unwrap();
-    place.apply(&[Wanted::file("/etc/link", "new\n", 0o640)]);
-    assert!(fs::symlink_metadata(place.path("etc/link")).unwrap().is_symlink());
-    assert_eq!(place.read("etc/a"), "new\n");
+fn follows_a_symlink_inside_the_tree_and_preserves_it() {
+    let fixture = Fixture::new();
+    std::os::unix::fs::symlink("/etc/a", fixture.path("etc/link")).unwrap();
+    fixture.apply(&[DesiredEntry::file("/etc/link", "new\n", 0o640)]);
+    assert!(fs::symlink_metadata(fixture.path("etc/link")).unwrap().is_symlink());
+    assert_eq!(fixture.read("etc/a"), "new\n");
 }
 
 #[test]
-fn a_damaged_copy_is_not_put_back() {
-    let place = Place::new();
-    place.apply(&wanted());
-    fs::write(place.path("var/lib/bareplane/undo/test/1/0.before"), "o").unwrap();
-    assert!(matches!(place.tree.open().unwrap().undo(None), Err(Error::Broken { .. })));
-    assert_eq!((place.read("etc/a").as_str(), place.read("etc/deep/er/b").as_str()), ("new\n", "b\n"));
-    assert!(place.tree.open().unwrap().recover().unwrap().is_empty(), "nothing was begun");
+fn undo_rejects_a_corrupt_backup() {
+    let fixture = Fixture::new();
+    fixture.apply(&desired_entries());
+    fs::write(fixture.path("var/lib/bareplane/undo/test/1/0.before"), "o").unwrap();
+    assert!(matches!(fixture.tree.open().unwrap().undo(None), Err(Error::CorruptJournal { .. })));
+    assert_eq!((fixture.read("etc/a").as_str(), fixture.read("etc/deep/er/b").as_str()), ("new\n", "b\n"));
+    assert!(fixture.tree.open().unwrap().recover().unwrap().is_empty(), "the undo never started");
 }

@@ -1,4 +1,4 @@
-//! Links, and settings of a machine that runs, changed and taken back with files.
+//! Apply and undo of symbolic links and live settings together with files.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -7,31 +7,31 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use file_transaction::{Error, Live, Refused, Tree, Wanted};
+use file_transaction::{DesiredEntry, Error, FileTree, LiveSettings, SettingError};
 
-/// A machine of named values, which notes the order of what is done to it.
+/// A host whose settings are a map, and which logs the operations on it.
 #[derive(Debug, Default)]
-struct Machine {
+struct FakeHost {
     values: RefCell<BTreeMap<String, String>>,
-    done: RefCell<Vec<String>>,
-    refuses: Cell<Option<&'static str>>,
-    /// What stays as it is, whatever is written.
-    lost: Cell<Option<&'static str>>,
+    operations: RefCell<Vec<String>>,
+    failing_setting: Cell<Option<&'static str>>,
+    /// A setting whose writes succeed without effect.
+    ignored_setting: Cell<Option<&'static str>>,
 }
 
-impl Live for Machine {
-    fn read(&self, name: &str) -> Result<Option<String>, Refused> {
+impl LiveSettings for FakeHost {
+    fn read(&self, name: &str) -> Result<Option<String>, SettingError> {
         Ok(self.values.borrow().get(name).cloned())
     }
 
-    fn write(&self, name: &str, value: Option<&str>) -> Result<(), Refused> {
-        if self.refuses.get() == Some(name) {
-            return Err(Refused::unavailable(format!("writing {name}: no")));
+    fn write(&self, name: &str, value: Option<&str>) -> Result<(), SettingError> {
+        if self.failing_setting.get() == Some(name) {
+            return Err(SettingError::unavailable(format!("writing {name}: no")));
         }
-        if self.lost.get() == Some(name) {
+        if self.ignored_setting.get() == Some(name) {
             return Ok(());
         }
-        self.done.borrow_mut().push(format!("{name}={}", value.unwrap_or("-")));
+        self.operations.borrow_mut().push(format!("{name}={}", value.unwrap_or("-")));
         let mut values = self.values.borrow_mut();
         match value {
             Some(value) => values.insert(name.into(), value.into()),
@@ -40,59 +40,59 @@ impl Live for Machine {
         Ok(())
     }
 
-    fn settle(&self, files: &[PathBuf]) -> Result<(), Refused> {
-        self.done.borrow_mut().push(format!("settle {}", files.len()));
+    fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError> {
+        self.operations.borrow_mut().push(format!("settle {}", files.len()));
         Ok(())
     }
 }
 
-fn place() -> (tempfile::TempDir, Rc<Machine>, Tree) {
+fn setup() -> (tempfile::TempDir, Rc<FakeHost>, FileTree) {
     let dir = tempfile::tempdir().unwrap();
-    let machine = Rc::new(Machine::default());
-    machine.values.borrow_mut().extend([("forward".into(), "0".into()), ("swap /f".into(), "on".into())]);
-    let live: Rc<dyn Live> = Rc::<Machine>::clone(&machine);
-    let tree = Tree::new(dir.path(), "test", "cp1").running(live);
-    (dir, machine, tree)
+    let host = Rc::new(FakeHost::default());
+    host.values.borrow_mut().extend([("forward".into(), "0".into()), ("swap /f".into(), "on".into())]);
+    let live: Rc<dyn LiveSettings> = Rc::<FakeHost>::clone(&host);
+    let tree = FileTree::new(dir.path(), "test", "cp1").with_live_settings(live);
+    (dir, host, tree)
 }
 
-fn wanted() -> [Wanted; 4] {
+fn desired_entries() -> [DesiredEntry; 4] {
     [
-        Wanted::setting("forward", Some("1")),
-        Wanted::setting("swap /f", None),
-        Wanted::file("/etc/fstab", "#off\n", 0o644),
-        Wanted::link("/etc/systemd/system/swap.target", "/dev/null"),
+        DesiredEntry::setting("forward", Some("1")),
+        DesiredEntry::setting("swap /f", None),
+        DesiredEntry::file("/etc/fstab", "#off\n", 0o644),
+        DesiredEntry::link("/etc/systemd/system/swap.target", "/dev/null"),
     ]
 }
 
-fn apply(tree: &Tree, wanted: &[Wanted]) -> file_transaction::Result<Option<u64>> {
+fn apply(tree: &FileTree, desired: &[DesiredEntry]) -> file_transaction::Result<Option<u64>> {
     let mut writer = tree.open().unwrap();
     writer.recover().unwrap();
-    writer.apply(&tree.plan(wanted).unwrap(), 5)
+    writer.apply(&tree.plan(desired).unwrap(), 5)
 }
 
 #[test]
-fn files_come_first_then_whoever_reads_them_then_settings() {
-    let (dir, machine, tree) = place();
-    assert_eq!(tree.plan(&wanted()).unwrap().changes().count(), 4);
-    apply(&tree, &wanted()).unwrap();
-    assert_eq!(*machine.done.borrow(), ["settle 2", "forward=1", "swap /f=-"]);
+fn writes_files_then_reloads_then_writes_settings() {
+    let (dir, host, tree) = setup();
+    assert_eq!(tree.plan(&desired_entries()).unwrap().changes().count(), 4);
+    apply(&tree, &desired_entries()).unwrap();
+    assert_eq!(*host.operations.borrow(), ["settle 2", "forward=1", "swap /f=-"]);
     let mask = dir.path().join("etc/systemd/system/swap.target");
     assert_eq!(fs::read_link(&mask).unwrap(), Path::new("/dev/null"));
-    assert!(tree.plan(&wanted()).unwrap().is_empty(), "the second plan is empty");
+    assert!(tree.plan(&desired_entries()).unwrap().is_empty(), "the second plan is empty");
 
-    machine.done.borrow_mut().clear();
-    let taken = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(taken.changes.len(), 4);
-    assert_eq!(*machine.done.borrow(), ["settle 2", "swap /f=on", "forward=0"]);
+    host.operations.borrow_mut().clear();
+    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted.changes.len(), 4);
+    assert_eq!(*host.operations.borrow(), ["settle 2", "swap /f=on", "forward=0"]);
     assert!(!mask.is_symlink() && !dir.path().join("etc").exists());
 }
 
 #[test]
-fn a_link_that_replaces_a_file_gives_it_back() {
-    let (dir, _, tree) = place();
+fn undo_restores_a_file_that_a_link_replaced() {
+    let (dir, _, tree) = setup();
     let unit = dir.path().join("u");
     fs::write(&unit, "[Swap]\n").unwrap();
-    apply(&tree, &[Wanted::link("/u", "/dev/null")]).unwrap();
+    apply(&tree, &[DesiredEntry::link("/u", "/dev/null")]).unwrap();
     assert!(unit.is_symlink());
     tree.open().unwrap().undo(None).unwrap();
     assert_eq!(fs::read_to_string(&unit).unwrap(), "[Swap]\n");
@@ -100,63 +100,63 @@ fn a_link_that_replaces_a_file_gives_it_back() {
 }
 
 #[test]
-fn a_link_that_leads_elsewhere_since_is_not_undone() {
-    let (dir, _, tree) = place();
-    apply(&tree, &[Wanted::link("/u", "/dev/null")]).unwrap();
+fn undo_refuses_a_retargeted_link() {
+    let (dir, _, tree) = setup();
+    apply(&tree, &[DesiredEntry::link("/u", "/dev/null")]).unwrap();
     fs::remove_file(dir.path().join("u")).unwrap();
     symlink("/elsewhere", dir.path().join("u")).unwrap();
     assert!(matches!(tree.open().unwrap().undo(None), Err(Error::ChangedSince(_))));
 }
 
 #[test]
-fn a_refused_setting_takes_everything_back() {
-    let (dir, machine, tree) = place();
-    machine.refuses.set(Some("swap /f"));
-    let error = apply(&tree, &wanted()).unwrap_err();
+fn failed_setting_rolls_back_the_whole_change() {
+    let (dir, host, tree) = setup();
+    host.failing_setting.set(Some("swap /f"));
+    let error = apply(&tree, &desired_entries()).unwrap_err();
     assert_eq!(error.to_string(), "writing swap /f: no");
-    assert_eq!(machine.values.borrow()["forward"], "0");
+    assert_eq!(host.values.borrow()["forward"], "0");
     assert!(!dir.path().join("etc").exists());
 }
 
 #[test]
-fn a_run_that_died_among_the_settings_is_taken_back() {
-    let (_dir, machine, tree) = place();
+fn recovery_rolls_back_partly_written_settings() {
+    let (_dir, host, tree) = setup();
     let mut writer = tree.open().unwrap();
-    let plan = tree.plan(&wanted()).unwrap();
+    let plan = tree.plan(&desired_entries()).unwrap();
     let id = writer.begin(&plan).unwrap();
     writer.install(id, &plan).unwrap();
-    machine.values.borrow_mut().insert("swap /f".into(), "on".into());
+    host.values.borrow_mut().insert("swap /f".into(), "on".into());
     drop(writer);
-    let taken = tree.open().unwrap().recover().unwrap();
-    assert_eq!(taken.len(), 1);
-    assert_eq!(machine.values.borrow()["forward"], "0");
-    assert_eq!(machine.values.borrow()["swap /f"], "on");
+    let reverted = tree.open().unwrap().recover().unwrap();
+    assert_eq!(reverted.len(), 1);
+    assert_eq!(host.values.borrow()["forward"], "0");
+    assert_eq!(host.values.borrow()["swap /f"], "on");
 }
 
 #[test]
-fn a_setting_somebody_changed_since_is_not_undone_and_one_that_is_gone_is_no_matter() {
-    let (_dir, machine, tree) = place();
-    apply(&tree, &wanted()).unwrap();
-    machine.values.borrow_mut().insert("forward".into(), "2".into());
+fn undo_refuses_a_changed_setting_and_skips_a_removed_one() {
+    let (_dir, host, tree) = setup();
+    apply(&tree, &desired_entries()).unwrap();
+    host.values.borrow_mut().insert("forward".into(), "2".into());
     assert!(matches!(tree.open().unwrap().undo(None), Err(Error::ChangedSince(_))));
-    machine.values.borrow_mut().remove("forward");
-    let taken = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(taken.changes.len(), 3);
-    assert!(!machine.values.borrow().contains_key("forward"));
+    host.values.borrow_mut().remove("forward");
+    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted.changes.len(), 3);
+    assert!(!host.values.borrow().contains_key("forward"));
 }
 
 #[test]
-fn a_setting_that_cannot_come_back_is_not_told_as_if_it_had() {
-    let (_dir, machine, tree) = place();
-    apply(&tree, &wanted()).unwrap();
-    machine.lost.set(Some("swap /f"));
-    let taken = tree.open().unwrap().undo(None).unwrap().unwrap();
-    assert_eq!(taken.changes.len(), 3);
+fn undo_does_not_report_a_setting_that_it_could_not_restore() {
+    let (_dir, host, tree) = setup();
+    apply(&tree, &desired_entries()).unwrap();
+    host.ignored_setting.set(Some("swap /f"));
+    let reverted = tree.open().unwrap().undo(None).unwrap().unwrap();
+    assert_eq!(reverted.changes.len(), 3);
 }
 
 #[test]
-fn a_tree_that_does_not_run_has_no_settings() {
-    let (dir, _, _) = place();
-    let tree = Tree::new(dir.path(), "test", "cp1");
-    assert!(matches!(tree.plan(&wanted()), Err(Error::NotRunning(_))));
+fn rejects_settings_on_an_image_tree() {
+    let (dir, _, _) = setup();
+    let tree = FileTree::new(dir.path(), "test", "cp1");
+    assert!(matches!(tree.plan(&desired_entries()), Err(Error::NotRunning(_))));
 }

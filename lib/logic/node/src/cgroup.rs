@@ -4,14 +4,14 @@ use conf::os_release::Family;
 use nix::sys::statfs::{CGROUP2_SUPER_MAGIC, statfs};
 
 use crate::{Machine, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const REFERENCE: &str = "https://kubernetes.io/docs/concepts/architecture/cgroups/";
 /// From this version on the kubelet refuses version 1 unless told not to (failCgroupV1).
 const REFUSES: (u32, u32) = (1, 35);
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) {
     if !want.is_node() {
         report.not_applicable("cgroup", "no kubelet runs here");
         return;
@@ -25,11 +25,11 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) {
         }
         Some(_) if refuses => {
             let why = format!("kubelet {major}.{minor} does not support cgroup version 1");
-            report.fails("cgroup", why).current("v1").want("v2").fix(fix).reference(REFERENCE);
+            report.fail("cgroup", why).current("v1").want("v2").fix(fix).reference(REFERENCE);
         }
         Some(_) => {
             let why = "kubelet 1.35 and later do not support cgroup version 1";
-            report.warns("cgroup", why).current("v1").want("v2").fix(fix).reference(REFERENCE);
+            report.warn("cgroup", why).current("v1").want("v2").fix(fix).reference(REFERENCE);
         }
         None => {
             report
@@ -40,7 +40,7 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) {
     }
     if machine.is_running() && !machine.kernel_has("/run/systemd/system") {
         report
-            .warns(
+            .warn(
                 "cgroup-driver",
                 "systemd does not run here: kubelet and containerd need the cgroupfs driver",
             )

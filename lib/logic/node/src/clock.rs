@@ -2,12 +2,12 @@
 //!
 //! Certificates, leases and etcd go by it.
 
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 
 use crate::Machine;
 use crate::firewall::runs;
 use crate::machine::UNITS;
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 /// Services that keep the clock; the same daemon goes by several names.
 const SERVICES: [&str; 8] = [
@@ -23,7 +23,7 @@ const SERVICES: [&str; 8] = [
 const TIMESYNCD: &str = "systemd-timesyncd.service";
 const BUS: &str = "dbus-org.freedesktop.timesync1.service";
 
-pub(crate) fn look(machine: &Machine, report: &mut Report) {
+pub(crate) fn look(machine: &Machine, report: &mut InspectionReport) {
     if machine.is_container() {
         report.not_applicable("time", "a container uses the clock of its host");
         return;
@@ -34,7 +34,7 @@ pub(crate) fn look(machine: &Machine, report: &mut Report) {
             && !SERVICES.iter().any(|service| runs(machine, service));
         if is_stopped {
             let why = "the service that synchronizes the clock is enabled, but not running";
-            report.fails("time", why).current(*service).fix(format!("`systemctl start {service}`"));
+            report.fail("time", why).current(*service).fix(format!("`systemctl start {service}`"));
             return;
         }
         report.pass("time", "a service synchronizes the clock").current(*service);
@@ -49,25 +49,25 @@ pub(crate) fn look(machine: &Machine, report: &mut Report) {
             return;
         }
         report
-            .fails("time", "no service synchronizes the clock, which certificates and etcd depend on")
+            .fail("time", "no service synchronizes the clock, which certificates and etcd depend on")
             .want("chrony, systemd-timesyncd or another")
             .fix("install chrony");
         return;
     };
     report
-        .mends("time", "no service synchronizes the clock, but systemd-timesyncd is installed")
+        .fail_fixable("time", "no service synchronizes the clock, but systemd-timesyncd is installed")
         .want(TIMESYNCD);
     for link in [format!("{UNITS}/sysinit.target.wants/{TIMESYNCD}"), format!("{UNITS}/{BUS}")] {
-        report.wanted.push(Wanted::link(link, &unit));
+        report.desired.push(DesiredEntry::link(link, &unit));
     }
     if machine.kernel_has("/run/systemd/system") {
-        report.wanted.push(Wanted::setting(format!("service {TIMESYNCD}"), Some("active")));
+        report.desired.push(DesiredEntry::setting(format!("service {TIMESYNCD}"), Some("active")));
     }
 }
 
 /// systemd-timesyncd leaves a file once it has the time; others are not asked:
 /// that would start a program.
-fn synchronised(machine: &Machine, report: &mut Report) {
+fn synchronised(machine: &Machine, report: &mut InspectionReport) {
     if !machine.kernel_has("/run/systemd/timesync") {
         return;
     }
@@ -75,7 +75,7 @@ fn synchronised(machine: &Machine, report: &mut Report) {
         report.pass("time-synchronised", "the clock was set by a server");
     } else {
         report
-            .warns("time-synchronised", "no server has set the clock since boot")
+            .warn("time-synchronised", "no server has set the clock since boot")
             .fix("see `timedatectl timesync-status`");
     }
 }

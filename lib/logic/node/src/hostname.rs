@@ -1,20 +1,20 @@
 //! The hostname, and what else tells machines apart.
 
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const FILE: &str = "/etc/hostname";
 const MACHINE_ID: &str = "/etc/machine-id";
 const KUBELET_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     let registered = registered_name(machine);
     let name = registered.as_ref().unwrap_or(&want.host.name);
     if !is(name, &want.host.name) {
         report
-            .fails("hostname", "the node has joined under another name, and would lose access to the cluster")
+            .fail("hostname", "the node has joined under another name, and would lose access to the cluster")
             .file(KUBELET_CERTIFICATE)
             .current(name)
             .want(&want.host.name)
@@ -36,10 +36,10 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
         }
         written => {
             let finding =
-                report.mends("hostname", "the kubelet registers the node by it").file(FILE).want(name);
+                report.fail_fixable("hostname", "the kubelet registers the node by it").file(FILE).want(name);
             finding.line = written.map(|(line, _)| line);
             finding.current = written.map(|(_, current)| current.trim().to_owned());
-            report.wanted.push(machine.edited(FILE, replaced(&text, name)));
+            report.desired.push(machine.edited(FILE, replaced(&text, name)));
             if let Some(now) = running.filter(|now| now != name) {
                 live(now, name, report);
             }
@@ -73,9 +73,9 @@ fn is(current: &str, name: &str) -> bool {
     current == name || (current.len() <= 64 && domain.is_some_and(|domain| domain.split('.').all(label)))
 }
 
-fn live(now: String, want: &str, report: &mut Report) {
-    report.mends("hostname-now", "the kubelet registers the node by it").current(now).want(want);
-    report.wanted.push(Wanted::setting("hostname", Some(want)));
+fn live(now: String, want: &str, report: &mut InspectionReport) {
+    report.fail_fixable("hostname-now", "the kubelet registers the node by it").current(now).want(want);
+    report.desired.push(DesiredEntry::setting("hostname", Some(want)));
 }
 
 /// The file with another name, its comments kept (hostname(5)).
@@ -86,12 +86,12 @@ fn replaced(text: &str, name: &str) -> String {
 
 /// Two machines cloned from one image share a machine-id; one of them alone
 /// cannot know, so the finding carries it for whoever sees all.
-fn identity(machine: &Machine, report: &mut Report) -> Result<()> {
+fn identity(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     let id = machine.text(MACHINE_ID)?.map(|id| id.trim().to_owned()).unwrap_or_default();
     let is_id = id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_id && !machine.is_running() {
         report
-            .warns("machine-id", "every machine from this tree gets the same id, and so the same DHCP lease")
+            .warn("machine-id", "every machine from this tree gets the same id, and so the same DHCP lease")
             .file(MACHINE_ID)
             .current(id)
             .fix("empty the file: the first boot creates a new id")
@@ -100,7 +100,7 @@ fn identity(machine: &Machine, report: &mut Report) -> Result<()> {
         report.pass("machine-id", "no other node may have the same").file(MACHINE_ID).current(id);
     } else if machine.is_running() {
         report
-            .fails("machine-id", "the machine has none, but DHCP leases and logs need it")
+            .fail("machine-id", "the machine has none, but DHCP leases and logs need it")
             .file(MACHINE_ID)
             .fix("`systemd-machine-id-setup`")
             .reference("machine-id(5)");

@@ -16,7 +16,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use fault::{Fault, FaultKind};
-use file_transaction::{Live, Refused};
+use file_transaction::{LiveSettings, SettingError};
 use process::{ProcessExit, RunOptions};
 
 use crate::firewall::{nft, runs};
@@ -31,8 +31,8 @@ const QUICK: Duration = Duration::from_mins(1);
 #[derive(Debug, Default)]
 pub struct Kernel;
 
-impl Live for Kernel {
-    fn read(&self, name: &str) -> Result<Option<String>, Refused> {
+impl LiveSettings for Kernel {
+    fn read(&self, name: &str) -> Result<Option<String>, SettingError> {
         let machine = Machine::running();
         if name.starts_with('/') {
             return match fs::read_to_string(name) {
@@ -54,7 +54,7 @@ impl Live for Kernel {
         })
     }
 
-    fn write(&self, name: &str, value: Option<&str>) -> Result<(), Refused> {
+    fn write(&self, name: &str, value: Option<&str>) -> Result<(), SettingError> {
         if name.starts_with('/') {
             return match value {
                 // What the kernel had no value for needs none back.
@@ -87,7 +87,7 @@ impl Live for Kernel {
         }
     }
 
-    fn settle(&self, files: &[PathBuf]) -> Result<(), Refused> {
+    fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError> {
         let any = |test: &dyn Fn(&Path) -> bool| files.iter().any(|file| test(file));
         let systemd = Path::new("/run/systemd/system").exists();
         let generated = |path: &Path| path == Path::new("/etc/fstab") || path.starts_with("/etc/systemd");
@@ -105,7 +105,7 @@ impl Live for Kernel {
 }
 
 /// ufw as its configuration says: loaded anew, or off.
-fn ufw(machine: &Machine) -> Result<(), Refused> {
+fn ufw(machine: &Machine) -> Result<(), SettingError> {
     let text = machine.text("/etc/ufw/ufw.conf").map_err(|error| refused(&error))?.unwrap_or_default();
     let off = text.lines().any(|line| line.trim() == "ENABLED=no");
     let verb = if off { "force-stop" } else { "force-reload" };
@@ -122,7 +122,7 @@ fn is_swap(path: &str) -> bool {
     read.is_ok() && [4096, 8192, 16384, 65536].iter().any(marked)
 }
 
-fn swapon(path: &str, priority: &str) -> Result<(), Refused> {
+fn swapon(path: &str, priority: &str) -> Result<(), SettingError> {
     let number = priority.trim_start_matches("priority ");
     let mut command = Command::new("swapon");
     // Negative ones are the kernel's own choice.
@@ -134,16 +134,16 @@ fn swapon(path: &str, priority: &str) -> Result<(), Refused> {
 
 /// modprobe may fail for a module that is built in, and succeed for one that
 /// does nothing: what counts is whether it works then.
-fn load(module: &str) -> Result<(), Refused> {
+fn load(module: &str) -> Result<(), SettingError> {
     let said = run(Command::new("modprobe").args(["-q", module]), QUICK);
     if modules::works(&Machine::running(), module) || said.is_ok() { Ok(()) } else { said }
 }
 
-fn run(command: &mut Command, time: Duration) -> Result<(), Refused> {
+fn run(command: &mut Command, time: Duration) -> Result<(), SettingError> {
     run_within(command, &RunOptions::with_timeout(time))
 }
 
-fn run_within(command: &mut Command, limits: &RunOptions) -> Result<(), Refused> {
+fn run_within(command: &mut Command, limits: &RunOptions) -> Result<(), SettingError> {
     let words: Vec<_> = std::iter::once(command.get_program()).chain(command.get_args()).collect();
     let said = words.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     let done = process::run(command, limits).map_err(|error| refused(&error))?;
@@ -155,19 +155,19 @@ fn run_within(command: &mut Command, limits: &RunOptions) -> Result<(), Refused>
     };
     let stderr = String::from_utf8_lossy(&done.stderr);
     let why = stderr.lines().next_back().map_or(why, str::to_owned);
-    Err(Refused::unavailable(format!("{said}: {why}")))
+    Err(SettingError::unavailable(format!("{said}: {why}")))
 }
 
-fn failed(doing: &str, error: &std::io::Error) -> Refused {
+fn failed(doing: &str, error: &std::io::Error) -> SettingError {
     // A kernel that refuses a write may take it once something else is so; a
     // missing permission never goes away by itself.
     let kind =
         if error.kind() == ErrorKind::PermissionDenied { FaultKind::Invalid } else { FaultKind::Unavailable };
-    Refused { kind, why: format!("{doing}: {error}") }
+    SettingError { kind, message: format!("{doing}: {error}") }
 }
 
-fn refused(error: &impl Fault) -> Refused {
-    Refused { kind: error.kind(), why: error.to_string() }
+fn refused(error: &impl Fault) -> SettingError {
+    SettingError { kind: error.kind(), message: error.to_string() }
 }
 
 #[cfg(test)]

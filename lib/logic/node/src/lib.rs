@@ -41,7 +41,7 @@ pub use packages::{Upgrade, missing_commands, missing_packages};
 pub use sysctl::{PARAMETERS, Parameter};
 
 use fault::{Fault, FaultKind};
-use file_transaction::{Report, Wanted};
+use file_transaction::{DesiredEntry, InspectionReport};
 use platform::{Host, Platform, Role};
 
 /// Who finds, in records.
@@ -103,10 +103,12 @@ impl Want<'_> {
 }
 
 /// Removes a file that node-prep wrote while the host was a Kubernetes node.
-fn remove_unneeded(machine: &Machine, path: &str, check: &str, report: &mut Report) {
+fn remove_unneeded(machine: &Machine, path: &str, check: &str, report: &mut InspectionReport) {
     if machine.exists(path) {
-        report.mends(check, "node-prep wrote the file for a role that the host no longer has").file(path);
-        report.wanted.push(Wanted::absent(path));
+        report
+            .fail_fixable(check, "node-prep wrote the file for a role that the host no longer has")
+            .file(path);
+        report.desired.push(DesiredEntry::absent(path));
     }
 }
 
@@ -137,8 +139,8 @@ pub type Result<T> = std::result::Result<T, Error>;
 ///
 /// # Errors
 /// Fails if a file cannot be read, or a program that has to be asked has no answer.
-pub fn look(area: Area, machine: &Machine, want: &Want) -> Result<Report> {
-    let mut report = Report::new(TOOL, &want.host.name);
+pub fn look(area: Area, machine: &Machine, want: &Want) -> Result<InspectionReport> {
+    let mut report = InspectionReport::new(TOOL, &want.host.name);
     match area {
         Area::Swap => swap::look(machine, want, &mut report),
         Area::Modules => modules::look(machine, want, &mut report),

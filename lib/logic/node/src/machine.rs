@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use conf::os_release::OsRelease;
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 use files::Attributes;
 
 use crate::Result;
@@ -147,13 +147,13 @@ impl Machine {
     }
 
     /// A file with another content and the mode it has (or 0644).
-    pub fn edited(&self, path: &str, content: impl Into<Vec<u8>>) -> Wanted {
+    pub fn edited(&self, path: &str, content: impl Into<Vec<u8>>) -> DesiredEntry {
         let mode = self.place(path).and_then(|place| Attributes::from_path(&place).ok());
-        Wanted::file(path, content, mode.map_or(0o644, |attributes| attributes.mode))
+        DesiredEntry::file(path, content, mode.map_or(0o644, |attributes| attributes.mode))
     }
 }
 
 /// A unit nobody can start.
-pub(crate) fn mask(unit: &str) -> Wanted {
-    Wanted::link(format!("{UNITS}/{unit}"), "/dev/null")
+pub(crate) fn mask(unit: &str) -> DesiredEntry {
+    DesiredEntry::link(format!("{UNITS}/{unit}"), "/dev/null")
 }

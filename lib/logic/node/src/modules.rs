@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 use platform::Encap;
 
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const FILE: &str = "/etc/modules-load.d/bareplane-node.conf";
 
@@ -39,7 +39,7 @@ enum State {
     NoKernel,
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     if !want.is_node() {
         report.not_applicable("modules", "no kubelet runs here");
         crate::remove_unneeded(machine, FILE, "modules-file", report);
@@ -50,7 +50,7 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
     for (name, why) in &names {
         if let Some((file, line, _)) = forbidden.iter().find(|(.., module)| module == name) {
             report
-                .fails("module", format!("{why}, but this line prevents {name} from loading"))
+                .fail("module", format!("{why}, but this line prevents {name} from loading"))
                 .file(file)
                 .line(*line)
                 .current(*name)
@@ -65,16 +65,22 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
     if current.as_deref() == Some(&text) {
         report.pass("modules-file", "they are loaded at every boot").file(FILE);
     } else if current.is_some() {
-        report.mends("modules-file", "the file does not list the modules that the platform needs").file(FILE);
-        report.wanted.push(Wanted::file(FILE, text, 0o644));
+        report
+            .fail_fixable("modules-file", "the file does not list the modules that the platform needs")
+            .file(FILE);
+        report.desired.push(DesiredEntry::file(FILE, text, 0o644));
     } else {
         // The others come by themselves: with containerd's unit, with the rules of iptables, with
         // the interface that needs them.
         let why = "modules not listed there are not loaded at boot";
         let bridged = listed(machine)?.contains(BRIDGED);
-        if bridged { report.advises("modules-file", why) } else { report.mends("modules-file", why) }
-            .file(FILE);
-        report.wanted.push(Wanted::file(FILE, text, 0o644));
+        if bridged {
+            report.warn_fixable("modules-file", why)
+        } else {
+            report.fail_fixable("modules-file", why)
+        }
+        .file(FILE);
+        report.desired.push(DesiredEntry::file(FILE, text, 0o644));
     }
     Ok(())
 }
@@ -114,7 +120,7 @@ pub(crate) fn can_be_had(machine: &Machine, name: &str) -> Result<bool> {
     Ok(matches!(state(machine, name)?.0, State::Works | State::BuiltIn | State::Loadable))
 }
 
-fn judge(machine: &Machine, name: &str, why: &str, report: &mut Report) -> Result<()> {
+fn judge(machine: &Machine, name: &str, why: &str, report: &mut InspectionReport) -> Result<()> {
     let (state, kernel) = state(machine, name)?;
     match state {
         State::Works => report.pass("module", format!("{why}, and {name} works")).current(name),
@@ -123,19 +129,19 @@ fn judge(machine: &Machine, name: &str, why: &str, report: &mut Report) -> Resul
             report.pass("module", format!("{why}, and kernel {kernel} has {name}")).current(name)
         }
         State::Loadable => {
-            report.wanted.push(Wanted::setting(format!("module {name}"), Some("loaded")));
-            report.mends("module", format!("{why}, but {name} is not loaded")).current(name)
+            report.desired.push(DesiredEntry::setting(format!("module {name}"), Some("loaded")));
+            report.fail_fixable("module", format!("{why}, but {name} is not loaded")).current(name)
         }
         State::Missing if machine.is_container() && !machine.kernel_has("/sys/module") => report
             .unknown("module", format!("{why}, but a container cannot see the kernel's modules"))
             .current(name)
             .fix(format!("check that {name} is loaded on the container's host")),
         State::Missing if machine.is_container() => report
-            .fails("module", format!("{why}, but kernel {kernel} does not show {name} here"))
+            .fail("module", format!("{why}, but kernel {kernel} does not show {name} here"))
             .current(name)
             .fix(format!("`modprobe {name}` on the container's host")),
         State::Missing => report
-            .fails("module", format!("{why}, but kernel {kernel} has no {name}"))
+            .fail("module", format!("{why}, but kernel {kernel} has no {name}"))
             .current(name)
             .fix(format!(
                 "install linux-modules-extra-{kernel} (Ubuntu) or kernel-modules-extra (RHEL), or another kernel"

@@ -6,7 +6,7 @@ use conf::os_release::Family;
 use platform::Role;
 
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 /// Which upgrades are made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,16 +73,16 @@ fn package(needed: &Needed, family: Family) -> Option<&'static str> {
     }
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     let family = machine.os()?.family();
     let mut all = true;
     for needed in missing(machine, want) {
         all = false;
         let why = format!("{} is started by the software here", needed.0);
         let finding = if machine.is_running() && family != Family::Other {
-            report.mends("package", why)
+            report.fail_fixable("package", why)
         } else {
-            report.fails("package", why)
+            report.fail("package", why)
         };
         finding.want(needed.0);
         finding.fix = package(&needed, family).map(|package| format!("install {package}"));
@@ -95,13 +95,13 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
 }
 
 /// An upgrade may leave the old kernel or libraries running.
-fn reboot(machine: &Machine, family: Family, report: &mut Report) -> Result<()> {
+fn reboot(machine: &Machine, family: Family, report: &mut InspectionReport) -> Result<()> {
     const FILE: &str = "/run/reboot-required";
     if machine.kernel_has(FILE) {
         let packages = machine.text("/run/reboot-required.pkgs")?.unwrap_or_default();
         let packages: Vec<_> = packages.split_whitespace().collect();
         report
-            .warns("reboot-required", "upgrades take effect after a reboot")
+            .warn("reboot-required", "upgrades take effect after a reboot")
             .file(FILE)
             .current(packages.join(" "))
             .fix("drain the node, then reboot it");
@@ -112,7 +112,7 @@ fn reboot(machine: &Machine, family: Family, report: &mut Report) -> Result<()> 
         && numbers(&newest) > numbers(&running)
     {
         report
-            .warns("reboot-required", "a newer kernel is installed than the running one")
+            .warn("reboot-required", "a newer kernel is installed than the running one")
             .current(running)
             .want(newest)
             .fix("drain the node, then reboot it");

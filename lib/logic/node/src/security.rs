@@ -1,20 +1,20 @@
 //! `SELinux` and `AppArmor`.
 
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const CONFIG: &str = "/etc/selinux/config";
 const ENFORCE: &str = "/sys/fs/selinux/enforce";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     selinux(machine, want, report)?;
     apparmor(machine, report);
     Ok(())
 }
 
-fn selinux(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+fn selinux(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     let text = machine.text(CONFIG)?.unwrap_or_default();
     let configured = (1..).zip(text.lines()).filter_map(|(number, line)| {
         Some((number, line.trim().strip_prefix("SELINUX=")?.trim().to_lowercase()))
@@ -24,7 +24,7 @@ fn selinux(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
     let enforced = running.as_deref().map(str::trim) == Some("1");
     let Some((line, mode)) = configured else {
         if enforced {
-            report.warns("selinux", "it is enforced, although not configured").file(ENFORCE);
+            report.warn("selinux", "it is enforced, although not configured").file(ENFORCE);
         } else {
             report.not_applicable("selinux", "it is not used here");
         }
@@ -32,14 +32,14 @@ fn selinux(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
     };
     if want.options.selinux_permissive && (mode == "enforcing" || enforced) {
         report
-            .mends("selinux", "permissive by request")
+            .fail_fixable("selinux", "permissive by request")
             .file(CONFIG)
             .line(line)
             .current(mode)
             .want("permissive");
-        report.wanted.push(machine.edited(CONFIG, permissive(&text)));
+        report.desired.push(machine.edited(CONFIG, permissive(&text)));
         if enforced {
-            report.wanted.push(Wanted::setting(ENFORCE, Some("0")));
+            report.desired.push(DesiredEntry::setting(ENFORCE, Some("0")));
         }
         return Ok(());
     }
@@ -52,7 +52,7 @@ fn selinux(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
         });
     if mode == "enforcing" && !labels {
         report
-            .fails("selinux", "it is enforced, but the policy has no rules for containers")
+            .fail("selinux", "it is enforced, but the policy has no rules for containers")
             .file(CONFIG)
             .line(line)
             .current(mode)
@@ -79,17 +79,14 @@ fn permissive(text: &str) -> String {
     lines.collect()
 }
 
-fn apparmor(machine: &Machine, report: &mut Report) {
+fn apparmor(machine: &Machine, report: &mut InspectionReport) {
     let enabled = machine.kernel_text("/sys/module/apparmor/parameters/enabled");
     let parser =
         ["/sbin/apparmor_parser", "/usr/sbin/apparmor_parser"].iter().any(|path| machine.exists(path));
     match enabled.as_deref().map(str::trim) {
         Some("Y") if !parser => {
             report
-                .fails(
-                    "apparmor",
-                    "the kernel has it, but without its parser containerd starts no containers",
-                )
+                .fail("apparmor", "the kernel has it, but without its parser containerd starts no containers")
                 .fix("install apparmor");
         }
         Some("Y") => {

@@ -6,12 +6,12 @@
 //! deleted, and swap.target is masked, through which systemd starts all of it.
 
 use conf::fstab::{Entry, Fstab};
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 use platform::Swap;
 
 use crate::machine::{UNIT_DIRECTORIES, UNITS, mask};
 use crate::{Machine, Result, Want, cgroup};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use records::Status;
 
 /// Goes before a line that is taken out of use.
@@ -31,7 +31,7 @@ const CLOUD_INIT: &str = "/etc/cloud/cloud.cfg.d/99-zz-node-prep.cfg";
 const ZRAM: &str = "/etc/systemd/zram-generator.conf";
 const KUBELET: &str = "https://kubernetes.io/docs/concepts/cluster-administration/swap-memory-management/";
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     if !want.is_node() {
         report.not_applicable("swap", "no kubelet runs here");
         return still_disabled(machine, false, report);
@@ -62,7 +62,7 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
 
 /// Reports what an earlier apply did against swap. It is not reverted: a kubelet that was set up without
 /// swap does not start with it.
-fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut Report) -> Result<()> {
+fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut InspectionReport) -> Result<()> {
     const CHECK: &str = "swap-disabled";
     const WHY: &str = "node-prep turned this swap off, which the platform no longer asks for";
     let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT.to_owned(), ZRAM.to_owned()];
@@ -79,23 +79,23 @@ fn still_disabled(machine: &Machine, is_swap_needed: bool, report: &mut Report) 
                 continue;
             };
             is_disabled = true;
-            report.fails(CHECK, WHY).file(&path).line(line).fix(fix);
+            report.fail(CHECK, WHY).file(&path).line(line).fix(fix);
         }
     }
     if (is_disabled || is_swap_needed) && machine.is_masked(TARGET) {
-        let finding = report.fails(CHECK, "no swap is activated at boot while swap.target is masked");
+        let finding = report.fail(CHECK, "no swap is activated at boot while swap.target is masked");
         finding.file(format!("{UNITS}/{TARGET}"));
         finding.fix("`systemctl unmask swap.target`, once the kubelet has failSwapOn: false");
     }
     Ok(())
 }
 
-fn limited(machine: &Machine, report: &mut Report) {
+fn limited(machine: &Machine, report: &mut InspectionReport) {
     let why = "LimitedSwap needs cgroup version 2";
     match cgroup::version(machine) {
         Some(2) => report.pass("swap", "pods may use some swap, with cgroup version 2"),
         Some(version) => report
-            .fails("swap", why)
+            .fail("swap", why)
             .current(format!("cgroup v{version}"))
             .want("cgroup v2")
             .reference(KUBELET),
@@ -103,25 +103,29 @@ fn limited(machine: &Machine, report: &mut Report) {
     };
 }
 
-fn fstab(machine: &Machine, report: &mut Report) -> Result<()> {
+fn fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const PATH: &str = "/etc/fstab";
     let Some(bytes) = machine.bytes(PATH)? else { return Ok(()) };
     let mut table = Fstab::new(bytes);
     let swaps: Vec<Entry> = table.entries().filter(Entry::is_swap).collect();
     for entry in &swaps {
         let source = String::from_utf8_lossy(&entry.source).into_owned();
-        report.mends("swap-fstab", "it comes back at every boot").file(PATH).line(entry.line).current(source);
+        report
+            .fail_fixable("swap-fstab", "it comes back at every boot")
+            .file(PATH)
+            .line(entry.line)
+            .current(source);
     }
     if !swaps.is_empty() {
         table.comment_out(&swaps, MARK);
-        report.wanted.push(machine.edited(PATH, table.as_bytes()));
+        report.desired.push(machine.edited(PATH, table.as_bytes()));
     }
     Ok(())
 }
 
 /// A unit of the administrator's gets a condition that never holds, one of a
 /// package is masked: neither is touched.
-fn units(machine: &Machine, report: &mut Report) -> Result<()> {
+fn units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     let mut seen = Vec::new();
     for directory in UNIT_DIRECTORIES {
         for unit in machine.files(directory, "swap") {
@@ -134,9 +138,9 @@ fn units(machine: &Machine, report: &mut Report) -> Result<()> {
                 continue;
             }
             let path = format!("{directory}/{unit}");
-            report.mends("swap-unit", "the unit creates swap").file(&path).current(unit.clone());
+            report.fail_fixable("swap-unit", "the unit creates swap").file(&path).current(unit.clone());
             let own = directory == UNITS;
-            report.wanted.push(if own { Wanted::file(drop_in, NEVER, 0o644) } else { mask(&unit) });
+            report.desired.push(if own { DesiredEntry::file(drop_in, NEVER, 0o644) } else { mask(&unit) });
         }
     }
     Ok(())
@@ -144,7 +148,7 @@ fn units(machine: &Machine, report: &mut Report) -> Result<()> {
 
 /// zram-generator takes its configuration from the first place that has one,
 /// and every drop-in (zram-generator.conf(5)).
-fn zram(machine: &Machine, report: &mut Report) -> Result<()> {
+fn zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const NAME: &str = "zram-generator.conf";
     const PLACES: [&str; 4] = ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd"];
     let mut files = Vec::new();
@@ -158,7 +162,7 @@ fn zram(machine: &Machine, report: &mut Report) -> Result<()> {
         let (lines, without) = zram_devices(&text);
         for line in &lines {
             report
-                .mends("swap-zram", "zram-generator creates compressed swap at boot")
+                .fail_fixable("swap-zram", "zram-generator creates compressed swap at boot")
                 .file(&path)
                 .line(*line);
         }
@@ -166,11 +170,11 @@ fn zram(machine: &Machine, report: &mut Report) -> Result<()> {
             continue;
         }
         if path.starts_with("/etc/") {
-            report.wanted.push(machine.edited(&path, without));
+            report.desired.push(machine.edited(&path, without));
         } else {
             let name = path.find("/systemd/").map_or("", |at| &path[at..]);
             let hides = "# By node-prep: no swap on Kubernetes nodes. Hides the one of the package.\n";
-            report.wanted.push(Wanted::file(format!("/etc{name}"), hides, 0o644));
+            report.desired.push(DesiredEntry::file(format!("/etc{name}"), hides, 0o644));
         }
     }
     Ok(())
@@ -205,20 +209,23 @@ fn zram_devices(text: &str) -> (Vec<u32>, String) {
     (swap, kept.collect())
 }
 
-fn services(machine: &Machine, report: &mut Report) {
+fn services(machine: &Machine, report: &mut InspectionReport) {
     for service in SERVICES {
         let script = format!("/etc/init.d/{}", service.trim_end_matches(".service"));
         let path = machine.unit(service).or_else(|| machine.exists(&script).then_some(script));
         if let Some(path) = path.filter(|_| !machine.is_masked(service)) {
-            report.mends("swap-service", "the service creates swap at boot").file(&path).current(service);
-            report.wanted.push(mask(service));
+            report
+                .fail_fixable("swap-service", "the service creates swap at boot")
+                .file(&path)
+                .current(service);
+            report.desired.push(mask(service));
         }
     }
 }
 
 /// cloud-init makes a swap file at the first boot of an instance if its
 /// configuration has a `swap` section; a size of 0 makes none.
-fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
+fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
     const NONE: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
     let section = |text: Option<String>| -> Option<u32> {
@@ -233,18 +240,18 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
             && !silenced
         {
             report
-                .mends("swap-cloud-init", "cloud-init creates swap at the first boot")
+                .fail_fixable("swap-cloud-init", "cloud-init creates swap at the first boot")
                 .file(path)
                 .line(line);
-            report.wanted.retain(|wanted| wanted.path().to_str() != Some(CLOUD_INIT));
-            report.wanted.push(Wanted::file(CLOUD_INIT, NONE, 0o644));
+            report.desired.retain(|wanted| wanted.path().to_str() != Some(CLOUD_INIT));
+            report.desired.push(DesiredEntry::file(CLOUD_INIT, NONE, 0o644));
         }
     }
     // What the cloud hands over is not ours to edit, and stronger than all files.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";
     if let Some(line) = section(machine.text(user_data)?) {
         report
-            .fails("swap-cloud-init", "the instance's user data creates swap")
+            .fail("swap-cloud-init", "the instance's user data creates swap")
             .file(user_data)
             .line(line)
             .fix("remove `swap` from the instance's user data");
@@ -252,7 +259,7 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> Result<()> {
     Ok(())
 }
 
-fn target(machine: &Machine, report: &mut Report) {
+fn target(machine: &Machine, report: &mut InspectionReport) {
     if machine.is_masked(TARGET) {
         return;
     }
@@ -260,12 +267,13 @@ fn target(machine: &Machine, report: &mut Report) {
     let why = "systemd starts swap units and GPT swap partitions through swap.target";
     let found = report.findings.iter().any(|judged| judged.finding.status == Status::Fail)
         || !areas(&machine.kernel_text("/proc/swaps").unwrap_or_default()).is_empty();
-    let finding = if found { report.mends("swap-target", why) } else { report.advises("swap-target", why) };
+    let finding =
+        if found { report.fail_fixable("swap-target", why) } else { report.warn_fixable("swap-target", why) };
     finding.file(format!("{UNITS}/{TARGET}")).want("masked").reference("systemd-gpt-auto-generator(8)");
-    report.wanted.push(mask(TARGET));
+    report.desired.push(mask(TARGET));
 }
 
-fn active(machine: &Machine, report: &mut Report) {
+fn active(machine: &Machine, report: &mut InspectionReport) {
     for unit in ["/run/systemd/generator.late", "/run/systemd/generator"].iter().flat_map(|directory| {
         let names = if machine.is_running() { machine.files(directory, "swap") } else { Vec::new() };
         names.into_iter().map(move |name| format!("{directory}/{name}"))
@@ -273,15 +281,15 @@ fn active(machine: &Machine, report: &mut Report) {
         if machine.is_masked("swap.target") {
             report.pass("swap-generated", "generated, but swap.target is masked").file(&unit);
         } else {
-            report.mends("swap-generated", "generated unit; masking swap.target stops it").file(&unit);
+            report.fail_fixable("swap-generated", "generated unit; masking swap.target stops it").file(&unit);
         }
     }
     for (path, _) in areas(&machine.kernel_text("/proc/swaps").unwrap_or_default()) {
         report
-            .mends("swap-active", "the kubelet refuses to start with swap")
+            .fail_fixable("swap-active", "the kubelet refuses to start with swap")
             .current(&*path)
             .reference(KUBELET);
-        report.wanted.push(Wanted::setting(format!("swap {path}"), None));
+        report.desired.push(DesiredEntry::setting(format!("swap {path}"), None));
     }
 }
 

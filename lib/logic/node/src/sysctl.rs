@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use cidr::Family;
 use conf::sysctl::{self, Assignment, DIRECTORIES, Loader, SYSCTL_CONF};
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 
 use crate::firewall::ufw;
 use crate::{Machine, Result, Want, modules};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use records::Finding;
 
 /// After `99-sysctl.conf`, the link to /etc/sysctl.conf of many distributions.
@@ -41,8 +41,12 @@ impl Tunable {
     /// Says that it has another value. Without those of the network pods reach nobody. The others
     /// can wait: the kubelet sets its own when it starts, unless protectKernelDefaults keeps it
     /// from that, and inotify begins with some room.
-    fn wrong<'a>(&self, check: &str, report: &'a mut Report) -> &'a mut Finding {
-        if self.is_namespaced() { report.mends(check, self.why) } else { report.advises(check, self.why) }
+    fn wrong<'a>(&self, check: &str, report: &'a mut InspectionReport) -> &'a mut Finding {
+        if self.is_namespaced() {
+            report.fail_fixable(check, self.why)
+        } else {
+            report.warn_fixable(check, self.why)
+        }
     }
 
     /// Whether each network namespace has its own.
@@ -134,7 +138,7 @@ fn advertisements(files: &Files, machine: &Machine, want: &Want) -> Vec<Tunable>
     keys.filter(only_unforwarded).map(|key| Tunable { key, value: 2, default: 2, least: None, why }).collect()
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     if !want.is_node() {
         // haproxy listens on every address, so balancers need no ip_nonlocal_bind.
         report.not_applicable("sysctl", "no kubelet runs here; lb-render writes what balancers need");
@@ -161,18 +165,18 @@ pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Resul
         now(tunable, machine, report)?;
     }
     outdated(&files, &after, report);
-    report.wanted.insert(0, Wanted::file(FILE, text, 0o644));
+    report.desired.insert(0, DesiredEntry::file(FILE, text, 0o644));
     Ok(())
 }
 
 /// Reports the lines of node-prep's file that it would no longer write.
-fn outdated(files: &Files, after: &Files, report: &mut Report) {
+fn outdated(files: &Files, after: &Files, report: &mut InspectionReport) {
     for line in files.ours().filter(|line| !line.key.is_empty()) {
         let is_wanted = after.ours().any(|wanted| (&wanted.key, &wanted.value) == (&line.key, &line.value));
         if !is_wanted {
             let current = format!("{} = {}", line.key.replace('/', "."), line.value.as_deref().unwrap_or(""));
             let why = "node-prep's file has a setting that the platform does not need";
-            report.mends("sysctl-file", why).file(FILE).line(line.line).current(current);
+            report.fail_fixable("sysctl-file", why).file(FILE).line(line.line).current(current);
         }
     }
 }
@@ -261,7 +265,7 @@ impl Files {
 }
 
 /// What will run after a boot, and after `sysctl --system`.
-fn persisted(tunable: &Tunable, ours: bool, files: &Files, after: &Files, report: &mut Report) {
+fn persisted(tunable: &Tunable, ours: bool, files: &Files, after: &Files, report: &mut InspectionReport) {
     let name = tunable.key.replace('/', ".");
     let wanted = || tunable.least.unwrap_or(tunable.value).to_string();
     let good = |winner: &Option<Assignment>| match winner.as_ref().and_then(|one| one.value.as_ref()) {
@@ -274,7 +278,7 @@ fn persisted(tunable: &Tunable, ours: bool, files: &Files, after: &Files, report
     };
     if let Some((when, Some(winner))) = after.winners(&tunable.key).into_iter().find(|(_, one)| !good(one)) {
         report
-            .fails("sysctl-file", format!("{}, but this line overrides node-prep's {when}", tunable.why))
+            .fail("sysctl-file", format!("{}, but this line overrides node-prep's {when}", tunable.why))
             .file(&winner.file)
             .line(winner.line)
             .current(said(&winner))
@@ -296,7 +300,7 @@ fn persisted(tunable: &Tunable, ours: bool, files: &Files, after: &Files, report
             // Once node-prep manages the machine, a missing line is drift.
             let is_managed = files.ours().any(|line| !line.key.is_empty());
             let finding = if is_managed {
-                report.mends("sysctl-file", tunable.why)
+                report.fail_fixable("sysctl-file", tunable.why)
             } else {
                 tunable.wrong("sysctl-file", report)
             };
@@ -317,7 +321,7 @@ fn reference(tunable: &Tunable) -> &'static str {
 }
 
 /// What runs now.
-fn now(tunable: &Tunable, machine: &Machine, report: &mut Report) -> Result<()> {
+fn now(tunable: &Tunable, machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     if !machine.is_running() {
         return Ok(());
     }
@@ -329,7 +333,7 @@ fn now(tunable: &Tunable, machine: &Machine, report: &mut Report) -> Result<()> 
         }
         Some(value) if machine.is_container() && !tunable.is_namespaced() => {
             report
-                .warns("sysctl", format!("{}; it must be set on the container's host", tunable.why))
+                .warn("sysctl", format!("{}; it must be set on the container's host", tunable.why))
                 .file(&path)
                 .current(value.trim())
                 .want(wanted)
@@ -337,15 +341,15 @@ fn now(tunable: &Tunable, machine: &Machine, report: &mut Report) -> Result<()> 
         }
         Some(value) => {
             tunable.wrong("sysctl", report).file(&path).current(value.trim()).want(&*wanted);
-            report.wanted.push(Wanted::setting(path, Some(&wanted)));
+            report.desired.push(DesiredEntry::setting(path, Some(&wanted)));
         }
         None if tunable.key.starts_with("net/bridge/") && modules::can_be_had(machine, "br_netfilter")? => {
-            report.mends("sysctl", tunable.why).file(&path).want(&*wanted);
-            report.wanted.push(Wanted::setting(path, Some(&wanted)));
+            report.fail_fixable("sysctl", tunable.why).file(&path).want(&*wanted);
+            report.desired.push(DesiredEntry::setting(path, Some(&wanted)));
         }
         None => {
             report
-                .fails("sysctl", format!("{}, but the kernel does not have it", tunable.why))
+                .fail("sysctl", format!("{}, but the kernel does not have it", tunable.why))
                 .file(&path)
                 .want(wanted);
         }
@@ -374,10 +378,10 @@ mod tests {
         let platform = platform::parse(document).unwrap();
         let want =
             Want { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
-        let mut report = Report::new("t", "w1");
+        let mut report = InspectionReport::new("t", "w1");
         look(&Machine::tree(tree.path()), &want, &mut report).unwrap();
         let failed = report.findings.iter().filter(|judged| judged.finding.status == Status::Fail);
-        let (mended, left): (Vec<_>, Vec<_>) = failed.partition(|judged| judged.mended);
+        let (mended, left): (Vec<_>, Vec<_>) = failed.partition(|judged| judged.is_fixable);
         (
             mended.iter().filter_map(|judged| judged.finding.want.clone()).collect(),
             left.iter().filter_map(|judged| judged.finding.file.clone()).collect(),

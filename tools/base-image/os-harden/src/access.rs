@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use fault::{Fault, FaultKind};
-use file_transaction::{Live, Refused};
+use file_transaction::{LiveSettings, SettingError};
 use node::Kernel;
 use process::{ProcessExit, RunOptions};
 
@@ -41,13 +41,13 @@ impl Access {
         Self { root, running }
     }
 
-    fn place(&self, name: &str) -> Result<PathBuf, Refused> {
+    fn place(&self, name: &str) -> Result<PathBuf, SettingError> {
         files::resolve_in_root(&self.root, Path::new(name)).map_err(|error| refused(error.kind(), &error))
     }
 }
 
-impl Live for Access {
-    fn read(&self, name: &str) -> Result<Option<String>, Refused> {
+impl LiveSettings for Access {
+    fn read(&self, name: &str) -> Result<Option<String>, SettingError> {
         if is_kernels(name) {
             return if self.running { Kernel.read(name) } else { Ok(None) };
         }
@@ -55,7 +55,7 @@ impl Live for Access {
         Ok(found.map(|found| value(found.mode() & 0o7777, (found.uid(), found.gid()))))
     }
 
-    fn write(&self, name: &str, value: Option<&str>) -> Result<(), Refused> {
+    fn write(&self, name: &str, value: Option<&str>) -> Result<(), SettingError> {
         if is_kernels(name) {
             return if self.running { Kernel.write(name, value) } else { Ok(()) };
         }
@@ -69,17 +69,17 @@ impl Live for Access {
         done.map_err(|error| refused(Fault::kind(&error), &format!("changing {name}: {error}")))
     }
 
-    fn settle(&self, files: &[PathBuf]) -> Result<(), Refused> {
+    fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError> {
         if !self.running {
             return Ok(());
         }
-        Kernel.settle(files)?;
+        Kernel.reload(files)?;
         if files.iter().any(|file| file.starts_with("/etc/ssh")) { reload_sshd() } else { Ok(()) }
     }
 }
 
 /// Tests the configuration before the daemon gets it: a wrong one would let nobody in.
-fn reload_sshd() -> Result<(), Refused> {
+fn reload_sshd() -> Result<(), SettingError> {
     for unit in ["ssh.service", "sshd.service"] {
         if Kernel.read(&format!("service {unit}"))?.is_some() {
             run(Command::new("/usr/sbin/sshd").arg("-t"))?;
@@ -89,7 +89,7 @@ fn reload_sshd() -> Result<(), Refused> {
     Ok(())
 }
 
-fn run(command: &mut Command) -> Result<(), Refused> {
+fn run(command: &mut Command) -> Result<(), SettingError> {
     let name = command.get_program().to_string_lossy().into_owned();
     let done = process::run(command, &RunOptions::with_timeout(Duration::from_mins(1)));
     let done = done.map_err(|error| refused(FaultKind::Unavailable, &error))?;
@@ -100,8 +100,8 @@ fn run(command: &mut Command) -> Result<(), Refused> {
     Err(refused(FaultKind::Unavailable, &format!("{name}: {}", said.lines().next().unwrap_or("it failed"))))
 }
 
-fn refused(kind: FaultKind, why: &dyn std::fmt::Display) -> Refused {
-    Refused { kind, why: why.to_string() }
+fn refused(kind: FaultKind, why: &dyn std::fmt::Display) -> SettingError {
+    SettingError { kind, message: why.to_string() }
 }
 
 #[cfg(test)]

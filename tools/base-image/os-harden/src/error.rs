@@ -39,8 +39,8 @@ impl From<node::Error> for Error {
     }
 }
 
-impl From<file_transaction::Refused> for Error {
-    fn from(error: file_transaction::Refused) -> Self {
-        Self { kind: error.kind, why: error.why }
+impl From<file_transaction::SettingError> for Error {
+    fn from(error: file_transaction::SettingError) -> Self {
+        Self { kind: error.kind, why: error.message }
     }
 }

@@ -98,7 +98,7 @@ use std::time::SystemTime;
 
 use clap::{Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out, Steps};
-use file_transaction::Tree;
+use file_transaction::FileTree;
 use nix::sys::stat::{Mode, umask};
 use plan_apply::{Keep, Place, Undo};
 use records::{Change, Finding, Rule, Severity};
@@ -236,13 +236,13 @@ fn apply(job: &Job, keep: usize, out: &mut Out) -> cli::Result {
 }
 
 /// Reverts what an interrupted run left behind, and returns those changes.
-fn roll_back(tree: &Tree, out: &mut Out) -> cli::Result<Vec<Change>> {
+fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
     let mut changes = Vec::new();
     if tree.has_journals().doing("comparing")? {
         let mut writer = tree.open().doing("taking the lock")?;
         for taken in writer.recover().doing("undoing an unfinished change")? {
             cli::warn(format!("change {} was left unfinished: undone", taken.id));
-            for path in &taken.foreign {
+            for path in &taken.conflicts {
                 cli::warn(format!("{} was changed by another program: left alone", path.display()));
             }
             changes.extend(taken.changes);
@@ -290,7 +290,7 @@ fn report_rest(done: &str, rest: &[Finding]) {
 }
 
 impl Job {
-    fn read(&self) -> cli::Result<(Findings, Tree)> {
+    fn read(&self) -> cli::Result<(Findings, FileTree)> {
         let findings = Findings::read(&self.file)?;
         findings.check_origin(&self.place)?;
         let tree = tree(&self.place, &findings.audit.target)?;
@@ -298,7 +298,7 @@ impl Job {
     }
 }
 
-fn tree(place: &Place, name: &str) -> cli::Result<Tree> {
+fn tree(place: &Place, name: &str) -> cli::Result<FileTree> {
     let root: PathBuf = place.root.canonicalize().doing(format!("opening {}", place.root.display()))?;
-    Ok(place.tree(TOOL, name)?.running(Rc::new(Access::new(root, place.is_live()))))
+    Ok(place.tree(TOOL, name)?.with_live_settings(Rc::new(Access::new(root, place.is_live()))))
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use cli::Context;
 use conf::sysctl;
-use file_transaction::{Live, Wanted};
+use file_transaction::{DesiredEntry, LiveSettings};
 use hardening::Files;
 use node::{Kernel, Machine};
 use plan_apply::Place;
@@ -154,26 +154,26 @@ impl Staged {
     }
 
     /// Returns the changes, for the change engine.
-    pub(crate) fn wanted(&self) -> Vec<Wanted> {
+    pub(crate) fn wanted(&self) -> Vec<DesiredEntry> {
         let shadow = self.canonical(SHADOW);
         let files = self.contents.iter().map(|(path, content)| {
             let Some((text, stat)) = content.as_ref().zip(self.stats.get(path)) else {
-                return Wanted::absent(path);
+                return DesiredEntry::absent(path);
             };
-            let wanted = Wanted::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
+            let wanted = DesiredEntry::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
             if *path == shadow { wanted.secret() } else { wanted }
         });
-        let masks = self.masks.iter().map(|unit| Wanted::link(format!("{UNITS}/{unit}"), "/dev/null"));
+        let masks = self.masks.iter().map(|unit| DesiredEntry::link(format!("{UNITS}/{unit}"), "/dev/null"));
         let stats = self.stats.iter().filter(|(path, _)| !self.contents.contains_key(*path));
         let stats = stats.map(|(path, stat)| {
-            Wanted::setting(path, Some(&access::value(stat.mode, (stat.user, stat.group))))
+            DesiredEntry::setting(path, Some(&access::value(stat.mode, (stat.user, stat.group))))
         });
         let stops = self
             .masks
             .iter()
             .filter(|_| self.is_running())
-            .map(|unit| Wanted::setting(format!("service {unit}"), None));
-        let parameters = self.parameters.iter().map(|(path, value)| Wanted::setting(path, Some(value)));
+            .map(|unit| DesiredEntry::setting(format!("service {unit}"), None));
+        let parameters = self.parameters.iter().map(|(path, value)| DesiredEntry::setting(path, Some(value)));
         files.chain(masks).chain(stats).chain(stops).chain(parameters).collect()
     }
 }

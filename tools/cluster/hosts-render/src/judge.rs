@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use cidr::Family;
 use conf::hosts::{Entry, Hosts, ManagedBlock};
-use file_transaction::{Report, Wanted};
+use file_transaction::{DesiredEntry, InspectionReport};
 use node::Machine;
 use platform::{Host, HostsLine, Platform, Role};
 use records::{Finding, Status};
@@ -35,18 +35,18 @@ fn nodes(platform: &Platform) -> impl Iterator<Item = HostsLine> {
 }
 
 /// Judges the table of a machine.
-pub(crate) fn look(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<Report> {
+pub(crate) fn look(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<InspectionReport> {
     let bytes = machine.bytes(FILE)?.unwrap_or_default();
-    let mut report = Report::new(TOOL, &host.name);
+    let mut report = InspectionReport::new(TOOL, &host.name);
     cloud_init(machine, &mut report)?;
     if let Some(wanted) = judge(&Hosts::new(bytes), platform, host, &mut report) {
-        report.wanted.push(machine.edited(FILE, wanted.as_bytes()));
+        report.desired.push(machine.edited(FILE, wanted.as_bytes()));
     }
     Ok(report)
 }
 
 /// cloud-init writes the table anew at every boot if it is told to manage it.
-fn cloud_init(machine: &Machine, report: &mut Report) -> node::Result<()> {
+fn cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
     const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
     const OURS: &str = "/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg";
     const LEFT_ALONE: &str =
@@ -61,16 +61,16 @@ fn cloud_init(machine: &Machine, report: &mut Report) -> node::Result<()> {
     }
     if let Some((path, line, value)) = last.filter(|(.., value)| is_rewriting(value)) {
         let why = "cloud-init rewrites the file at every boot, which removes the block";
-        let finding = report.mends("hosts-cloud-init", why).file(path).line(line);
+        let finding = report.fail_fixable("hosts-cloud-init", why).file(path).line(line);
         finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
-        report.wanted.push(Wanted::file(OURS, LEFT_ALONE, 0o644));
+        report.desired.push(DesiredEntry::file(OURS, LEFT_ALONE, 0o644));
     }
     // What the cloud hands over is not ours to edit, and stronger than all files.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";
     let text = machine.text(user_data)?.unwrap_or_default();
     if let Some((line, value)) = managed(&text).filter(|(_, value)| is_rewriting(value)) {
         let why = "set in the instance's user data: cloud-init rewrites the file at every boot";
-        let finding = report.fails("hosts-cloud-init", why).file(user_data).line(line);
+        let finding = report.fail("hosts-cloud-init", why).file(user_data).line(line);
         finding.current(format!("manage_etc_hosts: {value}")).fix("remove it from the instance's user data");
     }
     Ok(())
@@ -91,7 +91,7 @@ fn is_rewriting(value: &str) -> bool {
 }
 
 /// What is wrong with the marks, a sentence each.
-pub(crate) fn damage(report: &Report) -> impl Iterator<Item = String> {
+pub(crate) fn damage(report: &InspectionReport) -> impl Iterator<Item = String> {
     let found = report.findings.iter().map(|judged| &judged.finding);
     found
         .filter(|finding| finding.check == MARKS && finding.status == Status::Fail)
@@ -99,13 +99,13 @@ pub(crate) fn damage(report: &Report) -> impl Iterator<Item = String> {
 }
 
 /// The table as it ought to be; none if it is, or if its marks are damaged.
-fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> Option<Hosts> {
+fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut InspectionReport) -> Option<Hosts> {
     let cluster = &platform.cluster.name;
     let blocks = match now.managed_blocks() {
         Ok(blocks) => blocks,
         Err(wrong) => {
             for error in wrong {
-                let finding = report.fails(MARKS, error.problem.to_string());
+                let finding = report.fail(MARKS, error.problem.to_string());
                 finding.file(FILE).line(error.line).fix("repair the marker, or delete the block's lines");
             }
             return None;
@@ -131,10 +131,10 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
             ours.map(|block| block.first_line);
     } else if ours.is_none() && nodes(platform).all(is_known) {
         let why = "the names are there, but not in the managed block";
-        report.advises("hosts-block", why).file(FILE);
+        report.warn_fixable("hosts-block", why).file(FILE);
     } else {
         let why = "hosts that do not know each other's names cannot join the cluster";
-        report.mends("hosts-block", why).file(FILE).line = ours.map(|block| block.first_line);
+        report.fail_fixable("hosts-block", why).file(FILE).line = ours.map(|block| block.first_line);
     }
     for block in blocks.iter().filter(|block| block.name != *cluster) {
         former_name(block, &theirs, platform, report);
@@ -145,7 +145,7 @@ fn judge(now: &Hosts, platform: &Platform, host: &Host, report: &mut Report) -> 
 }
 
 /// Reports another block that has a control plane node of this cluster: the cluster was renamed.
-fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, report: &mut Report) {
+fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, report: &mut InspectionReport) {
     let is_listed = |line: HostsLine| {
         let mut inside =
             entries.iter().filter(|entry| (block.first_line..=block.last_line).contains(&entry.line));
@@ -155,7 +155,7 @@ fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, rep
     };
     if platform.with_role(Role::ControlPlane).flat_map(|host| platform.hosts_lines(host)).any(is_listed) {
         let why = "this block lists the cluster's nodes under another cluster name, and is no longer updated";
-        let finding = report.fails("hosts-renamed", why).file(FILE).line(block.first_line);
+        let finding = report.fail("hosts-renamed", why).file(FILE).line(block.first_line);
         finding.current(&block.name).want(&platform.cluster.name);
         finding.fix(format!(
             "if the cluster was renamed, delete lines {} to {}",
@@ -165,7 +165,12 @@ fn former_name(block: &ManagedBlock, entries: &[Entry], platform: &Platform, rep
 }
 
 /// Lines that are somebody else's.
-fn others(entries: impl Iterator<Item = Entry>, platform: &Platform, host: &Host, report: &mut Report) {
+fn others(
+    entries: impl Iterator<Item = Entry>,
+    platform: &Platform,
+    host: &Host,
+    report: &mut InspectionReport,
+) {
     let mut known: BTreeMap<String, Vec<IpAddr>> = BTreeMap::new();
     for line in named(platform) {
         for name in line.names {
@@ -186,7 +191,7 @@ fn others(entries: impl Iterator<Item = Entry>, platform: &Platform, host: &Host
                     let first =
                         *seen.entry((lower, Family::from_address(entry.address))).or_insert(entry.line);
                     if first != entry.line {
-                        let finding = report.warns("hosts-duplicate", format!("line {first} names it too"));
+                        let finding = report.warn("hosts-duplicate", format!("line {first} names it too"));
                         finding.file(FILE).line(entry.line).current(format!("{} {name}", entry.address));
                     }
                     continue;
@@ -194,7 +199,7 @@ fn others(entries: impl Iterator<Item = Entry>, platform: &Platform, host: &Host
             };
             told.entry(trouble).or_default().push(name);
             if *name != lower {
-                let finding = report.warns("hosts-case", "Kubernetes only accepts lower-case names");
+                let finding = report.warn("hosts-case", "Kubernetes only accepts lower-case names");
                 finding.file(FILE).line(entry.line).current(name).want(lower).reference("RFC 1123");
             }
         }
@@ -218,32 +223,32 @@ enum Trouble {
 }
 
 impl Trouble {
-    fn tell(self, report: &mut Report) -> &mut Finding {
+    fn tell(self, report: &mut InspectionReport) -> &mut Finding {
         match self {
-            Self::Said => report.warns(
+            Self::Said => report.warn(
                 "hosts-duplicate",
                 "already in the block; this line would keep an old address when the block changes",
             ),
             Self::Loopback => report
-                .warns(
+                .warn(
                     "hosts-loopback",
                     "the host's own name resolves to an address that other hosts cannot reach",
                 )
                 .reference("kubernetes-sigs/kubespray#2368"),
             Self::Conflict => {
-                report.fails("hosts-conflict", "the name has two addresses, and either may be used")
+                report.fail("hosts-conflict", "the name has two addresses, and either may be used")
             }
         }
     }
 }
 
 /// Much asks for localhost, the kubelet's health check among it.
-fn localhost(hosts: &Hosts, report: &mut Report) {
+fn localhost(hosts: &Hosts, report: &mut InspectionReport) {
     let is = |entry: &Entry| entry.names.iter().any(|name| name.eq_ignore_ascii_case("localhost"));
     let named: Vec<Entry> = hosts.entries().filter(is).collect();
     if let Some(strange) = named.iter().find(|entry| !entry.address.is_loopback()) {
         report
-            .fails("hosts-localhost", "localhost points to another machine")
+            .fail("hosts-localhost", "localhost points to another machine")
             .file(FILE)
             .line(strange.line)
             .current(strange.address.to_string())
@@ -252,7 +257,7 @@ fn localhost(hosts: &Hosts, report: &mut Report) {
         report.pass("hosts-localhost", "localhost is this machine").file(FILE).line(first.line);
     } else {
         report
-            .warns("hosts-localhost", "no line for localhost, which some resolvers need")
+            .warn("hosts-localhost", "no line for localhost, which some resolvers need")
             .file(FILE)
             .want("127.0.0.1 localhost")
             .fix("add the line")
@@ -271,7 +276,7 @@ mod tests {
     fn found(text: &str) -> Vec<(String, Status, Option<u32>)> {
         let named = PLATFORM.replace("network:\n", "network:\n  domain: lab.example\n");
         let platform = platform::parse(&named).unwrap();
-        let mut report = Report::new(TOOL, "cp1");
+        let mut report = InspectionReport::new(TOOL, "cp1");
         judge(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
         let all = report.findings.into_iter().map(|judged| judged.finding);
         all.filter(|finding| finding.status != Status::Pass && finding.check != "hosts-block")
@@ -304,7 +309,7 @@ mod tests {
     fn names_that_somebody_else_wrote_down_are_known() {
         let block = |text: &str| {
             let platform = platform::parse(PLATFORM).unwrap();
-            let mut report = Report::new(TOOL, "cp1");
+            let mut report = InspectionReport::new(TOOL, "cp1");
             judge(&Hosts::new(text), &platform, platform.host("cp1").unwrap(), &mut report);
             report
                 .findings

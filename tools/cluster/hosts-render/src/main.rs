@@ -80,7 +80,7 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
-use file_transaction::{Report, Tree};
+use file_transaction::{FileTree, InspectionReport};
 use node::Machine;
 use plan_apply::{Keep, Place, Undo};
 use platform::Platform;
@@ -141,7 +141,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Verb::Apply { job, keep } => {
             let platform = job.platform()?;
             let looked = job.look(&platform, Some(out))?.sound()?;
-            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
             plan_apply::verify(&looked.report, &job.look(&platform, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(judge::TOOL, out),
@@ -156,8 +156,8 @@ fn render(platform: &Platform, out: &mut Out) -> cli::Result {
 
 /// What was found on a machine, and what is wanted of it.
 struct Looked {
-    tree: Tree,
-    report: Report,
+    tree: FileTree,
+    report: InspectionReport,
 }
 
 impl Job {

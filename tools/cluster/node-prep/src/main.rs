@@ -108,7 +108,7 @@ use std::rc::Rc;
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Answer, Context, Input, Out};
-use file_transaction::{Report, Tree};
+use file_transaction::{FileTree, InspectionReport};
 use node::{Area, Kernel, Machine, Options, Want};
 use plan_apply::{Keep, Place, Undo};
 use platform::Platform;
@@ -216,7 +216,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             upgrade::refuse(job)?;
             let platform = job.platform()?;
             let looked = job.look(&platform, Some(out))?;
-            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
             let packages = upgrade::apply(job, &looked, out)?;
             let mut after = job.look(&platform, None)?.report;
             warn_of_unreachable(&mut after, &job.place);
@@ -228,9 +228,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Turns into warnings what plan and apply can do nothing about: checks that cannot be made here, and in
 /// a container the kernel of its host.
-fn warn_of_unreachable(report: &mut Report, place: &Place) {
+fn warn_of_unreachable(report: &mut InspectionReport, place: &Place) {
     let is_container = machine(place).is_container();
-    for judged in report.findings.iter_mut().filter(|judged| !judged.mended && judged.finding.is_failing()) {
+    for judged in
+        report.findings.iter_mut().filter(|judged| !judged.is_fixable && judged.finding.is_failing())
+    {
         let finding = &mut judged.finding;
         let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
             && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));
@@ -247,9 +249,9 @@ fn both(one: Answer, other: Answer) -> Answer {
 
 /// What was found on a machine, and what is wanted of it.
 struct Looked {
-    tree: Tree,
+    tree: FileTree,
     host: String,
-    report: Report,
+    report: InspectionReport,
     packages: Vec<&'static str>,
     has_joined: bool,
 }
@@ -275,12 +277,12 @@ impl Job {
         let mut looked = Looked {
             tree,
             host: host.name.clone(),
-            report: Report::new(node::TOOL, &host.name),
+            report: InspectionReport::new(node::TOOL, &host.name),
             packages: Vec::new(),
             has_joined: machine.has_joined(),
         };
         for area in self.areas() {
-            looked.report.add(node::look(area, &machine, &want).doing("looking at the machine")?);
+            looked.report.append(node::look(area, &machine, &want).doing("looking at the machine")?);
         }
         if self.is_about_packages() {
             looked.packages = node::missing_packages(&machine, &want).doing("looking at the machine")?;
@@ -315,7 +317,7 @@ fn machine(place: &Place) -> Machine {
     if place.is_live() { Machine::running() } else { Machine::tree(&place.root) }
 }
 
-fn tree(place: &Place, host: &str) -> cli::Result<Tree> {
+fn tree(place: &Place, host: &str) -> cli::Result<FileTree> {
     let tree = place.tree("node-prep", host)?;
-    Ok(if place.is_live() { tree.running(Rc::new(Kernel)) } else { tree })
+    Ok(if place.is_live() { tree.with_live_settings(Rc::new(Kernel)) } else { tree })
 }

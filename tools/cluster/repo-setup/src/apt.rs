@@ -1,7 +1,7 @@
 //! apt: sources, keyrings, pins.
 
 use conf::apt::{Format, Source, SourcesFile};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use node::Machine;
 
 use crate::repository::{Repository, is_dead, is_garbled, minor_of, same};
@@ -39,12 +39,12 @@ impl Files {
     }
 
     /// One line apt does not understand, and it reads no source at all.
-    pub(crate) fn judge(&self, report: &mut Report) {
+    pub(crate) fn judge(&self, report: &mut InspectionReport) {
         for file in &self.files {
             for line in file.sources.malformed_lines() {
                 let text = file.sources.as_str().lines().nth(line as usize - 1).unwrap_or_default();
-                let finding = report
-                    .fails("sources-malformed", "apt cannot parse it, and then reads no sources at all");
+                let finding =
+                    report.fail("sources-malformed", "apt cannot parse it, and then reads no sources at all");
                 finding
                     .file(&file.path)
                     .line(line)
@@ -59,7 +59,7 @@ impl Files {
         &mut self,
         machine: &Machine,
         want: &Want,
-        report: &mut Report,
+        report: &mut InspectionReport,
     ) -> node::Result<Barred> {
         let mut barred = Barred::default();
         if want.repository == Repository::Kubernetes {
@@ -81,14 +81,14 @@ impl Files {
     }
 
     /// What has to be written.
-    pub(crate) fn wanted(self, machine: &Machine, report: &mut Report) {
+    pub(crate) fn wanted(self, machine: &Machine, report: &mut InspectionReport) {
         for file in self.files.into_iter().filter(|file| file.sources.as_str() != file.before) {
             if is_garbled(&file.before) {
-                let finding = report.fails("encoding", "not UTF-8, so it is not edited").file(&file.path);
+                let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.wanted.push(machine.edited(&file.path, file.sources.as_str()));
+            report.desired.push(machine.edited(&file.path, file.sources.as_str()));
         }
     }
 
@@ -117,7 +117,7 @@ impl Files {
     }
 
     /// Repositories nothing new comes to are switched off.
-    fn bury(&mut self, report: &mut Report) {
+    fn bury(&mut self, report: &mut InspectionReport) {
         for (at, source) in
             self.found(|source| source.enabled && source.uris.iter().any(|uri| is_dead(uri, &source.suites)))
         {
@@ -127,14 +127,14 @@ impl Files {
                 continue;
             }
             let why = "frozen in 2023 and removed in 2024: every update fails";
-            let finding = report.mends("repository-dead", why).file(&file.path).line(source.line);
+            let finding = report.fail_fixable("repository-dead", why).file(&file.path).line(source.line);
             finding.current(source.uris.join(" ")).reference("kubernetes/release#3524");
             file.sources.disable(&source);
         }
     }
 
     /// The one source that stays: one that apt looks at, and the right one, if there is one.
-    fn choose(&mut self, want: &Want, report: &mut Report) -> Option<Found> {
+    fn choose(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
         let is = |source: &Source| {
             let binary = source.types.iter().any(|kind| kind == "deb");
             binary && source.uris.iter().any(|uri| want.repository.prefix(uri).is_some())
@@ -150,7 +150,7 @@ impl Files {
                 shared_stanza("repository-twice", &file.path, &source, report);
                 continue;
             }
-            let finding = report.mends("repository-twice", "the same packages come from two sources");
+            let finding = report.fail_fixable("repository-twice", "the same packages come from two sources");
             finding.file(&file.path).line(source.line).current(source.uris.join(" "));
             file.sources.disable(&source);
         }
@@ -158,7 +158,13 @@ impl Files {
     }
 
     /// Edits a source that is there.
-    fn mend(&mut self, (at, source): &Found, keyring: Option<&str>, want: &Want, report: &mut Report) {
+    fn mend(
+        &mut self,
+        (at, source): &Found,
+        keyring: Option<&str>,
+        want: &Want,
+        report: &mut InspectionReport,
+    ) {
         let File { path, sources, .. } = &mut self.files[*at];
         let before = sources.clone();
         let line = source.line;
@@ -166,14 +172,18 @@ impl Files {
             return shared_stanza("repository-uri", path, source, report);
         }
         if !source.enabled {
-            report.mends("repository", "it is disabled").file(&*path).line(line).current("Enabled: no");
+            report
+                .fail_fixable("repository", "it is disabled")
+                .file(&*path)
+                .line(line)
+                .current("Enabled: no");
             sources.enable(source);
         }
         if let [uri] = source.uris.as_slice() {
             let place = want.place(Some(uri));
             if !same(uri, &place) {
                 let (check, why) = want.wrong_place(uri);
-                report.mends(check, why).file(&*path).line(line).current(uri).want(&place);
+                report.fail_fixable(check, why).file(&*path).line(line).current(uri).want(&place);
                 sources.set_uri(source, &place);
             }
         }
@@ -182,20 +192,23 @@ impl Files {
         let listed =
             |wanted: &str, now: &[String]| wanted.is_empty() || now.iter().any(|word| word == wanted);
         if !listed(&suites, &source.suites) || !listed(&components, &source.components) {
-            let finding = report.mends("repository-suite", "apt finds no packages for this release there");
+            let finding =
+                report.fail_fixable("repository-suite", "apt finds no packages for this release there");
             finding.file(&*path).line(line).current(now.join(" ").trim());
             finding.want(format!("{suites} {components}").trim());
             sources.set_suites(source, &suites, &components);
         }
         if source.option("trusted").is_some_and(|value| value.eq_ignore_ascii_case("yes")) {
-            let finding = report.mends("repository-trusted", "an attacker in between could replace packages");
+            let finding =
+                report.fail_fixable("repository-trusted", "an attacker in between could replace packages");
             finding.file(&*path).line(line).current("trusted=yes");
             sources.set_option(source, "trusted", None);
         }
         if let Some(keyring) = keyring.filter(|keyring| source.option("signed-by") != Some(keyring)) {
             let why =
                 "only the repository's own key should be trusted for its packages, not every key apt has";
-            let finding = report.mends("repository-signed-by", why).file(&*path).line(line).want(keyring);
+            let finding =
+                report.fail_fixable("repository-signed-by", why).file(&*path).line(line).want(keyring);
             finding.current = source.option("signed-by").map(str::to_owned);
             sources.set_option(source, "signed-by", Some(keyring));
         }
@@ -209,7 +222,7 @@ impl Files {
     }
 
     /// Adds a source of its own.
-    fn add(&mut self, keyring: &str, want: &Want, report: &mut Report) {
+    fn add(&mut self, keyring: &str, want: &Want, report: &mut InspectionReport) {
         let path = format!("{PARTS}/{}.sources", want.repository.name());
         let place = want.place(None);
         let [suites, components] = suites(want);
@@ -217,7 +230,7 @@ impl Files {
             if components.is_empty() { components } else { format!("Components: {components}\n") };
         let stanza =
             format!("Types: deb\nURIs: {place}\nSuites: {suites}\n{components}Signed-By: {keyring}\n");
-        report.mends("repository", "apt knows no packages of it").file(&path).want(place);
+        report.fail_fixable("repository", "apt knows no packages of it").file(&path).want(place);
         if let Some(file) = self.files.iter_mut().find(|file| file.path == path) {
             file.sources.push(&stanza);
         } else {
@@ -228,8 +241,8 @@ impl Files {
 }
 
 /// Reports a stanza that is not edited, because that would change other repositories too.
-fn shared_stanza(check: &str, path: &str, source: &Source, report: &mut Report) {
-    let finding = report.fails(check, "it shares a stanza with other repositories");
+fn shared_stanza(check: &str, path: &str, source: &Source, report: &mut InspectionReport) {
+    let finding = report.fail(check, "it shares a stanza with other repositories");
     finding.file(path).line(source.line).current(source.uris.join(" ")).fix("give it a stanza of its own");
 }
 
@@ -248,7 +261,7 @@ fn keyring(
     machine: &Machine,
     want: &Want,
     barred: &mut Barred,
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> node::Result<Option<String>> {
     let stem = match want.repository {
         Repository::Kubernetes => "kubernetes-apt-keyring",
@@ -276,7 +289,7 @@ fn keyring(
     }
     if signed_by.is_some() && named.is_none() {
         let why = "a fingerprint names one of the keys apt trusts for everything";
-        report.warns("repository-signed-by", why).want(&usual[0]).fix("give the key with --key");
+        report.warn("repository-signed-by", why).want(&usual[0]).fix("give the key with --key");
         return Ok(None);
     }
     let places = named.map_or_else(|| usual.to_vec(), |named| vec![named]);
@@ -291,12 +304,12 @@ fn keyring(
     }
     barred.misses(want);
     let fix = format!("fetch {} and give it with --key", want.repository.key_url(want.system, want.minor));
-    report.fails("key-file", "apt cannot check its packages: the key is missing").file(&places[0]).fix(fix);
+    report.fail("key-file", "apt cannot check its packages: the key is missing").file(&places[0]).fix(fix);
     Ok(Some(places[0].clone()))
 }
 
 /// Puts a key where it ought to be.
-fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut Report) -> node::Result<()> {
+fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
     let now = machine.bytes(path)?;
     if now.as_ref() == Some(&content) {
         report.pass("key-file", "it is where apt looks for it").file(path);
@@ -305,10 +318,10 @@ fn put(path: &str, content: Vec<u8>, machine: &Machine, report: &mut Report) -> 
     let same_key = now.as_deref().and_then(|now| openpgp::parse(now).ok()).map(|keyring| keyring.bytes);
     if same_key.is_some() && same_key == openpgp::parse(&content).ok().map(|keyring| keyring.bytes) {
         let why = "apt expects .asc for armoured keys and .gpg for binary ones, and ignores a mismatch";
-        report.mends("key-form", why).file(path).reference("hobby-kube/provisioning#86");
+        report.fail_fixable("key-form", why).file(path).reference("hobby-kube/provisioning#86");
     } else {
-        report.mends("key-file", "apt checks its packages with it").file(path);
+        report.fail_fixable("key-file", "apt checks its packages with it").file(path);
     }
-    report.wanted.push(machine.edited(path, content));
+    report.desired.push(machine.edited(path, content));
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! dnf: repositories, keys, exclusions.
 
 use conf::dnf::{Repo, RepoFile};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use node::Machine;
 
 use crate::key;
@@ -43,7 +43,7 @@ impl Files {
         &mut self,
         machine: &Machine,
         want: &Want,
-        report: &mut Report,
+        report: &mut InspectionReport,
     ) -> node::Result<Barred> {
         let mut barred = Barred::default();
         let old = if want.repository == Repository::Kubernetes { self.bury(want, report) } else { None };
@@ -63,14 +63,14 @@ impl Files {
     }
 
     /// What has to be written.
-    pub(crate) fn wanted(self, machine: &Machine, report: &mut Report) {
+    pub(crate) fn wanted(self, machine: &Machine, report: &mut InspectionReport) {
         for file in self.files.into_iter().filter(|file| file.repos.as_str() != file.before) {
             if is_garbled(&file.before) {
-                let finding = report.fails("encoding", "not UTF-8, so it is not edited").file(&file.path);
+                let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
             }
-            report.wanted.push(machine.edited(&file.path, file.repos.as_str()));
+            report.desired.push(machine.edited(&file.path, file.repos.as_str()));
         }
     }
 
@@ -99,7 +99,7 @@ impl Files {
 
     /// Disables the frozen repositories. Returns the one that must be reused instead: it has the id that a
     /// new section would get, and dnf reads only one section of an id.
-    fn bury(&mut self, want: &Want, report: &mut Report) -> Option<Found> {
+    fn bury(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
         let is_current =
             |repo: &Repo| repo.get("baseurl").is_some_and(|url| want.repository.prefix(url).is_some());
         let needs_section = self.found(is_current).is_empty();
@@ -110,14 +110,14 @@ impl Files {
         {
             let file = &mut self.files[at];
             let why = "frozen in 2023 and removed in 2024: every update fails";
-            let finding = report.mends("repository-dead", why).file(&file.path).line(repo.line);
+            let finding = report.fail_fixable("repository-dead", why).file(&file.path).line(repo.line);
             finding.current(repo.get("baseurl").unwrap_or_default()).reference("kubernetes/release#3524");
             file.repos.set(place, "enabled", "0");
         }
         self.found(is_reused).into_iter().next()
     }
 
-    fn choose(&mut self, want: &Want, report: &mut Report) -> Option<Found> {
+    fn choose(&mut self, want: &Want, report: &mut InspectionReport) -> Option<Found> {
         // Docker's own file has sections for sources and for tests as well.
         let is = |repo: &Repo| {
             let place = repo.get("baseurl").filter(|url| want.repository.prefix(url).is_some());
@@ -133,18 +133,20 @@ impl Files {
         let chosen = ours.next();
         for (at, place, repo) in ours.filter(|(.., repo)| repo.is_enabled()) {
             let file = &mut self.files[at];
-            let finding = report.mends("repository-twice", "the same packages come from two repositories");
+            let finding =
+                report.fail_fixable("repository-twice", "the same packages come from two repositories");
             finding.file(&file.path).line(repo.line).current(&repo.id);
             file.repos.set(place, "enabled", "0");
         }
         chosen
     }
 
-    fn mend(&mut self, (at, place, repo): &Found, gpgkey: &str, want: &Want, report: &mut Report) {
+    fn mend(&mut self, (at, place, repo): &Found, gpgkey: &str, want: &Want, report: &mut InspectionReport) {
         let File { path, repos, .. } = &mut self.files[*at];
         let before = repos.clone();
         let mut set = |check: &str, why: String, key: &str, value: &str| {
-            let finding = report.mends(check, why).file(&*path).line(repo.line_of(key).unwrap_or(repo.line));
+            let finding =
+                report.fail_fixable(check, why).file(&*path).line(repo.line_of(key).unwrap_or(repo.line));
             finding.current = repo.get(key).map(str::to_owned);
             finding.want(format!("{key}={value}"));
             repos.set(*place, key, value);
@@ -199,7 +201,7 @@ impl Files {
         }
     }
 
-    fn add(&mut self, gpgkey: &str, want: &Want, report: &mut Report) {
+    fn add(&mut self, gpgkey: &str, want: &Want, report: &mut InspectionReport) {
         let name = want.repository.name();
         let (file, id) = match want.repository {
             Repository::Kubernetes => (name, name),
@@ -215,7 +217,7 @@ impl Files {
             "[{id}]\nname={}\nbaseurl={url}\nenabled=1\ngpgcheck=1\ngpgkey={gpgkey}\n{hold}",
             want.repository.title()
         );
-        report.mends("repository", "dnf knows no packages of it").file(&path).want(url);
+        report.fail_fixable("repository", "dnf knows no packages of it").file(&path).want(url);
         match self.files.iter_mut().find(|file| file.path == path) {
             Some(file) => file.repos.push(&section),
             None => self.files.push(File { path, before: String::new(), repos: RepoFile::new(section) }),
@@ -233,7 +235,7 @@ fn gpgkey(
     machine: &Machine,
     want: &Want,
     barred: &mut Barred,
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> node::Result<String> {
     let usual = format!("{KEYS}/RPM-GPG-KEY-{}", want.repository.name());
     let named = now
@@ -247,7 +249,7 @@ fn gpgkey(
         (None, Some(bytes), None) => (bytes, path),
         (None, _, Some(remote)) => {
             let why = "dnf fetches the key at first use, without any check";
-            let finding = report.warns("key-file", why).current(remote).want(format!("file://{usual}"));
+            let finding = report.warn("key-file", why).current(remote).want(format!("file://{usual}"));
             finding.fix("give it with --key");
             // The key of a minor version lies with its packages.
             let moves = want.repository == Repository::Kubernetes && want.repository.prefix(remote).is_some();
@@ -258,7 +260,7 @@ fn gpgkey(
             barred.misses(want);
             let fix =
                 format!("fetch {} and give it with --key", want.repository.key_url(want.system, want.minor));
-            report.fails("key-file", "dnf cannot check its packages: the key is missing").file(path).fix(fix);
+            report.fail("key-file", "dnf cannot check its packages: the key is missing").file(path).fix(fix);
             return Ok(format!("file://{path}"));
         }
     };
@@ -270,11 +272,11 @@ fn gpgkey(
         if there.as_ref() == Some(&content) {
             report.pass("key-file", "it is where dnf looks for it").file(path);
         } else if want.key.is_none() {
-            report.mends("key-form", "rpm only reads armoured keys").file(path);
-            report.wanted.push(machine.edited(path, content));
+            report.fail_fixable("key-form", "rpm only reads armoured keys").file(path);
+            report.desired.push(machine.edited(path, content));
         } else {
-            report.mends("key-file", "dnf checks its packages with it").file(path);
-            report.wanted.push(machine.edited(path, content));
+            report.fail_fixable("key-file", "dnf checks its packages with it").file(path);
+            report.desired.push(machine.edited(path, content));
         }
     }
     Ok(format!("file://{path}"))

@@ -1,9 +1,9 @@
 //! Keeps a node that has joined a cluster at its version.
 
-use file_transaction::Report;
-use plan_apply::Place;
 use cli::Context;
+use file_transaction::InspectionReport;
 use kubeadm::{Site, Stage};
+use plan_apply::Place;
 use records::Severity;
 
 use crate::want::Want;
@@ -17,7 +17,7 @@ pub(crate) fn is_other_version(
     want: &Want,
     cluster_version: &str,
     configured_minor: Option<u32>,
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> cli::Result<bool> {
     const DOING: &str = "looking for the node's version";
     let site = Site::new(&place.root);
@@ -36,7 +36,7 @@ pub(crate) fn is_other_version(
     let Some(current) = current.or(configured.map(|minor| format!("repository 1.{minor}"))) else {
         return Ok(false);
     };
-    let finding = report.fails(CHECK, "this node has joined a cluster with another version of Kubernetes");
+    let finding = report.fail(CHECK, "this node has joined a cluster with another version of Kubernetes");
     finding.current(current).want(want.version.trim_end_matches(['-', '.', '*']));
     finding.fix("restore the version, or use --force as the first step of `kubeadm upgrade` on this node");
     finding.reference("https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/");

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use openpgp::{Encoding, Key, Keyring};
 
 use crate::repository::Repository;
@@ -36,13 +36,13 @@ pub(crate) fn judge(
     file: &str,
     repository: Repository,
     trust: &Trust,
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> Option<Keyring> {
     let keyring = match openpgp::parse(bytes) {
         Ok(keyring) => keyring,
         Err(error) => {
             report
-                .fails("key", format!("it cannot verify packages of {}: {error}", repository.title()))
+                .fail("key", format!("it cannot verify packages of {}: {error}", repository.title()))
                 .file(file);
             return None;
         }
@@ -50,7 +50,7 @@ pub(crate) fn judge(
     let all = || keyring.keys.iter();
     let pinned: Vec<&Key> = all().filter(|key| trust.names(key)).collect();
     if !trust.pins.is_empty() && pinned.is_empty() {
-        let finding = report.fails("key-fingerprint", "not the expected key");
+        let finding = report.fail("key-fingerprint", "not the expected key");
         finding.file(file).current(prints(all())).want(trust.pins.join(", "));
         return None;
     }
@@ -58,7 +58,7 @@ pub(crate) fn judge(
         report.pass("key-fingerprint", "the expected key").file(file).current(prints(all()));
     } else {
         report
-            .warns("key-fingerprint", "not the upstream key, and no fingerprint is given")
+            .warn("key-fingerprint", "not the upstream key, and no fingerprint is given")
             .file(file)
             .current(prints(all()))
             .fix("compare it, then pin it with --fingerprint");
@@ -68,7 +68,7 @@ pub(crate) fn judge(
 }
 
 /// Whether one of the keys is good now.
-fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
+fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut InspectionReport) -> bool {
     const ISSUE: &str = "kubernetes/release#3818";
     let live: Vec<&&Key> = keys.iter().filter(|key| !key.is_revoked && !key.is_expired(trust.now)).collect();
     if let Some(lasts) = live.iter().map(|key| key.signing_expires_at().unwrap_or(u64::MAX)).max() {
@@ -80,7 +80,7 @@ fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
             } else {
                 format!("it expires on {until}")
             };
-            let finding = report.warns("key-expired", why);
+            let finding = report.warn("key-expired", why);
             finding.file(file).current(until).fix("fetch the renewed key").reference(ISSUE);
         } else {
             report.pass("key-expired", "it is good").file(file).current(until);
@@ -93,7 +93,7 @@ fn good(keys: &[&Key], file: &str, trust: &Trust, report: &mut Report) -> bool {
             None => "its owner revoked it".to_owned(),
         };
         let check = if key.is_revoked { "key-revoked" } else { "key-expired" };
-        let finding = report.fails(check, why).file(file).current(key.fingerprint.clone());
+        let finding = report.fail(check, why).file(file).current(key.fingerprint.clone());
         finding.fix("fetch the renewed key, and give it with --key").reference(ISSUE);
     }
     false
@@ -144,7 +144,7 @@ mod tests {
 
     fn judged(bytes: &[u8], pins: &[&str]) -> (bool, Vec<(String, Status)>) {
         let trust = Trust { pins: pins.iter().map(|pin| (*pin).to_owned()).collect(), now: 1_790_000_000 };
-        let mut report = Report::new("t", "h");
+        let mut report = InspectionReport::new("t", "h");
         let keyring = judge(bytes, "f", Repository::Kubernetes, &trust, &mut report);
         let found = report.findings.into_iter().map(|judged| (judged.finding.check, judged.finding.status));
         (keyring.is_some(), found.collect())
@@ -167,7 +167,7 @@ mod tests {
             ..openpgp::parse(KEY).unwrap().keys.remove(0)
         };
         let status = |key: &Key, now| {
-            let mut report = Report::new("t", "h");
+            let mut report = InspectionReport::new("t", "h");
             let good = good(&[key], "f", &trust(now), &mut report);
             (good, report.findings[0].finding.status)
         };
@@ -190,7 +190,7 @@ mod tests {
             is_revoked: false,
             can_sign: true,
         }];
-        let mut report = Report::new("t", "h");
+        let mut report = InspectionReport::new("t", "h");
         assert!(good(&[&key], "f", &Trust { pins: Vec::new(), now: 200 }, &mut report));
         let finding = &report.findings[0].finding;
         assert_eq!(finding.status, Status::Warn);

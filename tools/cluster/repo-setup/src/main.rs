@@ -103,7 +103,7 @@ use std::process::ExitCode;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use conf::os_release::Family;
-use file_transaction::{Report, Tree};
+use file_transaction::{FileTree, InspectionReport};
 use node::Machine;
 use plan_apply::{Keep, Place, Undo};
 use platform::{Host, Platform, Role};
@@ -234,7 +234,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if looked.is_refused()? {
                 return looked.refuse(out);
             }
-            plan_apply::apply(&looked.tree, &looked.report.wanted, keep.keep, out)?;
+            plan_apply::apply(&looked.tree, &looked.report.desired, keep.keep, out)?;
             plan_apply::verify(&looked.report, &job.look(&inputs, None)?.report, out)
         }
         Verb::Undo(undo) => undo.run(TOOL, out),
@@ -246,8 +246,8 @@ const PROGRAM: &str = "/usr/local/bin/kubelet";
 
 /// What was found on a machine, and what is wanted of it.
 struct Looked {
-    tree: Tree,
-    report: Report,
+    tree: FileTree,
+    report: InspectionReport,
     barred: Barred,
 }
 
@@ -278,7 +278,7 @@ impl Job {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
-        let mut report = Report::new(TOOL, &host.name);
+        let mut report = InspectionReport::new(TOOL, &host.name);
         let mut barred = Barred::default();
         if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
             self.look_at(inputs, host, &mut report, &mut barred)?;
@@ -292,7 +292,7 @@ impl Job {
         &self,
         Inputs { platform, keys }: &Inputs,
         host: &Host,
-        report: &mut Report,
+        report: &mut InspectionReport,
         barred: &mut Barred,
     ) -> cli::Result<()> {
         const DOING: &str = "looking at the machine";
@@ -319,7 +319,7 @@ impl Job {
         apt.wanted(&machine, report);
         dnf.wanted(&machine, report);
         // In the order of their names, as whoever reads the plan expects.
-        report.wanted.sort_by(|a, b| a.path().cmp(b.path()));
+        report.desired.sort_by(|a, b| a.path().cmp(b.path()));
         Ok(())
     }
 

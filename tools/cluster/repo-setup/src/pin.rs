@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use conf::apt_preferences::{field, stanzas};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use node::Machine;
 
 use crate::repository::HELD;
@@ -15,7 +15,7 @@ const PRIORITY: i32 = 999;
 const SKEW: &str = "https://kubernetes.io/releases/version-skew-policy/";
 
 /// Keeps the installed packages at the platform's version.
-pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut Report) -> node::Result<()> {
+pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut InspectionReport) -> node::Result<()> {
     let status = machine.text("/var/lib/dpkg/status")?.unwrap_or_default();
     let held: Vec<_> = conf::dpkg::parse_packages(&status)
         .filter(|package| package.is_held)
@@ -32,8 +32,8 @@ pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut Report) -> node:
     } else {
         let why =
             "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
-        report.mends("hold", why).file(PIN).want(&want.version).reference(SKEW);
-        report.wanted.push(machine.edited(PIN, wanted.clone()));
+        report.fail_fixable("hold", why).file(PIN).want(&want.version).reference(SKEW);
+        report.desired.push(machine.edited(PIN, wanted.clone()));
     }
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");
@@ -42,7 +42,7 @@ pub(crate) fn hold(machine: &Machine, want: &Want, report: &mut Report) -> node:
         let text = if path == PIN { wanted.clone() } else { machine.text(&path)?.unwrap_or_default() };
         for pin in stanzas(&text).into_iter().filter_map(|range| rival(&text[range], &want.version)) {
             let finding =
-                report.fails("hold", "another pin takes precedence, so apt installs another version");
+                report.fail("hold", "another pin takes precedence, so apt installs another version");
             finding.file(&path).current(pin).want(&want.version).fix("remove that pin");
         }
     }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 use node::Machine;
 use platform::{Host, Platform, Role};
 use records::{Finding, Severity};
@@ -97,7 +97,7 @@ impl Layout {
 
 /// What was found in a configuration, and how it ought to read.
 pub(crate) struct Judgement {
-    pub(crate) report: Report,
+    pub(crate) report: InspectionReport,
     /// The whole text; the same as before if nothing has to change.
     pub(crate) text: Text,
     /// Why it cannot be edited, a sentence each.
@@ -115,14 +115,14 @@ pub(crate) fn look(machine: &Machine, host: &Host, want: &Want) -> node::Result<
     }
     let changed = judgement.text.as_str() != now.as_deref().unwrap_or_default();
     if changed && judgement.refusals.is_empty() {
-        judgement.report.wanted.push(machine.edited(FILE, judgement.text.as_str()));
+        judgement.report.desired.push(machine.edited(FILE, judgement.text.as_str()));
     }
     Ok(judgement)
 }
 
 /// Judges a text, or that there is none.
 pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
-    let mut report = Report::new(TOOL, &host.name);
+    let mut report = InspectionReport::new(TOOL, &host.name);
     if !host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker) {
         report.not_applicable("runtime", "no kubelet runs here");
         return Judgement { report, text: empty(), refusals: Vec::new(), files: Vec::new() };
@@ -138,7 +138,7 @@ pub(crate) fn judge(now: Option<&str>, host: &Host, want: &Want) -> Judgement {
         Ok(text) => text,
         Err(Broken { line, why }) => {
             refusals.push(format!("line {line}: {why}"));
-            report.fails("toml", format!("containerd does not start with it: {why}")).file(FILE).line(line);
+            report.fail("toml", format!("containerd does not start with it: {why}")).file(FILE).line(line);
             return Judgement { report, text: empty(), refusals, files: Vec::new() };
         }
     };
@@ -170,7 +170,7 @@ fn empty() -> Text {
 /// A configuration on its way to what is wanted.
 struct Editor<'a> {
     text: Text,
-    report: Report,
+    report: InspectionReport,
     refusals: Vec<String>,
     want: &'a Want,
 }
@@ -193,7 +193,7 @@ impl Editor<'_> {
         let before = self.text.clone();
         let done = self.text.set(path, value);
         self.refuse(done);
-        let finding = Self::at(self.report.mends(check, why), &before, path);
+        let finding = Self::at(self.report.fail_fixable(check, why), &before, path);
         finding.want(format!("{} = {value}", dotted(path)))
     }
 
@@ -210,12 +210,12 @@ fn release_fits(editor: &mut Editor) {
     let Want { release, minor, planned, .. } = *editor.want;
     if release.major < 2 && minor >= 38 {
         let why = format!("the kubelet of Kubernetes 1.{minor} needs containerd 2.0 or newer");
-        editor.report.fails("release", why).current(release.to_string()).fix("install containerd 2.x");
+        editor.report.fail("release", why).current(release.to_string()).fix("install containerd 2.x");
     } else if release.major < 2 && minor >= 36 {
         let why = "support for containerd 1.x is due to end with Kubernetes 1.38";
-        editor.report.warns("release", why).current(release.to_string()).fix("install containerd 2.x");
+        editor.report.warn("release", why).current(release.to_string()).fix("install containerd 2.x");
     } else if let Some(planned) = planned.filter(|planned| !planned.is_like(release)) {
-        let finding = editor.report.warns("release", "not the containerd version of the platform");
+        let finding = editor.report.warn("release", "not the containerd version of the platform");
         finding.current(release.to_string()).want(planned.to_string());
     } else {
         editor.report.pass("release", "supported by Kubernetes").current(release.to_string());
@@ -230,7 +230,7 @@ fn version(exists: bool, editor: &mut Editor) -> Option<Layout> {
     let done = |version| Some(Layout { version });
     if !exists {
         let why = "without a file, containerd uses its defaults, which do not fit Kubernetes";
-        editor.report.mends("version", why).file(FILE).want(format!("version = {newest}"));
+        editor.report.fail_fixable("version", why).file(FILE).want(format!("version = {newest}"));
         let put = editor.text.put_first(&format!("version = {newest}"));
         editor.refuse(put);
         return done(newest);
@@ -239,7 +239,7 @@ fn version(exists: bool, editor: &mut Editor) -> Option<Layout> {
         Some(Some(version)) if (2..=newest).contains(&version) => {
             if version < newest {
                 let why = format!("containerd {release} translates it at every start");
-                let finding = Editor::at(editor.report.warns("version", why), &editor.text, &PATH);
+                let finding = Editor::at(editor.report.warn("version", why), &editor.text, &PATH);
                 finding.severity = Severity::Low;
                 finding.want(newest.to_string()).fix("`containerd config migrate`");
             } else {
@@ -274,14 +274,14 @@ fn old_version(said: bool, newest: i64, editor: &mut Editor) -> Option<Layout> {
         && editor.want.release.reads_version_1()
     {
         let why = "version 1, which containerd migrates at every start";
-        let finding = Editor::at(editor.report.warns("version", why), &editor.text, path);
+        let finding = Editor::at(editor.report.warn("version", why), &editor.text, path);
         finding.severity = Severity::Low;
         finding.want(newest.to_string()).fix("`containerd config migrate`");
         return Some(Layout { version: 1 });
     }
     if let Some(path) = old {
         let why = "version 1: containerd 2.0 to 2.2 start with it, but ignore its sections";
-        let finding = Editor::at(editor.report.fails("version", why), &editor.text, &path);
+        let finding = Editor::at(editor.report.fail("version", why), &editor.text, &path);
         finding.fix("`containerd config migrate` of a 1.x, or move the file away and apply");
         let line = finding.line.unwrap_or(1);
         editor.refusals.push(format!("line {line}: {why}"));
@@ -297,7 +297,7 @@ fn old_version(said: bool, newest: i64, editor: &mut Editor) -> Option<Layout> {
     if said {
         editor.mend("version", why, &["version"], &version.to_string());
     } else {
-        editor.report.mends("version", why).file(FILE).want(format!("version = {version}"));
+        editor.report.fail_fixable("version", why).file(FILE).want(format!("version = {version}"));
         let put = editor.text.put_first(&format!("version = {version}"));
         editor.refuse(put);
     }
@@ -313,7 +313,7 @@ fn enabled(editor: &mut Editor) {
         editor.passes("cri-enabled", "the kubelet finds its runtime", &DISABLED);
     } else {
         let why = "the kubelet finds no runtime: Docker's package ships it disabled";
-        let finding = editor.report.mends("cri-enabled", why);
+        let finding = editor.report.fail_fixable("cri-enabled", why);
         Editor::at(finding, &editor.text, &DISABLED).want(format!("without {}", off.join(", ")));
         for name in off {
             let removed = editor.text.remove(&DISABLED, &name);
@@ -333,7 +333,7 @@ fn full_names(editor: &mut Editor) {
     }
     for (path, name) in names.iter().filter(|(_, name)| name.split('.').count() < 4) {
         let why = format!("containerd does not start: {name} is not a full plugin name");
-        Editor::at(report.fails("plugin-name", why), text, path)
+        Editor::at(report.fail("plugin-name", why), text, path)
             .fix("write it as io.containerd.KIND.vN.NAME, or remove it");
     }
 }
@@ -409,7 +409,7 @@ fn network(layout: &Layout, editor: &mut Editor) {
     match directory {
         Some(_) if any && last => {
             let why = "bin_dir and bin_dirs exclude each other: the CRI plugin does not load";
-            Editor::at(editor.report.fails("cni-bin", why), &editor.text, &one).fix("remove bin_dir");
+            Editor::at(editor.report.fail("cni-bin", why), &editor.text, &one).fix("remove bin_dir");
         }
         Some(directory) if fits(&directory) => {
             editor.passes("cni-bin", "Calico installs there", &one);
@@ -423,7 +423,7 @@ fn network(layout: &Layout, editor: &mut Editor) {
             editor.passes("cni-bin", "Calico installs there", if any { &many } else { &one });
         }
         None => {
-            let finding = Editor::at(editor.report.mends("cni-bin", WHY), &editor.text, &many);
+            let finding = Editor::at(editor.report.fail_fixable("cni-bin", WHY), &editor.text, &many);
             finding.want(CNI_BIN).reference("projectcalico/calico#9336");
             let pushed = editor.text.push(&many, CNI_BIN);
             editor.refuse(pushed);
@@ -447,7 +447,7 @@ fn registry(layout: &Layout, editor: &mut Editor) {
     match (directory, old) {
         (true, Some(table)) if is_exclusive => {
             let why = "mirrors and configs exclude config_path: the CRI plugin does not load";
-            Editor::at(editor.report.fails("registry", why), &editor.text, table)
+            Editor::at(editor.report.fail("registry", why), &editor.text, table)
                 .fix("move them to hosts.toml files below config_path, then remove them")
                 .reference("https://github.com/containerd/containerd/blob/main/docs/cri/registry.md");
         }
@@ -458,13 +458,13 @@ fn registry(layout: &Layout, editor: &mut Editor) {
                 && editor.want.release.patch.is_some_and(|patch| patch < 2) =>
         {
             let why = "mirrors and configs exclude the config_path that 2.2.0 and 2.2.1 have by default: the CRI plugin does not load";
-            Editor::at(editor.report.fails("registry", why), &editor.text, table)
+            Editor::at(editor.report.fail("registry", why), &editor.text, table)
                 .fix("install 2.2.2, or move them to hosts.toml files")
                 .reference("containerd/containerd#12612");
         }
         (false, Some(table)) => {
             let why = "mirrors and configs here are deprecated since 1.5, and need a restart at every change";
-            Editor::at(editor.report.warns("registry", why), &editor.text, table)
+            Editor::at(editor.report.warn("registry", why), &editor.text, table)
                 .fix("set config_path = \"/etc/containerd/certs.d\" and write hosts.toml files there");
         }
         _ => {
@@ -479,7 +479,7 @@ fn strangers(layout: &Layout, editor: &mut Editor) {
         if editor.text.get(&path).is_some() {
             let version = layout.version;
             let why = format!("configuration version {version} has no such section: it is ignored");
-            Editor::at(editor.report.warns("section-ignored", why), &editor.text, &path)
+            Editor::at(editor.report.warn("section-ignored", why), &editor.text, &path)
                 .current(dotted(&path))
                 .fix("move what is needed to the section of this version")
                 .reference("kubernetes/website#48976");
@@ -498,11 +498,11 @@ fn imports(machine: &Machine, want: &Want, judgement: &mut Judgement) -> node::R
             match found.as_deref().map(Text::parse) {
                 None => {
                     let why = "containerd does not start: the imported file is missing";
-                    Editor::at(report.fails("import", why), &text, &["imports"]).want(file);
+                    Editor::at(report.fail("import", why), &text, &["imports"]).want(file);
                 }
                 Some(Err(Broken { line, why })) => {
                     let why = format!("containerd does not start with it: {why}");
-                    report.fails("import", why).file(file).line(line);
+                    report.fail("import", why).file(file).line(line);
                 }
                 Some(Ok(imported)) => import(&file, &imported, root, want, &text, report),
             }
@@ -511,11 +511,11 @@ fn imports(machine: &Machine, want: &Want, judgement: &mut Judgement) -> node::R
     Ok(())
 }
 
-fn import(file: &str, imported: &Text, root: i64, want: &Want, config: &Text, report: &mut Report) {
+fn import(file: &str, imported: &Text, root: i64, want: &Want, config: &Text, report: &mut InspectionReport) {
     let said = imported.get(&["version"]).and_then(Item::as_integer);
     let version = said.unwrap_or(root);
     if imported.strings(&DISABLED).unwrap_or_default().iter().any(|name| CRI.contains(name)) {
-        let finding = report.fails("import", "it disables the CRI plugin: lists of all files are merged");
+        let finding = report.fail("import", "it disables the CRI plugin: lists of all files are merged");
         Editor::at(finding, imported, &DISABLED).file(file).fix("remove it from the list");
         return;
     }
@@ -523,14 +523,14 @@ fn import(file: &str, imported: &Text, root: i64, want: &Want, config: &Text, re
         let why = format!(
             "its version is higher than config.toml's {root}: containerd refuses it, or loses settings"
         );
-        let finding = report.fails("import", why).reference("containerd/containerd#12891");
+        let finding = report.fail("import", why).reference("containerd/containerd#12891");
         Editor::at(finding, imported, &["version"]).file(file).want(root.to_string());
         return;
     }
     let section = Layout { version }.runtime();
     if want.release.major < 2 && imported.get(&section).is_some() {
         let why = "its section replaces the whole section of config.toml";
-        let finding = report.fails("import", why).reference("containerd/containerd#5837");
+        let finding = report.fail("import", why).reference("containerd/containerd#5837");
         Editor::at(finding, imported, &section).file(file).fix("move it into config.toml");
         return;
     }
@@ -548,7 +548,7 @@ fn import(file: &str, imported: &Text, root: i64, want: &Want, config: &Text, re
                 }
                 _ => ("it is read after config.toml and overrides it", "remove the line"),
             };
-            Editor::at(report.fails("import", why), imported, &path).file(file).fix(fix);
+            Editor::at(report.fail("import", why), imported, &path).file(file).fix(fix);
             return;
         }
     }

@@ -91,7 +91,7 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
-use file_transaction::Tree;
+use file_transaction::FileTree;
 use node::Machine;
 use plan_apply::{Keep, Place, Undo};
 use platform::{Platform, Role};
@@ -175,13 +175,17 @@ fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
     let before = job.look(&platform, Some(out))?.editable()?;
     let report = &before.judgement.report;
     if !before.agreed {
-        return plan_apply::report_remaining(0, &report.left().cloned().collect::<Vec<_>>(), out);
+        return plan_apply::report_remaining(
+            0,
+            &report.unfixable_failures().cloned().collect::<Vec<_>>(),
+            out,
+        );
     }
-    plan_apply::apply(&before.tree, &report.wanted, keep, out)?;
+    plan_apply::apply(&before.tree, &report.desired, keep, out)?;
     let mut after = job.look(&platform, None)?;
     // With the other failures containerd may not come up again.
-    let can_start = after.judgement.report.left().all(|finding| finding.check == "release");
-    let is_due = || !report.wanted.is_empty() || service::problem(&after.judgement.files).is_some();
+    let can_start = after.judgement.report.unfixable_failures().all(|finding| finding.check == "release");
+    let is_due = || !report.desired.is_empty() || service::problem(&after.judgement.files).is_some();
     if restart && after.has_service && can_start && is_due() && service::restart(out)? == Answer::No {
         return Ok(Answer::No);
     }
@@ -191,7 +195,7 @@ fn apply(job: &Job, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
 
 /// What was found on a machine, and what is wanted of it.
 struct Looked {
-    tree: Tree,
+    tree: FileTree,
     judgement: Judgement,
     /// Whether containerd agrees, as far as it was asked.
     agreed: bool,
@@ -231,11 +235,11 @@ impl Looked {
     fn inspect_service(&mut self) {
         let Judgement { report, files, .. } = &mut self.judgement;
         if self.has_service
-            && report.wanted.is_empty()
+            && report.desired.is_empty()
             && let Some(why) = service::problem(files)
         {
             report
-                .fails("restart", why)
+                .fail("restart", why)
                 .file(judge::FILE)
                 .fix("`systemctl restart containerd`, or apply --restart");
         }

@@ -38,7 +38,7 @@ pub(crate) fn verify(judgement: &mut Judgement, live: bool, host: &Host, want: &
     if !done.exit.success() {
         let said = String::from_utf8_lossy(&done.stderr);
         let said = said.lines().last().unwrap_or_default().trim_start_matches("containerd: ").to_owned();
-        report.fails("verified", "containerd refuses it").file(judge::FILE).current(said);
+        report.fail("verified", "containerd refuses it").file(judge::FILE).current(said);
         return Ok(false);
     }
     let dump = String::from_utf8_lossy(&done.stdout);
@@ -57,7 +57,7 @@ pub(crate) fn verify(judgement: &mut Judgement, live: bool, host: &Host, want: &
         report.pass("verified", "containerd reads it as intended").file(judge::FILE);
     } else {
         report
-            .fails("verified", "containerd reads it differently")
+            .fail("verified", "containerd reads it differently")
             .file(judge::FILE)
             .current(wrong.join(", "));
     }

@@ -118,7 +118,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if there == text {
             return Ok(Answer::Yes);
         }
-        out.emit(&file_transaction::text(&path.display().to_string(), &there, &text))?;
+        out.emit(&file_transaction::text_change(&path.display().to_string(), &there, &text))?;
         return Ok(Answer::No);
     }
     match &args.out {

@@ -59,7 +59,7 @@ impl EditedFile {
     /// Emits a record for each changed value, and one for the file.
     pub(crate) fn report(&self, out: &mut Out) -> cli::Result<()> {
         self.values.iter().try_for_each(|value| out.emit(value))?;
-        out.emit(&file_transaction::text(&self.name, &self.before, &self.after))
+        out.emit(&file_transaction::text_change(&self.name, &self.before, &self.after))
     }
 
     fn write(&self) -> cli::Result<()> {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cli::{Answer, Context, Error, Out};
-use file_transaction::{Plan, Taken};
+use file_transaction::{Plan, RevertedChange};
 use files::Attributes;
 use process::StopSignal;
 
@@ -31,7 +31,7 @@ pub(crate) fn run(args: &Apply, stop: &StopSignal, out: &mut Out) -> cli::Result
     plan_apply::report_remaining(plan.changes().count(), &stale, job.steps.out)
 }
 
-fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Taken]) -> cli::Result {
+fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[RevertedChange]) -> cli::Result {
     let all = set.files.iter().map(|file| file.path().to_owned());
     let outdated: Vec<PathBuf> =
         all.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
@@ -78,7 +78,7 @@ fn install(job: &mut Job, args: &Apply, set: &Set, plan: &Plan, recovered: &[Tak
 
 /// Lets each daemon look at its new file, in a private place.
 fn check(job: &mut Job, plan: &Plan) -> cli::Result<()> {
-    let scratch = job.writer.scratch().doing("staging")?;
+    let scratch = job.writer.create_scratch_dir().doing("staging")?;
     let mut staged = Vec::new();
     for (number, (path, content)) in plan.contents().enumerate() {
         if let (Some(daemon), Some(content)) = (Daemon::of(path), content) {
@@ -147,7 +147,7 @@ fn carry_out(job: &mut Job, args: &Apply, id: u64, plan: &Plan, paths: &[PathBuf
         return Ok(false);
     }
     match args.confirm_within {
-        Some(_) => job.writer.hold(id),
+        Some(_) => job.writer.mark_unconfirmed(id),
         None => job.writer.commit(id, args.keep),
     }
     .doing("closing the journal")?;

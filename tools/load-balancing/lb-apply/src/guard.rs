@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, Steps};
-use file_transaction::{State, Tree, Writer};
+use file_transaction::{FileTree, JournalState, TreeWriter};
 use process::StopSignal;
 
 use crate::job::{self, Job};
@@ -27,9 +27,9 @@ const LOCK: Duration = Duration::from_mins(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Starts the guard of a change and waits until it stands.
-pub(crate) fn start(id: u64, time: cli::Duration, args: &Apply, writer: &Writer) -> cli::Result<()> {
+pub(crate) fn start(id: u64, time: cli::Duration, args: &Apply, writer: &TreeWriter) -> cli::Result<()> {
     let doing = "starting the guard";
-    let path = writer.journal(id).join("guard.log");
+    let path = writer.journal_path(id).join("guard.log");
     let log = OpenOptions::new().create(true).append(true).mode(0o600).open(&path).doing(doing)?;
     let program = std::env::current_exe().doing(doing)?;
     let mut child = Command::new(program)
@@ -75,7 +75,9 @@ pub(crate) fn watch(
     let mut respite = Respite { time, end: Instant::now() + time, verified: false };
     let open = || {
         let state = tree.state(id).doing("reading the journal")?;
-        Ok::<_, Error>(state.filter(|state| matches!(state, State::Prepared | State::Unconfirmed)))
+        Ok::<_, Error>(
+            state.filter(|state| matches!(state, JournalState::Prepared | JournalState::Unconfirmed)),
+        )
     };
     let writer = loop {
         stop.sleep(PAUSE);
@@ -109,8 +111,8 @@ struct Respite {
 }
 
 impl Respite {
-    fn is_over(&mut self, state: State, now: Instant) -> bool {
-        if state == State::Unconfirmed && !self.verified {
+    fn is_over(&mut self, state: JournalState, now: Instant) -> bool {
+        if state == JournalState::Unconfirmed && !self.verified {
             (self.verified, self.end) = (true, now + self.time);
         }
         now >= self.end
@@ -118,7 +120,7 @@ impl Respite {
 }
 
 /// Whoever holds the lock may be the apply we guard, or a confirmation that just made it.
-fn wait_for_lock(tree: &Tree, place: &Place, time: Duration) -> cli::Result<Writer> {
+fn wait_for_lock(tree: &FileTree, place: &Place, time: Duration) -> cli::Result<TreeWriter> {
     let end = Instant::now() + time;
     loop {
         match place.open(tree) {
@@ -158,10 +160,10 @@ mod tests {
     fn a_verification_longer_than_the_time_leaves_all_of_it_to_confirm() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
         let mut respite = Respite { time: 5 * second, end: start + 5 * second, verified: false };
-        assert!(!respite.is_over(State::Prepared, start + 4 * second));
-        assert!(respite.is_over(State::Prepared, start + 8 * second), "the apply may have died");
-        assert!(!respite.is_over(State::Unconfirmed, start + 9 * second), "it has just verified");
-        assert!(!respite.is_over(State::Unconfirmed, start + 13 * second));
-        assert!(respite.is_over(State::Unconfirmed, start + 14 * second));
+        assert!(!respite.is_over(JournalState::Prepared, start + 4 * second));
+        assert!(respite.is_over(JournalState::Prepared, start + 8 * second), "the apply may have died");
+        assert!(!respite.is_over(JournalState::Unconfirmed, start + 9 * second), "it has just verified");
+        assert!(!respite.is_over(JournalState::Unconfirmed, start + 13 * second));
+        assert!(respite.is_over(JournalState::Unconfirmed, start + 14 * second));
     }
 }

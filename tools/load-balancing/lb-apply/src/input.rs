@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
 use cli::{Context, Error, Input};
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 use records::FileRecord;
 
 /// What to install, and on which node.
 pub(crate) struct Set {
     pub(crate) node: String,
-    pub(crate) files: Vec<Wanted>,
+    pub(crate) files: Vec<DesiredEntry>,
     /// The paths of lb-render's files, each with the node in its header.
     pub(crate) rendered: BTreeMap<String, String>,
 }
@@ -49,7 +49,7 @@ fn choose(records: &[FileRecord], node: Option<&str>) -> Result<Set, (String, St
     let files: Vec<_> = records
         .iter()
         .filter(ours)
-        .map(|file| Wanted::file(&file.path, file.content.as_str(), mode(file)))
+        .map(|file| DesiredEntry::file(&file.path, file.content.as_str(), mode(file)))
         .collect();
     let header =
         |file: &FileRecord| Some((file.path.clone(), crate::rendered::node_of(&file.content)?.to_owned()));

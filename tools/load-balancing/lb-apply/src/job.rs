@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cli::{Answer, Context, Error, Out, Steps};
-use file_transaction::{Taken, Tree, Writer};
+use file_transaction::{FileTree, RevertedChange, TreeWriter};
 use process::StopSignal;
 
 use crate::Place;
@@ -13,8 +13,8 @@ use crate::service::Service;
 
 /// The right to change a tree, and whom to tell.
 pub(crate) struct Job<'a> {
-    pub(crate) tree: Tree,
-    pub(crate) writer: Writer,
+    pub(crate) tree: FileTree,
+    pub(crate) writer: TreeWriter,
     pub(crate) service: &'a Service,
     pub(crate) stop: &'a StopSignal,
     pub(crate) steps: Steps<'a>,
@@ -22,7 +22,7 @@ pub(crate) struct Job<'a> {
 }
 
 /// Takes the lock, or says that somebody else has it.
-pub(crate) fn lock(tree: &Tree, place: &Place, steps: &mut Steps) -> cli::Result<Writer> {
+pub(crate) fn lock(tree: &FileTree, place: &Place, steps: &mut Steps) -> cli::Result<TreeWriter> {
     let opened = place.open(tree);
     if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &opened {
         steps.failed("lock", "locked")?;
@@ -33,7 +33,7 @@ pub(crate) fn lock(tree: &Tree, place: &Place, steps: &mut Steps) -> cli::Result
 impl<'a> Job<'a> {
     /// Takes the lock.
     pub(crate) fn open(
-        tree: Tree,
+        tree: FileTree,
         place: &Place,
         service: &'a Service,
         stop: &'a StopSignal,
@@ -53,7 +53,7 @@ impl<'a> Job<'a> {
     }
 
     /// Takes back what an earlier run left unfinished.
-    pub(crate) fn recover(&mut self) -> cli::Result<Vec<Taken>> {
+    pub(crate) fn recover(&mut self) -> cli::Result<Vec<RevertedChange>> {
         if self.tree.unfinished().is_ok_and(|id| id.is_some()) {
             self.expect_reload();
         }
@@ -70,8 +70,8 @@ impl<'a> Job<'a> {
     }
 
     /// Prints what was taken back.
-    pub(crate) fn tell(&mut self, taken: &Taken) -> cli::Result<()> {
-        for path in &taken.foreign {
+    pub(crate) fn tell(&mut self, taken: &RevertedChange) -> cli::Result<()> {
+        for path in &taken.conflicts {
             cli::warn(format!("undoing {}: changed since by another program, left alone", path.display()));
         }
         taken.changes.iter().try_for_each(|change| self.steps.out.emit(change))
@@ -122,7 +122,7 @@ impl<'a> Job<'a> {
             self.tell(taken)?;
         }
         wrong.iter().for_each(|why| cli::warn(format!("rolling back: {why}")));
-        let back = wrong.is_empty() && taken.is_ok_and(|taken| taken.foreign.is_empty());
+        let back = wrong.is_empty() && taken.is_ok_and(|taken| taken.conflicts.is_empty());
         self.steps.end("rollback", back, Some(if back { "rolled-back" } else { "rollback-failed" }))?;
         Ok(Answer::No)
     }

@@ -111,7 +111,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Input};
-use file_transaction::{Tree, Writer};
+use file_transaction::{FileTree, TreeWriter};
 use process::StopSignal;
 
 #[derive(Parser)]
@@ -213,14 +213,14 @@ struct Place {
 }
 
 impl Place {
-    fn tree(&self, node: &str) -> cli::Result<Tree> {
+    fn tree(&self, node: &str) -> cli::Result<FileTree> {
         let root = self.root.canonicalize().doing(format!("opening {}", self.root.display()))?;
-        Ok(Tree::new(root, "lb-apply", node).journals_in(&self.journal))
+        Ok(FileTree::new(root, "lb-apply", node).with_journal_dir(&self.journal))
     }
 
-    fn open(&self, tree: &Tree) -> file_transaction::Result<Writer> {
+    fn open(&self, tree: &FileTree) -> file_transaction::Result<TreeWriter> {
         match &self.lock {
-            Some(lock) => tree.open_with(lock),
+            Some(lock) => tree.open_with_lock(lock),
             None => tree.open(),
         }
     }

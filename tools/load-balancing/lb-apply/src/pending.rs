@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cli::Context;
-use file_transaction::{State, Tree};
+use file_transaction::{FileTree, JournalState};
 use files::Attributes;
 use records::{Finding, Rule, Severity};
 
@@ -25,8 +25,8 @@ const UNCONFIRMED: Rule =
 pub(crate) struct PendingReload(PathBuf);
 
 impl PendingReload {
-    pub(crate) fn new(tree: &Tree, place: &Place) -> cli::Result<Self> {
-        tree.place(&place.journal.join("reload")).map(Self).doing("reading the journals")
+    pub(crate) fn new(tree: &FileTree, place: &Place) -> cli::Result<Self> {
+        tree.resolve(&place.journal.join("reload")).map(Self).doing("reading the journals")
     }
 
     pub(crate) fn is_set(&self) -> bool {
@@ -50,16 +50,17 @@ impl PendingReload {
 }
 
 /// Returns the findings for a plan.
-pub(crate) fn findings(tree: &Tree, place: &Place) -> cli::Result<Vec<Finding>> {
+pub(crate) fn findings(tree: &FileTree, place: &Place) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
     if PendingReload::new(tree, place)?.is_set() {
         findings.push(RELOAD.pass_if(tree.target(), false));
     }
     let doing = "reading the journals";
     // There may be no journals, and an unprivileged plan cannot list them.
-    let entries = std::fs::read_dir(tree.place(&place.journal).doing(doing)?).into_iter().flatten().flatten();
+    let entries =
+        std::fs::read_dir(tree.resolve(&place.journal).doing(doing)?).into_iter().flatten().flatten();
     if let Some(id) = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok()).max()
-        && tree.state(id).doing(doing)? == Some(State::Unconfirmed)
+        && tree.state(id).doing(doing)? == Some(JournalState::Unconfirmed)
     {
         findings.push(UNCONFIRMED.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::Context;
-use file_transaction::{Tree, Wanted};
+use file_transaction::{DesiredEntry, FileTree};
 use records::{Finding, Rule, Severity};
 
 use crate::input::Set;
@@ -39,9 +39,9 @@ pub(crate) fn node_of(content: &str) -> Option<&str> {
     Some(content.lines().next()?.strip_prefix(HEADER)?.split_once(':')?.0)
 }
 
-fn installed_node(tree: &Tree, path: &str) -> cli::Result<Option<String>> {
+fn installed_node(tree: &FileTree, path: &str) -> cli::Result<Option<String>> {
     let doing = format!("reading {path}");
-    let place = tree.place(Path::new(path)).doing(&doing)?;
+    let place = tree.resolve(Path::new(path)).doing(&doing)?;
     if !place.is_file() {
         return Ok(None);
     }
@@ -50,7 +50,7 @@ fn installed_node(tree: &Tree, path: &str) -> cli::Result<Option<String>> {
 }
 
 /// Returns a finding for each file that the set would take over from another node.
-pub(crate) fn of_other_nodes(tree: &Tree, set: &Set) -> cli::Result<Vec<Finding>> {
+pub(crate) fn of_other_nodes(tree: &FileTree, set: &Set) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
     for (path, node) in &set.rendered {
         if let Some(other) = installed_node(tree, path)?.filter(|other| other != node) {
@@ -64,7 +64,7 @@ pub(crate) fn of_other_nodes(tree: &Tree, set: &Set) -> cli::Result<Vec<Finding>
 
 /// Finds the files that a complete render no longer has. With `prune` it adds their removal to the
 /// set; otherwise it returns a finding for each.
-pub(crate) fn stale(tree: &Tree, set: &mut Set, prune: bool) -> cli::Result<Vec<Finding>> {
+pub(crate) fn stale(tree: &FileTree, set: &mut Set, prune: bool) -> cli::Result<Vec<Finding>> {
     let etc = set.rendered.keys().find_map(|path| path.strip_suffix(FIRST));
     let is_complete = |etc: &&str| LAST.iter().any(|last| set.rendered.contains_key(&format!("{etc}{last}")));
     let Some(etc) = etc.filter(is_complete) else { return Ok(Vec::new()) };
@@ -75,7 +75,7 @@ pub(crate) fn stale(tree: &Tree, set: &mut Set, prune: bool) -> cli::Result<Vec<
             continue;
         }
         if prune {
-            set.files.push(Wanted::absent(path));
+            set.files.push(DesiredEntry::absent(path));
             continue;
         }
         let mut finding = STALE.pass_if(&set.node, false);

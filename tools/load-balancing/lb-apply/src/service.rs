@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use cli::{Context, Error};
-use file_transaction::Tree;
+use file_transaction::FileTree;
 use haproxy::{ServerStatus, Socket};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -96,13 +96,13 @@ impl Service {
     }
 
     /// Whether this is haproxy's file, and its newest worker was started before the file was written.
-    pub(crate) fn is_outdated(&self, tree: &Tree, path: &Path) -> bool {
+    pub(crate) fn is_outdated(&self, tree: &FileTree, path: &Path) -> bool {
         let is_older = || {
             let socket =
                 self.haproxy_master.as_ref().filter(|_| Daemon::of(path) == Some(Daemon::Haproxy))?;
             let processes = Socket::new(socket).processes(Instant::now() + LOOK).ok()?;
             let uptime_s = processes.iter().map(|process| process.uptime_s).min()?;
-            let age = tree.place(path).ok()?.metadata().ok()?.modified().ok()?.elapsed().ok()?;
+            let age = tree.resolve(path).ok()?.metadata().ok()?.modified().ok()?.elapsed().ok()?;
             // haproxy subtracts whole seconds, so its figure may be one too high.
             Some(uptime_s > age.as_secs() + 1)
         };
@@ -129,7 +129,7 @@ impl Service {
     }
 
     /// Makes the daemons of these files read them again; what went wrong, if anything did.
-    pub(crate) fn reload(&self, tree: &Tree, paths: &[PathBuf], patience: &mut Patience) -> Vec<String> {
+    pub(crate) fn reload(&self, tree: &FileTree, paths: &[PathBuf], patience: &mut Patience) -> Vec<String> {
         let mut wrong = Vec::new();
         if let Some(socket) = self.socket_for(paths) {
             wrong.extend(reload_haproxy(socket, patience).err().map(|why| format!("haproxy: {why}")));
@@ -240,8 +240,8 @@ fn up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, hapro
 
 /// A keepalived that reads a broken file drops the address, or ends and
 /// leaves it behind: it is asked to read only what it would accept.
-fn reload_keepalived(tree: &Tree, pid_file: &Path, config: &Path) -> Result<(), String> {
-    let place = tree.place(config).map_err(|error| error.to_string())?;
+fn reload_keepalived(tree: &FileTree, pid_file: &Path, config: &Path) -> Result<(), String> {
+    let place = tree.resolve(config).map_err(|error| error.to_string())?;
     validate::check(Daemon::Keepalived, &place).map_err(|refusal| match refusal {
         Refusal::Says(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
         Refusal::Mute(error) => error.to_string(),

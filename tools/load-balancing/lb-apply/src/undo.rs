@@ -39,7 +39,7 @@ pub(crate) fn run(
     if let Ok(Some(taken)) = &undone {
         job.tell(taken)?;
         // Roll back an unconfirmed change, except for files that were edited since.
-        let whole = taken.foreign.is_empty();
+        let whole = taken.conflicts.is_empty();
         job.steps.end("undo", whole, (!whole).then_some("changed-since"))?;
         paths.extend(taken.paths.iter().cloned());
     }
@@ -60,7 +60,7 @@ pub(crate) fn run(
         }
         undone => {
             let taken = undone.doing("undoing")?;
-            Ok(Answer::from(is_serving && taken.is_none_or(|taken| taken.foreign.is_empty())))
+            Ok(Answer::from(is_serving && taken.is_none_or(|taken| taken.conflicts.is_empty())))
         }
     }
 }

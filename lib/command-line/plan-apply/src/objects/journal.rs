@@ -92,7 +92,8 @@ impl Operation {
     pub(super) fn record(&self) -> Change {
         let text = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
         let (before, after) = (text(&self.before), text(&self.after));
-        let change = file_transaction::setting(&self.name, &self.name, before.as_deref(), after.as_deref());
+        let change =
+            file_transaction::setting_change(&self.name, &self.name, before.as_deref(), after.as_deref());
         Change { path: None, ..change }
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use file_transaction::Wanted;
 use cidr::{Cidr, Family};
+use file_transaction::DesiredEntry;
 
 use super::ports::{Proto, Rule};
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const CONF: &str = "/etc/firewalld/firewalld.conf";
 const EMPTY: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<zone>\n</zone>\n";
@@ -24,7 +24,7 @@ pub(super) fn look(
     want: &Want,
     rules: &[Rule],
     pods: &[Cidr],
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> Result<()> {
     let elements: Vec<String> = rules.iter().flat_map(elements).collect();
     let zones = taking(machine, want, report)?;
@@ -43,7 +43,7 @@ pub(super) fn look(
     let lines = added.iter().flat_map(|(zone, all)| all.iter().map(move |one| format!("{zone} {one}\n")));
     let lines: String = lines.collect();
     if !lines.is_empty() || machine.exists(ADDED) {
-        report.wanted.push(Wanted::file(ADDED, format!("{ADDED_HEADER}{lines}"), 0o644));
+        report.desired.push(DesiredEntry::file(ADDED, format!("{ADDED_HEADER}{lines}"), 0o644));
     }
     let file = zones.last().map(|zone| zone_file(zone)).unwrap_or_default();
     super::opened(report, done, &format!("firewalld, zone {}", zones.join(", ")), &file, rules);
@@ -66,7 +66,7 @@ fn read_added(machine: &Machine) -> Result<Elements> {
 
 /// The zones that take what comes to this host: that of its interface, and those that have a
 /// network of the nodes as a source, which firewalld asks first.
-fn taking(machine: &Machine, want: &Want, report: &mut Report) -> Result<Vec<String>> {
+fn taking(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<Vec<String>> {
     let mut zones = Vec::new();
     for (name, text) in files(machine)? {
         let own = without_rules(&bare(&text));
@@ -85,7 +85,7 @@ fn taking(machine: &Machine, want: &Want, report: &mut Report) -> Result<Vec<Str
         } else if sources.clone().any(|source| source.contains("ipset=") || source.contains("mac=")) {
             let why =
                 format!("zone {name} matches sources by ipset or hardware address; nodes may be among them");
-            report.warns("firewall-zone", why).fix("if so, open the same ports there");
+            report.warn("firewall-zone", why).fix("if so, open the same ports there");
         }
     }
     let interface = of_interface(machine, want)?;
@@ -161,7 +161,7 @@ fn converge(
     zone: &str,
     elements: &[String],
     added: &mut Vec<String>,
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> Result<bool> {
     let own = zone_file(zone);
     let current = match machine.text(&own)? {
@@ -183,7 +183,7 @@ fn converge(
             continue;
         }
         let Some(end) = text.rfind("</zone>") else {
-            report.fails("firewall", "the zone's file does not end with </zone>").file(&own);
+            report.fail("firewall", "the zone's file does not end with </zone>").file(&own);
             return Ok(false);
         };
         text.insert_str(end, &format!("  {element}\n"));
@@ -195,8 +195,8 @@ fn converge(
         return Ok(true);
     }
     let wanted =
-        if machine.exists(&own) { machine.edited(&own, text) } else { Wanted::file(&own, text, 0o600) };
-    report.wanted.push(wanted);
+        if machine.exists(&own) { machine.edited(&own, text) } else { DesiredEntry::file(&own, text, 0o600) };
+    report.desired.push(wanted);
     Ok(false)
 }
 
@@ -270,7 +270,7 @@ mod tests {
         let platform = platform::parse(&text).unwrap();
         let want =
             Want { platform: &platform, host: platform.host("w1").unwrap(), options: Options::default() };
-        taking(&Machine::tree(tree.path()), &want, &mut Report::new("t", "w1")).unwrap()
+        taking(&Machine::tree(tree.path()), &want, &mut InspectionReport::new("t", "w1")).unwrap()
     }
 
     #[test]

@@ -10,11 +10,11 @@ pub(crate) mod nft;
 pub(crate) mod ports;
 pub(crate) mod ufw;
 
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 
 use crate::machine::mask;
 use crate::{Machine, Result, Want};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 /// Rules loaded by services that keep them as a dump of iptables.
 const IPTABLES: [&str; 3] =
@@ -28,7 +28,7 @@ enum Active {
     Nothing,
 }
 
-pub(crate) fn look(machine: &Machine, want: &Want, report: &mut Report) -> Result<()> {
+pub(crate) fn look(machine: &Machine, want: &Want, report: &mut InspectionReport) -> Result<()> {
     let active = active(machine, want)?;
     if want.options.disable_firewall {
         return disable(&active, machine, report);
@@ -87,30 +87,30 @@ pub(crate) fn runs(machine: &Machine, unit: &str) -> bool {
     })
 }
 
-fn disable(active: &Active, machine: &Machine, report: &mut Report) -> Result<()> {
+fn disable(active: &Active, machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     let unit = match active {
         Active::Nothing => {
             report.pass("firewall", "no firewall is active");
             return Ok(());
         }
         Active::Ufw => {
-            report.mends("firewall", "disabled by request").current("ufw").want("off");
-            report.wanted.extend(ufw::off(machine)?);
+            report.fail_fixable("firewall", "disabled by request").current("ufw").want("off");
+            report.desired.extend(ufw::off(machine)?);
             return Ok(());
         }
         Active::Firewalld => "firewalld.service",
         Active::Nftables(_) => "nftables.service",
         Active::Iptables(unit) => unit,
     };
-    report.mends("firewall", "disabled by request").current(unit).want("masked");
-    report.wanted.push(mask(unit));
+    report.fail_fixable("firewall", "disabled by request").current(unit).want("masked");
+    report.desired.push(mask(unit));
     // Stopping nftables.service would flush what kube-proxy and Calico have
     // loaded: its own rules stay until the next boot.
     if *active_name(active) == *"firewalld" && runs(machine, unit) {
-        report.wanted.push(Wanted::setting(format!("service {unit}"), None));
+        report.desired.push(DesiredEntry::setting(format!("service {unit}"), None));
     } else if machine.is_running() {
         report
-            .warns("firewall-now", "rules that are loaded stay until the next boot")
+            .warn("firewall-now", "rules that are loaded stay until the next boot")
             .current(unit)
             .fix("reboot");
     }
@@ -136,10 +136,10 @@ fn said(rule: &ports::Rule) -> String {
 }
 
 /// The finding all firewalls share.
-fn opened(report: &mut Report, done: bool, firewall: &str, file: &str, rules: &[ports::Rule]) {
+fn opened(report: &mut InspectionReport, done: bool, firewall: &str, file: &str, rules: &[ports::Rule]) {
     let list = rules.iter().map(said).collect::<Vec<_>>().join(", ");
     let why = "the host's roles need these ports open";
-    let finding = if done { report.pass("firewall", why) } else { report.mends("firewall", why) };
+    let finding = if done { report.pass("firewall", why) } else { report.fail_fixable("firewall", why) };
     finding
         .file(file)
         .current(firewall)

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cidr::{Cidr, Family};
 use conf::nftables::Script;
-use file_transaction::Wanted;
+use file_transaction::DesiredEntry;
 use process::RunOptions;
 
 use super::ports::{Proto, Rule};
 use crate::{Error, Machine, Result};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 /// What nftables.service loads: Debian's, RHEL's.
 const MAIN: [&str; 2] = ["/etc/nftables.conf", "/etc/sysconfig/nftables.conf"];
@@ -86,7 +86,7 @@ pub(super) fn look(
     ruleset: &Ruleset,
     rules: &[Rule],
     pods: &[Cidr],
-    report: &mut Report,
+    report: &mut InspectionReport,
 ) -> Result<()> {
     let (text, version) = rendered(ruleset, rules, pods);
     let included = ruleset.includes_ours();
@@ -98,23 +98,23 @@ pub(super) fn look(
         let count = ruleset.jumps().filter(|(family, name, ..)| format!("{family} {name}") == *table).count();
         let state = state(&version, count);
         live &= state_of(&jumps).as_ref() == Some(&state);
-        settings.push(Wanted::setting(format!("nft {table}"), Some(&state)));
+        settings.push(DesiredEntry::setting(format!("nft {table}"), Some(&state)));
     }
     if !written && machine.is_running() {
         let whole = if included { ruleset.text.clone() } else { with_include(&ruleset.text) };
         let whole = whole.replace("include \"/etc/bareplane/node.nft\"", &text);
         if let Some(why) = refused(&whole)? {
-            report.fails("firewall", format!("nft would not load it: {why}")).file(&ruleset.main);
+            report.fail("firewall", format!("nft would not load it: {why}")).file(&ruleset.main);
             return Ok(());
         }
     }
     super::opened(report, written && live, "nftables", FILE, rules);
     // First what is included, then the line: a boot in between loads the old rules.
-    report.wanted.push(Wanted::file(FILE, text, 0o644));
+    report.desired.push(DesiredEntry::file(FILE, text, 0o644));
     if !included {
-        report.wanted.push(machine.edited(&ruleset.main, with_include(&ruleset.text)));
+        report.desired.push(machine.edited(&ruleset.main, with_include(&ruleset.text)));
     }
-    report.wanted.extend(settings);
+    report.desired.extend(settings);
     Ok(())
 }
 

@@ -3,12 +3,12 @@
 //! Its own commands cannot say "protocol 4" or "protocol 112"; these two files
 //! are the administrator's, and ufw loads them before its own rules (ufw-framework(8)).
 
-use file_transaction::Wanted;
 use cidr::{Cidr, Family};
+use file_transaction::DesiredEntry;
 
 use super::ports::Rule;
 use crate::{Machine, Result};
-use file_transaction::Report;
+use file_transaction::InspectionReport;
 
 const CONF: &str = "/etc/ufw/ufw.conf";
 const BEGIN: &str = "# node-prep: what Kubernetes needs to come in\n";
@@ -33,7 +33,7 @@ pub(crate) fn settings(machine: &Machine) -> Result<Option<String>> {
 }
 
 /// Its configuration, turned off.
-pub(super) fn off(machine: &Machine) -> Result<Option<Wanted>> {
+pub(super) fn off(machine: &Machine) -> Result<Option<DesiredEntry>> {
     let Some(text) = machine.text(CONF)? else { return Ok(None) };
     let lines = text
         .split_inclusive('\n')
@@ -41,7 +41,12 @@ pub(super) fn off(machine: &Machine) -> Result<Option<Wanted>> {
     Ok(Some(machine.edited(CONF, lines.collect::<String>())))
 }
 
-pub(super) fn look(machine: &Machine, rules: &[Rule], pods: &[Cidr], report: &mut Report) -> Result<()> {
+pub(super) fn look(
+    machine: &Machine,
+    rules: &[Rule],
+    pods: &[Cidr],
+    report: &mut InspectionReport,
+) -> Result<()> {
     let mut done = true;
     for (file, chain, family) in [
         ("/etc/ufw/before.rules", "ufw-before", Family::V4),
@@ -49,11 +54,11 @@ pub(super) fn look(machine: &Machine, rules: &[Rule], pods: &[Cidr], report: &mu
     ] {
         let Some(text) = machine.text(file)? else { continue };
         let Some(edited) = with_block(&text, &block(rules, pods, chain, family)) else {
-            report.fails("firewall", format!("{file} has no *filter table that ends with COMMIT"));
+            report.fail("firewall", format!("{file} has no *filter table that ends with COMMIT"));
             return Ok(());
         };
         done &= edited == text;
-        report.wanted.push(machine.edited(file, edited));
+        report.desired.push(machine.edited(file, edited));
     }
     super::opened(report, done, "ufw", "/etc/ufw/before.rules", rules);
     Ok(())

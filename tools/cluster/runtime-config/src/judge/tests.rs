@@ -200,7 +200,7 @@ proptest! {
             prop_assert!(first.refusals.is_empty(), "{:?} of {text:?}", first.refusals);
             let again = judged(release, Some(first.text.as_str()));
             prop_assert_eq!(first.text.as_str(), again.text.as_str());
-            let left: Vec<_> = again.report.findings.iter().filter(|judged| judged.mended).collect();
+            let left: Vec<_> = again.report.findings.iter().filter(|judged| judged.is_fixable).collect();
             prop_assert!(left.is_empty(), "{left:?}");
             prop_assert_eq!(first.text.as_str().contains('\r'), text.contains('\r'));
             for comment in ["# ours", "# inner", "# debian", "# end"] {
