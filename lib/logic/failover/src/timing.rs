@@ -1,98 +1,102 @@
-//! The arithmetic of a failover.
+//! Computes failover times from VRRP and health-check timers.
 
 use load_balancing_records::Prediction;
 
 /// The timers that decide how long a failover takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// The version of VRRP spoken.
-    pub version: Version,
-    /// Between two adverts, milliseconds.
+    /// The VRRP version.
+    pub version: VrrpVersion,
+    /// The advert interval in milliseconds.
     pub advert_ms: u32,
     /// The priority of the balancer that takes over.
     pub priority: u8,
-    /// Whether a balancer of higher priority takes the address back.
+    /// Whether a balancer with a higher priority takes the address back.
     pub preempt: bool,
-    /// How keepalived learns that haproxy is gone.
+    /// The health check through which keepalived detects a failed haproxy.
     pub detection: Detection,
 }
 
-/// The version of VRRP.
+/// A VRRP version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Version {
+pub enum VrrpVersion {
     /// RFC 3768: adverts in whole seconds.
     V2,
     /// RFC 5798: adverts in hundredths of a second.
     V3,
 }
 
-/// How keepalived learns that haproxy is gone.
+/// The health check through which keepalived detects a failed haproxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Detection {
-    /// `ha-vipcheck --watch` writes a track file: at once when the process
-    /// ends, after `fall` unanswered questions when it hangs.
+    /// `ha-vipcheck --watch` writes a track file: immediately when haproxy exits, and after `fall` probes
+    /// time out when it hangs.
     Watch {
-        /// Between two questions, milliseconds.
+        /// The interval between probes in milliseconds.
         interval_ms: u32,
-        /// How long one question waits, milliseconds.
+        /// The timeout of one probe in milliseconds.
         timeout_ms: u32,
-        /// How many must fail.
+        /// The number of probes that must fail.
         fall: u32,
     },
-    /// keepalived starts a script.
+    /// keepalived runs a script.
     Script {
-        /// Between two starts, milliseconds.
+        /// The interval between runs in milliseconds.
         interval_ms: u32,
-        /// How long the script waits for an answer that does not come, milliseconds.
+        /// The time that the script waits for a response, in milliseconds.
         timeout_ms: u32,
-        /// How many must fail.
+        /// The number of runs that must fail.
         fall: u32,
-        /// Whether it lowers the priority (a weight) rather than fault the
-        /// instance: no priority 0 is sent, the backup waits as if for silence.
+        /// Whether a failure lowers the priority by a weight instead of faulting the instance. The master
+        /// then sends no priority 0, and the backup waits the full master-down interval.
         weighted: bool,
     },
-    /// Nothing asks: the address stays where haproxy is dead.
-    Blind,
+    /// There is no health check, so the address stays on a node whose haproxy is dead.
+    Unmonitored,
 }
 
-/// A span of time, and how it came about.
-struct Span {
+/// The shortest and longest duration of an outage in milliseconds, with the formula behind them.
+struct OutageRange {
     min: f64,
     max: Option<f64>,
     formula: String,
 }
 
 impl Timing {
-    /// The wait of a backup that was told the holder stops, milliseconds.
+    /// Returns the skew time in milliseconds: a backup's wait after the master advertises priority 0.
     pub fn skew_ms(&self) -> f64 {
         let unit = match self.version {
-            Version::V2 => 1000,
-            Version::V3 => self.advert_ms,
+            VrrpVersion::V2 => 1000,
+            VrrpVersion::V3 => self.advert_ms,
         };
         f64::from(256 - u32::from(self.priority)) / 256.0 * f64::from(unit)
     }
 
-    /// The wait of a backup after the last advert it heard, milliseconds.
-    pub fn down_ms(&self) -> f64 {
+    /// Returns the master-down interval in milliseconds: a backup's wait after the last advert it received.
+    pub fn master_down_ms(&self) -> f64 {
         3.0 * f64::from(self.advert_ms) + self.skew_ms()
     }
 
-    /// What each fault will cost.
+    /// Predicts the outage for each kind of fault.
     pub fn predictions(&self) -> Vec<Prediction> {
         let (graceful, silent) = (self.graceful(), self.silent());
-        let case = |case: &str, span: &Span, why: &str| Prediction {
+        let case = |case: &str, outage: &OutageRange, explanation: &str| Prediction {
             case: case.into(),
-            min_ms: whole(span.min),
+            min_ms: round_ms(outage.min),
             unknown: false,
-            max_ms: span.max.map(whole),
-            formula: span.formula.clone(),
-            why: why.into(),
+            max_ms: outage.max.map(round_ms),
+            formula: outage.formula.clone(),
+            why: explanation.into(),
             fate: None,
         };
-        let killed = Span { min: 0.0, ..self.silent() };
-        let back = if self.preempt { f64::from(self.advert_ms) } else { 0.0 };
-        let back = Span { min: 0.0, max: Some(back), formula: "0 ... advert if preempting, else 0".into() };
-        let nothing = |formula: &str| Span { min: 0.0, max: Some(0.0), formula: formula.into() };
+        let killed = OutageRange { min: 0.0, ..self.silent() };
+        let failback = if self.preempt { f64::from(self.advert_ms) } else { 0.0 };
+        let failback = OutageRange {
+            min: 0.0,
+            max: Some(failback),
+            formula: "0 ... advert if preempting, else 0".into(),
+        };
+        let no_outage = |formula: &str| OutageRange { min: 0.0, max: Some(0.0), formula: formula.into() };
         vec![
             case("graceful", &graceful, "the holder sends priority 0 and the backup waits its skew"),
             case("silent", &silent, "the backup waits for adverts that do not come"),
@@ -104,102 +108,110 @@ impl Timing {
             ),
             case(
                 "haproxy-killed",
-                &self.dead(),
+                &self.haproxy_killed(),
                 "the end of haproxy must be noticed before the address can move",
             ),
             case(
                 "haproxy-hung",
-                &self.hung(),
+                &self.haproxy_hung(),
                 "only unanswered requests distinguish a hung haproxy from a slow one",
             ),
             case("carrier", &silent, "a holder without carrier cannot announce that it stops"),
             case("partition", &silent, "a holder that is cut off cannot announce that it stops"),
-            case("failback", &back, "a healed node takes the address back only if it preempts"),
-            case("reload", &nothing("0"), "the new worker inherits the listening sockets"),
-            case("api-killed", &nothing("0"), "a refused connection goes to another server at once"),
-            case("api-silent", &nothing("0"), "a connection that gets no answer goes to another server"),
-            case("api-500", &nothing("0"), "the others answer, and the health check removes this server"),
+            case("failback", &failback, "a healed node takes the address back only if it preempts"),
+            case("reload", &no_outage("0"), "the new worker inherits the listening sockets"),
+            case("api-killed", &no_outage("0"), "a refused connection goes to another server at once"),
+            case("api-silent", &no_outage("0"), "a connection that gets no answer goes to another server"),
+            case("api-500", &no_outage("0"), "the others answer, and the health check removes this server"),
         ]
     }
 
-    fn graceful(&self) -> Span {
+    fn graceful(&self) -> OutageRange {
         let skew = self.skew_ms();
-        Span { min: skew, max: Some(skew), formula: format!("skew = {}", self.skew_formula()) }
+        OutageRange { min: skew, max: Some(skew), formula: format!("skew = {}", self.skew_formula()) }
     }
 
-    fn silent(&self) -> Span {
+    fn silent(&self) -> OutageRange {
         let advert = self.advert_ms;
         let formula = format!("3 x {advert} + skew - (0 ... {advert}), skew = {}", self.skew_formula());
-        Span { min: self.down_ms() - f64::from(advert), max: Some(self.down_ms()), formula }
+        OutageRange {
+            min: self.master_down_ms() - f64::from(advert),
+            max: Some(self.master_down_ms()),
+            formula,
+        }
     }
 
-    fn dead(&self) -> Span {
+    fn haproxy_killed(&self) -> OutageRange {
         match self.detection {
             Detection::Watch { interval_ms, .. } => {
                 let skew = self.skew_ms();
                 let formula = format!("(0 ... interval {interval_ms}) + skew {skew:.0}");
-                Span { min: skew, max: Some(skew + f64::from(interval_ms)), formula }
+                OutageRange { min: skew, max: Some(skew + f64::from(interval_ms)), formula }
             }
-            Detection::Script { interval_ms, fall, .. } => self.asked(interval_ms, 0, fall),
-            Detection::Blind => Self::never(),
+            Detection::Script { interval_ms, fall, .. } => self.detected_by_script(interval_ms, 0, fall),
+            Detection::Unmonitored => Self::undetected(),
         }
     }
 
-    fn hung(&self) -> Span {
+    fn haproxy_hung(&self) -> OutageRange {
         match self.detection {
             Detection::Watch { interval_ms, timeout_ms, fall } => {
-                let asked = unanswered_ms(interval_ms, timeout_ms, fall);
+                let detection_ms = hang_detection_ms(interval_ms, timeout_ms, fall);
                 let skew = self.skew_ms();
                 let formula = format!(
                     "(0 ... interval {interval_ms}) + (fall {fall} - 1) x interval / 2 + timeout {timeout_ms} + skew {skew:.0}"
                 );
-                Span { min: asked + skew, max: Some(asked + skew + f64::from(interval_ms)), formula }
+                OutageRange {
+                    min: detection_ms + skew,
+                    max: Some(detection_ms + skew + f64::from(interval_ms)),
+                    formula,
+                }
             }
             Detection::Script { interval_ms, timeout_ms, fall, .. } => {
-                self.asked(interval_ms, timeout_ms, fall)
+                self.detected_by_script(interval_ms, timeout_ms, fall)
             }
-            Detection::Blind => Self::never(),
+            Detection::Unmonitored => Self::undetected(),
         }
     }
 
-    /// Seen by a script keepalived starts.
-    fn asked(&self, interval_ms: u32, timeout_ms: u32, fall: u32) -> Span {
+    /// Returns the outage when a keepalived script detects the fault.
+    fn detected_by_script(&self, interval_ms: u32, timeout_ms: u32, fall: u32) -> OutageRange {
         let weighted = matches!(self.detection, Detection::Script { weighted: true, .. });
-        let (move_ms, name) =
-            if weighted { (self.down_ms(), "3 x advert + skew") } else { (self.skew_ms(), "skew") };
-        let after = f64::from(timeout_ms) + move_ms;
+        let (takeover_ms, name) =
+            if weighted { (self.master_down_ms(), "3 x advert + skew") } else { (self.skew_ms(), "skew") };
+        let fixed_ms = f64::from(timeout_ms) + takeover_ms;
         let interval = f64::from(interval_ms);
-        Span {
-            min: f64::from(fall.saturating_sub(1)) * interval + after,
-            max: Some(f64::from(fall) * interval + after),
+        OutageRange {
+            min: f64::from(fall.saturating_sub(1)) * interval + fixed_ms,
+            max: Some(f64::from(fall) * interval + fixed_ms),
             formula: format!(
-                "({} ... {fall}) x interval {interval_ms} + timeout {timeout_ms} + {name} {move_ms:.0}",
+                "({} ... {fall}) x interval {interval_ms} + timeout {timeout_ms} + {name} {takeover_ms:.0}",
                 fall.saturating_sub(1)
             ),
         }
     }
 
-    fn never() -> Span {
-        Span { min: 0.0, max: None, formula: "no health check of haproxy".into() }
+    fn undetected() -> OutageRange {
+        OutageRange { min: 0.0, max: None, formula: "no health check of haproxy".into() }
     }
 
     fn skew_formula(&self) -> String {
         let unit = match self.version {
-            Version::V2 => "1000".into(),
-            Version::V3 => format!("advert {}", self.advert_ms),
+            VrrpVersion::V2 => "1000".into(),
+            VrrpVersion::V3 => format!("advert {}", self.advert_ms),
         };
         format!("(256 - {}) / 256 x {unit}", self.priority)
     }
 }
 
-/// What a watcher spends on questions without an answer: while one waits, the next is asked half
-/// an interval later.
-pub(crate) fn unanswered_ms(interval_ms: u32, timeout_ms: u32, fall: u32) -> f64 {
+/// Returns the time that `ha-vipcheck --watch` needs to detect a hang. While one probe is pending, the next
+/// starts half an interval later.
+pub(crate) fn hang_detection_ms(interval_ms: u32, timeout_ms: u32, fall: u32) -> f64 {
     f64::from(fall.saturating_sub(1) * interval_ms) / 2.0 + f64::from(timeout_ms)
 }
 
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "sums of timers, never negative")]
-pub(crate) fn whole(ms: f64) -> u32 {
+pub(crate) fn round_ms(ms: f64) -> u32 {
     ms.round() as u32
 }
 
@@ -207,16 +219,16 @@ pub(crate) fn whole(ms: f64) -> u32 {
 mod tests {
     use super::*;
 
-    // The three set-ups whose failovers were measured; the guide's is kubeadm's.
+    // The three configurations whose failovers were measured. `GUIDE` is from kubeadm's guide.
     const GUIDE: Timing = Timing {
-        version: Version::V2,
+        version: VrrpVersion::V2,
         advert_ms: 1000,
         priority: 100,
         preempt: true,
         detection: Detection::Script { interval_ms: 3000, timeout_ms: 2000, fall: 10, weighted: true },
     };
     const TUNED: Timing = Timing {
-        version: Version::V3,
+        version: VrrpVersion::V3,
         advert_ms: 200,
         priority: 100,
         preempt: false,
@@ -228,55 +240,55 @@ mod tests {
         ..TUNED
     };
 
-    fn span(timing: Timing, case: &str) -> (u32, Option<u32>) {
-        let found = timing.predictions().into_iter().find(|prediction| prediction.case == case);
-        found.map(|prediction| (prediction.min_ms, prediction.max_ms)).unwrap()
+    fn outage(timing: Timing, case: &str) -> (u32, Option<u32>) {
+        let matching = timing.predictions().into_iter().find(|prediction| prediction.case == case);
+        matching.map(|prediction| (prediction.min_ms, prediction.max_ms)).unwrap()
     }
 
     #[test]
     fn a_graceful_stop_costs_the_skew() {
-        assert_eq!(span(GUIDE, "keepalived-stopped"), (609, Some(609)));
-        assert_eq!(span(TUNED, "keepalived-stopped"), (122, Some(122)));
-        assert_eq!(span(WATCHED, "keepalived-stopped"), (61, Some(61)));
+        assert_eq!(outage(GUIDE, "keepalived-stopped"), (609, Some(609)));
+        assert_eq!(outage(TUNED, "keepalived-stopped"), (122, Some(122)));
+        assert_eq!(outage(WATCHED, "keepalived-stopped"), (61, Some(61)));
     }
 
     #[test]
-    fn a_silent_death_costs_three_adverts_and_the_skew_less_the_age_of_the_last() {
+    fn a_silent_failure_costs_the_master_down_interval_minus_the_advert_age() {
         for case in ["silent", "carrier", "partition"] {
-            assert_eq!(span(GUIDE, case), (2609, Some(3609)));
-            assert_eq!(span(TUNED, case), (522, Some(722)));
-            assert_eq!(span(WATCHED, case), (261, Some(361)));
+            assert_eq!(outage(GUIDE, case), (2609, Some(3609)));
+            assert_eq!(outage(TUNED, case), (522, Some(722)));
+            assert_eq!(outage(WATCHED, case), (261, Some(361)));
         }
     }
 
     #[test]
-    fn a_dead_haproxy_costs_its_detection() {
-        assert_eq!(span(GUIDE, "haproxy-killed"), (27000 + 3609, Some(30000 + 3609)));
-        assert_eq!(span(TUNED, "haproxy-killed"), (1122, Some(2122)));
-        assert_eq!(span(WATCHED, "haproxy-killed"), (61, Some(161)));
+    fn a_dead_haproxy_adds_the_detection_time() {
+        assert_eq!(outage(GUIDE, "haproxy-killed"), (27000 + 3609, Some(30000 + 3609)));
+        assert_eq!(outage(TUNED, "haproxy-killed"), (1122, Some(2122)));
+        assert_eq!(outage(WATCHED, "haproxy-killed"), (61, Some(161)));
     }
 
     #[test]
-    fn a_hung_haproxy_costs_the_patience_of_every_question() {
-        assert_eq!(span(TUNED, "haproxy-hung"), (1922, Some(2922)));
-        assert_eq!(span(WATCHED, "haproxy-hung"), (411, Some(511)));
-        let patient = Detection::Watch { interval_ms: 100, timeout_ms: 100, fall: 3 };
+    fn a_hung_haproxy_adds_the_probe_timeout() {
+        assert_eq!(outage(TUNED, "haproxy-hung"), (1922, Some(2922)));
+        assert_eq!(outage(WATCHED, "haproxy-hung"), (411, Some(511)));
+        let three_probes = Detection::Watch { interval_ms: 100, timeout_ms: 100, fall: 3 };
         assert_eq!(
-            span(Timing { priority: 253, detection: patient, ..WATCHED }, "haproxy-hung"),
+            outage(Timing { priority: 253, detection: three_probes, ..WATCHED }, "haproxy-hung"),
             (201, Some(301))
         );
     }
 
     #[test]
-    fn nobody_asking_has_no_end() {
-        assert_eq!(span(Timing { detection: Detection::Blind, ..TUNED }, "haproxy-hung"), (0, None));
+    fn an_outage_without_a_health_check_is_endless() {
+        assert_eq!(outage(Timing { detection: Detection::Unmonitored, ..TUNED }, "haproxy-hung"), (0, None));
     }
 
     #[test]
     fn priorities_near_the_top_leave_almost_no_skew() {
         let high = |advert_ms| Timing { priority: 253, advert_ms, ..WATCHED };
-        assert_eq!(span(high(100), "silent"), (201, Some(301)));
-        assert_eq!(span(high(50), "silent"), (101, Some(151)));
-        assert_eq!(span(high(30), "silent"), (60, Some(90)));
+        assert_eq!(outage(high(100), "silent"), (201, Some(301)));
+        assert_eq!(outage(high(50), "silent"), (101, Some(151)));
+        assert_eq!(outage(high(30), "silent"), (60, Some(90)));
     }
 }

@@ -58,7 +58,11 @@ fn silences(timing: &Timing) -> String {
     adverts.dedup();
     let one = |advert_ms: u32| {
         let timing = Timing { advert_ms, ..*timing };
-        format!("{:.0}-{:.0} ms at {advert_ms}", timing.down_ms() - f64::from(advert_ms), timing.down_ms())
+        format!(
+            "{:.0}-{:.0} ms at {advert_ms}",
+            timing.master_down_ms() - f64::from(advert_ms),
+            timing.master_down_ms()
+        )
     };
     adverts.into_iter().map(one).collect::<Vec<_>>().join(", ")
 }

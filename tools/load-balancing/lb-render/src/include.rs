@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use failover::lint::File;
+use failover::lint::SourceFile;
 
 /// Files within files, as deep as anybody writes them.
 const DEPTH: usize = 16;
@@ -10,13 +10,13 @@ const DEPTH: usize = 16;
 const FILE_BYTES: u64 = 4 << 20;
 
 /// The file with everything it includes. What cannot be read is told and left out.
-pub(crate) fn followed(file: &File) -> File {
-    let mut whole = File { name: file.name.clone(), ..File::default() };
+pub(crate) fn followed(file: &SourceFile) -> SourceFile {
+    let mut whole = SourceFile { name: file.name.clone(), ..SourceFile::default() };
     add(&mut whole, &file.name, &file.text, 0);
-    if whole.places.iter().all(|(name, _)| *name == file.name) { file.clone() } else { whole }
+    if whole.line_origins.iter().all(|(name, _)| *name == file.name) { file.clone() } else { whole }
 }
 
-fn add(whole: &mut File, name: &str, text: &str, depth: usize) {
+fn add(whole: &mut SourceFile, name: &str, text: &str, depth: usize) {
     for (number, line) in (1..).zip(text.lines()) {
         let mut words = line.split_whitespace();
         // Its variants differ in what keepalived does if nothing is there.
@@ -27,7 +27,7 @@ fn add(whole: &mut File, name: &str, text: &str, depth: usize) {
         let Some(pattern) = pattern else {
             whole.text.push_str(line);
             whole.text.push('\n');
-            whole.places.push((name.to_owned(), number));
+            whole.line_origins.push((name.to_owned(), number));
             continue;
         };
         let files = matching(Path::new(name), pattern.trim_matches('"'));

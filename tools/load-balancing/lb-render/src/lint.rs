@@ -2,7 +2,7 @@
 //! something breaks.
 
 use cli::{Answer, Context, Error, Input, Out};
-use failover::lint::{File, judge, predict};
+use failover::lint::{SourceFile, lint_files, predict};
 use records::Status;
 
 use crate::{drawing, include};
@@ -23,7 +23,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let files = args.files.iter().map(read).collect::<cli::Result<Vec<_>>>()?;
-    let findings = judge("lb-render", &files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
+    let findings = lint_files("lb-render", &files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
     let warned = findings.iter().any(|finding| finding.status == Status::Warn);
     let answer = out.findings(findings)?;
     let predictions = predict(&files).map_err(|wrong| Error::invalid_all("reading", wrong))?;
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.flush()?;
         out.write(drawing::of(&predictions).as_bytes())?;
     }
-    if predictions.is_empty() && files.iter().any(File::is_keepalived) {
+    if predictions.is_empty() && files.iter().any(SourceFile::is_keepalived) {
         let alone = "no two nodes in these files share an address, so no failover is predicted";
         if out.is_json() {
             cli::note(alone);
@@ -46,13 +46,13 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// A file as the daemons read it, byte for byte.
-fn read(input: &Input) -> cli::Result<File> {
+fn read(input: &Input) -> cli::Result<SourceFile> {
     let doing = format!("reading {input}");
     let text = String::from_utf8(input.read(FILE_BYTES)?).invalid(&doing)?;
     if text.starts_with('\u{feff}') {
         let why = "it begins with a byte order mark, which haproxy and keepalived reject";
         return Err(Error::invalid(doing, why).hint("sed -i '1s/^\\xef\\xbb\\xbf//' FILE"));
     }
-    let file = File::new(&input.to_string(), &text);
+    let file = SourceFile::new(&input.to_string(), &text);
     Ok(if file.is_keepalived() { include::followed(&file) } else { file })
 }

@@ -109,7 +109,7 @@ impl Renderer {
 
 #[cfg(test)]
 mod tests {
-    use failover::lint::{File, judge};
+    use failover::lint::{SourceFile, lint_files};
 
     use super::*;
     use crate::setup::options;
@@ -153,10 +153,10 @@ mod tests {
                 .into_iter()
                 .filter(|file| file.path.ends_with("haproxy.cfg") || file.path.ends_with("keepalived.conf"))
                 .map(|file| {
-                    File::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
+                    SourceFile::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
                 })
                 .collect();
-            assert_eq!(judge("lb-render", &files).unwrap(), []);
+            assert_eq!(lint_files("lb-render", &files).unwrap(), []);
         }
     }
 
@@ -174,7 +174,7 @@ mod tests {
                 .into_iter()
                 .filter(|file| wanted.iter().any(|name| file.path.ends_with(name)))
                 .map(|file| {
-                    File::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
+                    SourceFile::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
                 })
                 .collect();
             let said = failover::lint::predict(&files).unwrap();

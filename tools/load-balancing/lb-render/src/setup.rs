@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
 use cidr::Family;
-use failover::{Detection, Timing, Version};
+use failover::{Detection, Timing, VrrpVersion};
 use platform::{CheckMode, Host, LoadBalancing, Platform};
 use serde::Serialize;
 
@@ -220,7 +220,13 @@ impl Setup {
         } else {
             Detection::Script { interval_ms: interval_s * 1000, timeout_ms: 800, fall, weighted: false }
         };
-        Timing { version: Version::V3, advert_ms: self.advert_ms, priority, preempt: self.preempt, detection }
+        Timing {
+            version: VrrpVersion::V3,
+            advert_ms: self.advert_ms,
+            priority,
+            preempt: self.preempt,
+            detection,
+        }
     }
 }
 

@@ -1,64 +1,69 @@
-//! Files to be judged, also where a daemon reads several as one.
+//! Input files, and the concatenation of files that haproxy reads as one configuration.
 
 use super::Format;
 
-/// A file to be judged.
+/// A configuration file, script or systemd unit to lint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct File {
-    /// Its name, as findings print it.
+pub struct SourceFile {
+    /// The name that findings show.
     pub name: String,
-    /// Its content.
+    /// The file's content.
     pub text: String,
-    /// Where each line of the text stands: a file and its line; empty if they are its own.
-    pub places: Vec<(String, u32)>,
+    /// The original file name and line number of each line of `text`. Empty if all lines are the file's own.
+    pub line_origins: Vec<(String, u32)>,
 }
 
-impl File {
-    /// A file that stands for itself.
+impl SourceFile {
+    /// Creates a file that includes no other files.
     pub fn new(name: &str, text: &str) -> Self {
-        Self { name: name.to_owned(), text: text.to_owned(), places: Vec::new() }
+        Self { name: name.to_owned(), text: text.to_owned(), line_origins: Vec::new() }
     }
 
-    /// Whether it is one of keepalived's, whose `include` has to be followed.
+    /// Returns whether this is a keepalived configuration, whose `include` statements the caller must
+    /// resolve.
     pub fn is_keepalived(&self) -> bool {
-        Format::of(self) == Some(Format::Keepalived)
+        Format::detect(self) == Some(Format::Keepalived)
     }
 
-    /// Where a line of the text stands.
-    pub(super) fn place(&self, line: u32) -> (&str, u32) {
-        let at = usize::try_from(line).unwrap_or(usize::MAX).wrapping_sub(1);
-        self.places.get(at).map_or((&self.name, line), |(name, line)| (name, *line))
+    /// Returns the original file name and line number of a line of `text`.
+    pub(super) fn origin(&self, line: u32) -> (&str, u32) {
+        let index = usize::try_from(line).unwrap_or(usize::MAX).wrapping_sub(1);
+        self.line_origins.get(index).map_or((&self.name, line), |(name, line)| (name, *line))
     }
 
-    /// Adds what the same process reads next.
-    fn join(&mut self, next: &Self) {
+    /// Appends a file that the same haproxy process reads next.
+    fn append(&mut self, next: &Self) {
         if !self.text.ends_with('\n') {
             self.text.push('\n');
         }
-        let own = |file: &Self| {
+        let origins = |file: &Self| {
             let lines = (1..).zip(file.text.lines());
-            lines.map(|(line, _)| (file.place(line).0.to_owned(), file.place(line).1)).collect::<Vec<_>>()
+            lines.map(|(line, _)| (file.origin(line).0.to_owned(), file.origin(line).1)).collect::<Vec<_>>()
         };
-        self.places = [own(self), own(next)].concat();
+        self.line_origins = [origins(self), origins(next)].concat();
         self.text.push_str(&next.text);
     }
 }
 
-/// The files as they are read: haproxy takes several, one after the other, and what the first
-/// says by default holds for the next. Another node's file begins with settings of its own.
-pub(super) fn together(files: &[File]) -> Vec<File> {
-    let mut all: Vec<File> = Vec::new();
+/// Concatenates consecutive haproxy files as haproxy does, so that the defaults of one apply to the next. A
+/// file with its own `global` or `defaults` section starts the configuration of another node.
+pub(super) fn concatenate_haproxy_files(files: &[SourceFile]) -> Vec<SourceFile> {
+    let mut merged: Vec<SourceFile> = Vec::new();
     for file in files {
-        let is_haproxy = |file: &File| Format::of(file) == Some(Format::Haproxy);
-        let begins = |word: &str| file.text.lines().any(|line| line.split_whitespace().next() == Some(word));
-        match all.last_mut() {
-            Some(before)
-                if is_haproxy(before) && is_haproxy(file) && !begins("global") && !begins("defaults") =>
+        let is_haproxy = |file: &SourceFile| Format::detect(file) == Some(Format::Haproxy);
+        let has_section =
+            |keyword: &str| file.text.lines().any(|line| line.split_whitespace().next() == Some(keyword));
+        match merged.last_mut() {
+            Some(previous)
+                if is_haproxy(previous)
+                    && is_haproxy(file)
+                    && !has_section("global")
+                    && !has_section("defaults") =>
             {
-                before.join(file);
+                previous.append(file);
             }
-            _ => all.push(file.clone()),
+            _ => merged.push(file.clone()),
         }
     }
-    all
+    merged
 }

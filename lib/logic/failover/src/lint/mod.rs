@@ -1,36 +1,36 @@
-//! Judges configurations somebody else wrote.
+//! Lints existing haproxy and keepalived configurations, and predicts their failovers.
 //!
-//! What the daemons accept is not what survives a fault: every rule here is a
-//! way in which a configuration that starts well fails later. Files of several
-//! balancers are also compared with one another.
+//! A configuration that the daemons accept does not necessarily survive a fault. Each rule describes a way in
+//! which a configuration starts without error but fails later. The files of several load balancers are also
+//! compared with each other.
 
 mod file;
 mod haproxy;
 mod keepalived;
-mod outlook;
 mod pair;
+mod prediction;
 mod rule;
 mod script;
 
 use std::fmt;
 
 use fault::{Fault, FaultKind};
-pub use file::File;
-use file::together;
+pub use file::SourceFile;
+use file::concatenate_haproxy_files;
 use load_balancing_records::Prediction;
 use records::Finding;
 use rule::Rule;
 
-/// Why a file cannot be judged.
+/// An error from parsing an input file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unreadable {
-    /// The file.
+pub struct ParseError {
+    /// The name of the file.
     pub file: String,
-    /// What is wrong with it; `None` if it is of no kind known here.
+    /// The syntax error, or `None` if the file's format was not recognized.
     pub error: Option<conf::Error>,
 }
 
-impl fmt::Display for Unreadable {
+impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.error {
             Some(error) => write!(f, "{} {error}", self.file),
@@ -39,110 +39,118 @@ impl fmt::Display for Unreadable {
     }
 }
 
-impl std::error::Error for Unreadable {}
+impl std::error::Error for ParseError {}
 
-impl Fault for Unreadable {
+impl Fault for ParseError {
     fn kind(&self) -> FaultKind {
         FaultKind::Invalid
     }
 }
 
-/// Judges files together; every finding is a warning or a failure. Files of haproxy that one
-/// process reads one after the other are one configuration.
+/// Lints files as a set. Every finding is a warning or a failure. Consecutive haproxy files that one process
+/// reads are treated as one configuration.
 ///
 /// # Errors
-/// Gives all files that cannot be read as what they seem to be.
-pub fn judge(tool: &str, files: &[File]) -> Result<Vec<Finding>, Vec<Unreadable>> {
+/// Returns an error for every file that cannot be parsed.
+pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<ParseError>> {
     let mut findings = Vec::new();
-    for file in files.iter().filter(|file| matches!(Format::of(file), Some(Format::Haproxy))) {
-        haproxy::last_line(file, &mut Report { tool, file: &file.name, findings: &mut findings });
+    for file in files.iter().filter(|file| matches!(Format::detect(file), Some(Format::Haproxy))) {
+        haproxy::lint_final_newline(file, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
-    let files = together(files);
-    let read = Read::of(&files)?;
-    for file in &read.scripts {
-        script::judge(&file.text, &mut Report { tool, file: &file.name, findings: &mut findings });
+    let files = concatenate_haproxy_files(files);
+    let parsed = ParsedFiles::parse(&files)?;
+    for file in &parsed.scripts {
+        script::lint(&file.text, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
-    let mut own = Vec::new();
-    for (file, config) in &read.routers {
-        keepalived::judge(config, &mut Report { tool, file: &file.name, findings: &mut findings });
-        own.extend(keepalived::own_addresses(config));
+    let mut local_addresses = Vec::new();
+    for (file, config) in &parsed.keepalived_configs {
+        keepalived::lint(config, &mut Report { tool, file: &file.name, findings: &mut findings });
+        local_addresses.extend(keepalived::local_addresses(config));
     }
-    for (file, config) in &read.balancers {
-        haproxy::judge(config, &own, &mut Report { tool, file: &file.name, findings: &mut findings });
+    for (file, config) in &parsed.haproxy_configs {
+        haproxy::lint(
+            config,
+            &local_addresses,
+            &mut Report { tool, file: &file.name, findings: &mut findings },
+        );
     }
-    pair::judge(tool, &read.routers, &mut findings);
+    pair::lint(tool, &parsed.keepalived_configs, &mut findings);
     let order = |finding: &Finding| files.iter().position(|file| Some(&file.name) == finding.file.as_ref());
     findings.sort_by_key(|finding| (order(finding), finding.line));
     for finding in &mut findings {
         let file = files.iter().find(|file| Some(&file.name) == finding.file.as_ref());
         if let (Some(file), Some(line)) = (file, finding.line) {
-            let (name, line) = file.place(line);
+            let (name, line) = file.origin(line);
             (finding.file, finding.line) = (Some(name.to_owned()), Some(line));
         }
     }
     Ok(findings)
 }
 
-/// What becomes of each address that several of the nodes share when one thing breaks; nothing
-/// where only one node's keepalived.conf is given.
+/// Predicts the effect of each single fault on each virtual address that several nodes share. The result is
+/// empty if only one node's keepalived.conf is given.
 ///
 /// # Errors
-/// Gives all files that cannot be read as what they seem to be.
-pub fn predict(files: &[File]) -> Result<Vec<Prediction>, Vec<Unreadable>> {
-    let files = together(files);
-    Ok(outlook::of(&Read::of(&files)?))
+/// Returns an error for every file that cannot be parsed.
+pub fn predict(files: &[SourceFile]) -> Result<Vec<Prediction>, Vec<ParseError>> {
+    let files = concatenate_haproxy_files(files);
+    Ok(prediction::predict_all(&ParsedFiles::parse(&files)?))
 }
 
-/// The files, each read as what it is.
-struct Read<'a> {
-    balancers: Vec<(&'a File, conf::haproxy::Config)>,
-    routers: Vec<(&'a File, conf::keepalived::Config)>,
-    scripts: Vec<&'a File>,
-    units: Vec<&'a File>,
+/// The input files, parsed and grouped by format.
+struct ParsedFiles<'a> {
+    haproxy_configs: Vec<(&'a SourceFile, conf::haproxy::Config)>,
+    keepalived_configs: Vec<(&'a SourceFile, conf::keepalived::Config)>,
+    scripts: Vec<&'a SourceFile>,
+    units: Vec<&'a SourceFile>,
 }
 
-impl<'a> Read<'a> {
-    fn of(files: &'a [File]) -> Result<Self, Vec<Unreadable>> {
-        let mut read =
-            Self { balancers: Vec::new(), routers: Vec::new(), scripts: Vec::new(), units: Vec::new() };
-        let mut unreadable = Vec::new();
+impl<'a> ParsedFiles<'a> {
+    fn parse(files: &'a [SourceFile]) -> Result<Self, Vec<ParseError>> {
+        let mut parsed = Self {
+            haproxy_configs: Vec::new(),
+            keepalived_configs: Vec::new(),
+            scripts: Vec::new(),
+            units: Vec::new(),
+        };
+        let mut errors = Vec::new();
         for file in files {
-            let bad = |error: Option<conf::Error>| {
-                let (name, line) = file.place(error.as_ref().map_or(0, |error| error.line));
+            let parse_error = |error: Option<conf::Error>| {
+                let (name, line) = file.origin(error.as_ref().map_or(0, |error| error.line));
                 let error = error.map(|error| conf::Error { line, ..error });
-                Unreadable { file: name.to_owned(), error }
+                ParseError { file: name.to_owned(), error }
             };
-            match Format::of(file) {
-                Some(Format::Script) => read.scripts.push(file),
-                Some(Format::Unit) => read.units.push(file),
+            match Format::detect(file) {
+                Some(Format::Script) => parsed.scripts.push(file),
+                Some(Format::Unit) => parsed.units.push(file),
                 Some(Format::Haproxy) => match conf::haproxy::Config::parse(&file.text) {
-                    Ok(config) => read.balancers.push((file, config)),
-                    Err(error) => unreadable.push(bad(Some(error))),
+                    Ok(config) => parsed.haproxy_configs.push((file, config)),
+                    Err(error) => errors.push(parse_error(Some(error))),
                 },
                 Some(Format::Keepalived) => match conf::keepalived::Config::parse(&file.text) {
-                    Ok(config) => read.routers.push((file, config)),
-                    Err(error) => unreadable.push(bad(Some(error))),
+                    Ok(config) => parsed.keepalived_configs.push((file, config)),
+                    Err(error) => errors.push(parse_error(Some(error))),
                 },
-                None => unreadable.push(bad(None)),
+                None => errors.push(parse_error(None)),
             }
         }
-        if unreadable.is_empty() { Ok(read) } else { Err(unreadable) }
+        if errors.is_empty() { Ok(parsed) } else { Err(errors) }
     }
 }
 
-/// What a file is.
+/// The format of an input file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Format {
     Haproxy,
     Keepalived,
     Script,
-    /// Of systemd: it tells how often a watcher looks.
+    /// A systemd unit, which gives the polling interval of `ha-vipcheck --watch`.
     Unit,
 }
 
 impl Format {
-    /// Told by the content: names lie more often.
-    fn of(file: &File) -> Option<Self> {
+    /// Detects the format from the content, which is more reliable than the file name.
+    fn detect(file: &SourceFile) -> Option<Self> {
         if file.text.starts_with("#!/") {
             return Some(Self::Script);
         }
@@ -150,13 +158,13 @@ impl Format {
         if lines.any(|line| line == "[Service]") {
             return Some(Self::Unit);
         }
-        let opens = |line: &str, words: &[&str]| {
-            line.split([' ', '\t', '{']).next().is_some_and(|word| words.contains(&word))
+        let starts_with_any = |line: &str, keywords: &[&str]| {
+            line.split([' ', '\t', '{']).next().is_some_and(|word| keywords.contains(&word))
         };
         file.text.lines().map(str::trim_start).find_map(|line| {
-            if opens(line, &["global", "defaults", "frontend", "backend", "listen"]) {
+            if starts_with_any(line, &["global", "defaults", "frontend", "backend", "listen"]) {
                 Some(Self::Haproxy)
-            } else if opens(
+            } else if starts_with_any(
                 line,
                 &["global_defs", "vrrp_instance", "vrrp_script", "vrrp_sync_group", "track_file"],
             ) {
@@ -168,7 +176,7 @@ impl Format {
     }
 }
 
-/// Where findings about one file go.
+/// Collects the findings for one file.
 struct Report<'a> {
     tool: &'a str,
     file: &'a str,
@@ -176,8 +184,8 @@ struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// Says that a rule is broken on a line, or by the whole file.
-    fn say(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
+    /// Adds a finding for a rule that is violated on `line`, or by the whole file if `line` is `None`.
+    fn add_finding(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
         let text = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         self.findings.push(Finding {
             tool: self.tool.into(),
@@ -189,7 +197,7 @@ impl Report<'_> {
             line,
             current: text(&current.into()),
             want: text(rule.want),
-            why: rule.why.into(),
+            why: rule.reason.into(),
             fix: text(rule.fix),
             reference: text(rule.reference),
         });

@@ -1,12 +1,12 @@
-//! Compares the keepalived.conf of nodes that share an address.
+//! Compares the keepalived.conf files of nodes that share a virtual address.
 
 use conf::keepalived::Config;
 use records::Finding;
 use records::Severity::{Critical, High, Medium};
 
-use super::keepalived::{Instance, Scripts};
+use super::keepalived::{Instance, TrackDefinitions};
 use super::rule::{Rule, fail, warn};
-use super::{File, Report};
+use super::{Report, SourceFile};
 
 const VRID: Rule = fail(
     "pair-vrid",
@@ -120,53 +120,58 @@ const WEIGHT: Rule = fail(
     ],
 );
 
-/// One node's side of an address.
-pub(super) type Side<'a> = (&'a File, Instance<'a>);
+/// One node's instance of a virtual router, with the file that defines it.
+pub(super) type RouterMember<'a> = (&'a SourceFile, Instance<'a>);
 
-/// Whether two instances are meant to be one router: they share an address; or their number,
-/// where nothing keeps their adverts apart, though an address was mistyped.
-fn belong(one: &Instance, other: &Instance) -> bool {
-    let (ones, others) = (one.addresses(), other.addresses());
-    let shared = ones.iter().any(|(_, address)| others.iter().any(|(_, other)| other == address));
-    let hears = |one: &Instance, other: &Instance| {
-        one.node.get("unicast_peer").is_none()
-            || other.source().is_some_and(|source| one.peers().contains(&source))
+/// Returns whether two instances are meant to form one virtual router. They are if they share an address, or
+/// if they share a router ID and receive each other's adverts, which catches a mistyped address.
+fn form_one_router(first: &Instance, second: &Instance) -> bool {
+    let (first_addresses, second_addresses) = (first.addresses(), second.addresses());
+    let shares_address = first_addresses
+        .iter()
+        .any(|(_, address)| second_addresses.iter().any(|(_, candidate)| candidate == address));
+    let advertises_to = |sender: &Instance, receiver: &Instance| {
+        sender.node.get("unicast_peer").is_none()
+            || receiver.source_address().is_some_and(|source| sender.peers().contains(&source))
     };
-    shared || one.is_same_id(other) && hears(one, other) && hears(other, one)
+    shares_address
+        || first.has_same_vrid(second) && advertises_to(first, second) && advertises_to(second, first)
 }
 
-/// The instances of all nodes, those together that are meant to be one router.
-pub(super) fn sides<'a>(routers: &'a [(&'a File, Config)]) -> Vec<Vec<Side<'a>>> {
-    let mut shared: Vec<Vec<Side>> = Vec::new();
-    for (file, config) in routers {
+/// Groups the instances of all nodes by the virtual router that they are meant to form.
+pub(super) fn group_by_router<'a>(configs: &'a [(&'a SourceFile, Config)]) -> Vec<Vec<RouterMember<'a>>> {
+    let mut routers: Vec<Vec<RouterMember>> = Vec::new();
+    for (file, config) in configs {
         for instance in Instance::all(config) {
-            let meant = |sides: &&mut Vec<Side>| {
-                sides.iter().any(|(other, known)| other.name != file.name && belong(known, &instance))
+            let is_same_router = |members: &&mut Vec<RouterMember>| {
+                members
+                    .iter()
+                    .any(|(other, member)| other.name != file.name && form_one_router(member, &instance))
             };
-            match shared.iter_mut().find(meant) {
-                Some(sides) => sides.push((file, instance)),
-                None => shared.push(vec![(file, instance)]),
+            match routers.iter_mut().find(is_same_router) {
+                Some(members) => members.push((file, instance)),
+                None => routers.push(vec![(file, instance)]),
             }
         }
     }
-    shared
+    routers
 }
 
-pub(super) fn judge(tool: &str, routers: &[(&File, Config)], findings: &mut Vec<Finding>) {
-    for sides in &sides(routers) {
-        for (number, (file, instance)) in sides.iter().enumerate() {
+pub(super) fn lint(tool: &str, configs: &[(&SourceFile, Config)], findings: &mut Vec<Finding>) {
+    for members in &group_by_router(configs) {
+        for (index, (file, instance)) in members.iter().enumerate() {
             let mut report = Report { tool, file: &file.name, findings };
-            peers(instance, sides, &mut report);
+            lint_unicast_peers(instance, members, &mut report);
             if let Some(config) =
-                routers.iter().find_map(|(other, config)| (other.name == file.name).then_some(config))
+                configs.iter().find_map(|(other, config)| (other.name == file.name).then_some(config))
             {
-                weights(instance, config, sides, &mut report);
+                lint_weights(instance, config, members, &mut report);
             }
-            if number > 0 {
-                differences(instance, &sides[0], &mut report);
-                let equal = sides[..number].iter().find(|(_, other)| other.priority == instance.priority);
+            if index > 0 {
+                lint_differences(instance, &members[0], &mut report);
+                let equal = members[..index].iter().find(|(_, other)| other.priority == instance.priority);
                 if let Some((other, _)) = equal {
-                    say(
+                    report_at(
                         &PRIORITY,
                         instance,
                         "priority",
@@ -179,80 +184,81 @@ pub(super) fn judge(tool: &str, routers: &[(&File, Config)], findings: &mut Vec<
     }
 }
 
-/// Whether what its checks take from the best priority is enough for another to take over.
-fn weights(instance: &Instance, config: &Config, sides: &[Side], report: &mut Report) {
-    let others = sides.iter().filter(|(_, other)| !std::ptr::eq(other.node, instance.node));
-    let Some(next) = others.map(|(_, other)| other.priority).max() else { return };
-    let scripts = Scripts::of(config);
+/// Checks that the weights lower the highest priority enough for another node to take over.
+fn lint_weights(instance: &Instance, config: &Config, members: &[RouterMember], report: &mut Report) {
+    let others = members.iter().filter(|(_, other)| !std::ptr::eq(other.node, instance.node));
+    let Some(next_priority) = others.map(|(_, other)| other.priority).max() else { return };
+    let definitions = TrackDefinitions::from_config(config);
     let tracks = instance.tracks();
     let weights: Vec<_> = tracks
         .iter()
         .filter(|track| ["track_script", "track_file", "track_process"].contains(&track.kind))
-        .map(|track| scripts.weight(track).unsigned_abs())
+        .map(|track| definitions.weight(track).unsigned_abs())
         .collect();
-    let lead = u32::from(instance.priority.saturating_sub(next));
-    let taken: u32 = weights.iter().sum();
-    // One without a weight gives the address up; nopreempt and priority 255 have findings of their own.
-    let moves = weights.is_empty() || weights.contains(&0) || taken > lead;
-    if instance.priority > next && instance.priority < 255 && !instance.nopreempt() && !moves {
-        let current = format!("{taken} taken from {}, and the next has {next}", instance.priority);
-        say(&WEIGHT, instance, tracks[0].kind, current, report);
+    let lead = u32::from(instance.priority.saturating_sub(next_priority));
+    let total_weight: u32 = weights.iter().sum();
+    // A check without a weight releases the address. `nopreempt` and priority 255 have their own rules.
+    let fails_over = weights.is_empty() || weights.contains(&0) || total_weight > lead;
+    if instance.priority > next_priority && instance.priority < 255 && !instance.nopreempt() && !fails_over {
+        let current =
+            format!("{total_weight} taken from {}, and the next has {next_priority}", instance.priority);
+        report_at(&WEIGHT, instance, tracks[0].kind, current, report);
     }
 }
 
-/// Whether adverts reach everybody they should.
-fn peers(instance: &Instance, sides: &[Side], report: &mut Report) {
+/// Checks that unicast adverts reach every other node.
+fn lint_unicast_peers(instance: &Instance, members: &[RouterMember], report: &mut Report) {
     if instance.node.get("unicast_peer").is_none() {
         return;
     }
     let peers = instance.peers();
-    match instance.source() {
-        None => say(&SOURCE, instance, "unicast_peer", String::new(), report),
+    match instance.source_address() {
+        None => report_at(&SOURCE, instance, "unicast_peer", String::new(), report),
         Some(source) if peers.contains(&source) => {
-            say(&OWN_PEER, instance, "unicast_peer", source.to_string(), report);
+            report_at(&OWN_PEER, instance, "unicast_peer", source.to_string(), report);
         }
         Some(_) => {}
     }
-    for other in sides.iter().filter_map(|(_, other)| other.source()) {
-        if Some(other) != instance.source() && !peers.contains(&other) {
-            say(&PEER, instance, "unicast_peer", format!("{other} is missing"), report);
+    for other in members.iter().filter_map(|(_, other)| other.source_address()) {
+        if Some(other) != instance.source_address() && !peers.contains(&other) {
+            report_at(&PEER, instance, "unicast_peer", format!("{other} is missing"), report);
         }
     }
 }
 
-/// What must be the same on every node.
-fn differences(instance: &Instance, (first, other): &Side, report: &mut Report) {
+/// Checks the settings that must be equal on every node.
+fn lint_differences(instance: &Instance, (first, other): &RouterMember, report: &mut Report) {
     if instance.vrid() != other.vrid() {
         let current = format!("{}, but {} in {}", instance.vrid(), other.vrid(), first.name);
-        say(&VRID, instance, "virtual_router_id", current, report);
+        report_at(&VRID, instance, "virtual_router_id", current, report);
     }
-    // What they are is nobody's business.
-    if instance.version == other.version && instance.password() != other.password() {
-        say(&PASSWORD, instance, "authentication", format!("another than in {}", first.name), report);
+    // The finding must not reveal the passwords.
+    if instance.version == other.version && instance.authentication() != other.authentication() {
+        report_at(&PASSWORD, instance, "authentication", format!("another than in {}", first.name), report);
     }
     if instance.advert_ms != other.advert_ms {
         let current = format!("{} ms, but {} ms in {}", instance.advert_ms, other.advert_ms, first.name);
-        say(&ADVERT, instance, "advert_int", current, report);
+        report_at(&ADVERT, instance, "advert_int", current, report);
     }
     if instance.version != other.version {
         let current = format!("{:?}, but {:?} in {}", instance.version, other.version, first.name);
-        say(&VERSION, instance, "version", current, report);
+        report_at(&VERSION, instance, "version", current, report);
     }
     let addresses = |instance: &Instance| {
         instance.addresses().into_iter().map(|(_, address)| address).collect::<Vec<_>>()
     };
     if addresses(instance) != addresses(other) {
         let current = format!("{:?}, but {:?} in {}", addresses(instance), addresses(other), first.name);
-        say(&ADDRESSES, instance, "virtual_ipaddress", current, report);
+        report_at(&ADDRESSES, instance, "virtual_ipaddress", current, report);
     }
-    let master =
+    let starts_as_master =
         |instance: &Instance| instance.node.get("state").is_some_and(|state| state.word(1) == "MASTER");
-    if master(instance) && master(other) {
-        say(&MASTERS, instance, "state", format!("state MASTER, as in {}", first.name), report);
+    if starts_as_master(instance) && starts_as_master(other) {
+        report_at(&MASTERS, instance, "state", format!("state MASTER, as in {}", first.name), report);
     }
 }
 
-/// Points at the statement, or at the instance if it has none.
-fn say(rule: &Rule, instance: &Instance, keyword: &str, current: String, report: &mut Report) {
-    report.say(rule, Some(instance.node.get(keyword).unwrap_or(instance.node).line), current);
+/// Reports a finding at the instance's `keyword` statement, or at the instance itself if it has none.
+fn report_at(rule: &Rule, instance: &Instance, keyword: &str, current: String, report: &mut Report) {
+    report.add_finding(rule, Some(instance.node.get(keyword).unwrap_or(instance.node).line), current);
 }

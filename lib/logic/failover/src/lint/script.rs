@@ -1,4 +1,4 @@
-//! Judges the shell script a keepalived starts to learn whether haproxy works.
+//! Lints the shell script with which keepalived checks haproxy.
 
 use records::Severity::{High, Low, Medium};
 
@@ -66,18 +66,18 @@ const PROCESS: Rule = warn(
     ],
 );
 
-pub(super) fn judge(text: &str, report: &mut Report) {
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        command(line, number, report);
+pub(super) fn lint(text: &str, report: &mut Report) {
+    for (line_number, line) in (1..).zip(text.lines().map(str::trim)) {
+        lint_command(line, line_number, report);
     }
 }
 
-/// One line of a script, or the command that a configuration has in its place.
-pub(super) fn command(line: &str, number: u32, report: &mut Report) {
+/// Lints one line of a script, or a command given inline in keepalived.conf.
+pub(super) fn lint_command(line: &str, line_number: u32, report: &mut Report) {
     if !line.starts_with('#') {
         let words: Vec<_> = line.split_whitespace().collect();
-        // `-s`, `--silent` and clusters such as `-fsS`.
-        let has = |long: &str, short: char| {
+        // Matches `-s`, `--silent` and clusters such as `-fsS`.
+        let has_option = |long: &str, short: char| {
             words.iter().any(|word| {
                 word.split('=').next() == Some(long)
                     || word
@@ -86,34 +86,36 @@ pub(super) fn command(line: &str, number: u32, report: &mut Report) {
             })
         };
         let runs = |name: &str| words.iter().any(|word| word.rsplit('/').next() == Some(name));
-        let mut say = |rule: &Rule| report.say(rule, Some(number), line);
+        let mut add_finding = |rule: &Rule| report.add_finding(rule, Some(line_number), line);
         if runs("curl") {
-            if !has("--fail", 'f') && !has("--fail-with-body", 'f') {
-                say(&STATUS);
+            if !has_option("--fail", 'f') && !has_option("--fail-with-body", 'f') {
+                add_finding(&STATUS);
             }
-            if has("--insecure", 'k') {
-                say(&INSECURE);
+            if has_option("--insecure", 'k') {
+                add_finding(&INSECURE);
             }
-            if !has("--max-time", 'm') {
-                say(&DEADLINE);
+            if !has_option("--max-time", 'm') {
+                add_finding(&DEADLINE);
             }
-            if words.iter().any(|word| word.contains("://") && word.split("://").nth(1).is_some_and(is_root))
+            if words
+                .iter()
+                .any(|word| word.contains("://") && word.split("://").nth(1).is_some_and(is_root_url))
             {
-                say(&PATH);
+                add_finding(&PATH);
             }
         }
-        let addresses = (runs("ip") || runs("ifconfig")) && runs("grep");
-        if addresses && !(has("--word-regexp", 'w') && has("--fixed-strings", 'F')) {
-            say(&GREP);
+        let greps_addresses = (runs("ip") || runs("ifconfig")) && runs("grep");
+        if greps_addresses && !(has_option("--word-regexp", 'w') && has_option("--fixed-strings", 'F')) {
+            add_finding(&GREP);
         }
         if runs("pidof") || runs("killall") || runs("pgrep") {
-            say(&PROCESS);
+            add_finding(&PROCESS);
         }
     }
 }
 
-/// Whether what follows `://` names no path.
-fn is_root(rest: &str) -> bool {
+/// Returns whether the part of a URL after `://` has no path.
+fn is_root_url(rest: &str) -> bool {
     let path = rest.trim_end_matches(['"', '\'', ';']).split_once('/');
     path.is_none_or(|(_, path)| path.is_empty())
 }

@@ -1,17 +1,17 @@
-//! Judges a haproxy.cfg that stands in front of API servers.
+//! Lints a haproxy.cfg that balances Kubernetes API servers.
 
+mod proxy;
 mod rules;
-mod view;
 
 use std::net::{IpAddr, SocketAddr};
 
 use conf::haproxy::{Config, Line};
-pub(super) use view::{Proxy, duration_ms};
+pub(super) use proxy::{Proxy, parse_duration_ms};
 
-use super::{File, Report};
+use super::{Report, SourceFile};
 
-/// Check options, of which the last wins.
-const CHECKS: [&str; 9] = [
+/// The options that select a type of health check. The last one in a section wins.
+const CHECK_OPTIONS: [&str; 9] = [
     "httpchk",
     "ssl-hello-chk",
     "tcp-check",
@@ -25,233 +25,248 @@ const CHECKS: [&str; 9] = [
 
 const HOUR_MS: f64 = 3_600_000.0;
 
-/// How long kube-controller-manager and kube-scheduler keep a lease they cannot renew
+/// The time for which kube-controller-manager and kube-scheduler keep a lease that they cannot renew
 /// (`--leader-elect-lease-duration`).
-const LEASE_MS: f64 = 15_000.0;
+const LEADER_LEASE_MS: f64 = 15_000.0;
 
-/// haproxy does not start with a file whose last line has no end.
-pub(super) fn last_line(file: &File, report: &mut Report) {
+/// Reports a missing final newline, without which haproxy does not start.
+pub(super) fn lint_final_newline(file: &SourceFile, report: &mut Report) {
     if !file.text.ends_with('\n') {
         let last = u32::try_from(file.text.lines().count()).unwrap_or(u32::MAX);
-        report.say(&rules::LAST_LINE, Some(last), "");
+        report.add_finding(&rules::LAST_LINE, Some(last), "");
     }
 }
 
-/// The proxies whose servers are API servers.
-pub(super) fn served<'a>(proxies: &'a [Proxy<'a>]) -> Vec<&'a Proxy<'a>> {
+/// Returns the proxies whose servers are API servers.
+pub(super) fn api_backends<'a>(proxies: &'a [Proxy<'a>]) -> Vec<&'a Proxy<'a>> {
     let has_servers = |proxy: &&Proxy| proxy.servers().next().is_some();
-    let served: Vec<_> = proxies.iter().filter(has_servers).filter(|proxy| proxy.is_api(proxies)).collect();
-    if !served.is_empty() {
-        return served;
+    let backends: Vec<_> =
+        proxies.iter().filter(has_servers).filter(|proxy| proxy.is_api_backend(proxies)).collect();
+    if !backends.is_empty() {
+        return backends;
     }
-    // Nothing looks like API servers: whatever passes connections on may be some.
+    // No proxy is recognizable as an API backend, so assume that any TCP proxy with servers may be one.
     proxies.iter().filter(has_servers).filter(|proxy| proxy.is_tcp()).collect()
 }
 
-pub(super) fn judge(config: &Config, own: &[IpAddr], report: &mut Report) {
+pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Report) {
     let proxies = Proxy::all(config);
-    let served = served(&proxies);
-    for proxy in &served {
-        check(proxy, report);
-        servers(proxy, report);
-        detection(proxy, proxy.is_for_itself(&proxies), report);
-        connections(proxy, report);
+    let backends = api_backends(&proxies);
+    for proxy in &backends {
+        lint_health_check(proxy, report);
+        lint_servers(proxy, report);
+        lint_detection_time(proxy, proxy.is_node_local(&proxies), report);
+        lint_connections(proxy, report);
     }
-    let api: Vec<_> = served.iter().map(|proxy| proxy.section.name()).collect();
+    let backend_names: Vec<_> = backends.iter().map(|proxy| proxy.section.name()).collect();
     for proxy in proxies.iter().filter(|proxy| proxy.section.last(&["bind"]).is_some()) {
-        if proxy.leads_to(&api) {
-            front(proxy, report);
+        if proxy.routes_to(&backend_names) {
+            lint_frontend(proxy, report);
         } else if proxy.is_tcp() && proxy.timeout("client").is_none() {
-            timeout(proxy, "client", report);
+            lint_timeout(proxy, "client", report);
         }
         for line in proxy.section.find(&["bind"]).filter(|_| proxy.is_tcp()) {
-            bind(line, &served, own, report);
+            lint_bind(line, &backends, local_addresses, report);
         }
     }
-    // Others on the same balancer have questions and times of their own.
-    for proxy in proxies.iter().filter(|proxy| proxy.is_tcp() && !api.contains(&proxy.section.name())) {
-        if let Some(server) = proxy.servers().find(|server| !proxy.has(server, "check")) {
-            report.say(&rules::CHECK_MISSING, Some(server.number), server.statement());
+    // Other services on the same balancer need different checks and timeouts, so only report a missing check.
+    for proxy in
+        proxies.iter().filter(|proxy| proxy.is_tcp() && !backend_names.contains(&proxy.section.name()))
+    {
+        if let Some(server) = proxy.servers().find(|server| !proxy.server_has(server, "check")) {
+            report.add_finding(&rules::CHECK_MISSING, Some(server.number), server.statement());
         }
     }
     for proxy in &proxies {
         let is_local = |bind: &Line| {
-            ["127.", "localhost:", "[::1]:", "/", "unix@"].iter().any(|own| bind.word(1).starts_with(own))
+            ["127.", "localhost:", "[::1]:", "/", "unix@"]
+                .iter()
+                .any(|prefix| bind.word(1).starts_with(prefix))
         };
-        let guessed = proxy
+        let weak_login = proxy
             .lines()
-            .find(|line| line.keyword() == "stats" && line.word(1) == "auth" && is_guessed(line.word(2)));
-        if let Some(line) = guessed.filter(|_| !proxy.section.find(&["bind"]).all(is_local)) {
-            report.say(&rules::STATS_PASSWORD, Some(line.number), line.statement());
+            .find(|line| line.keyword() == "stats" && line.word(1) == "auth" && is_weak_login(line.word(2)));
+        if let Some(line) = weak_login.filter(|_| !proxy.section.find(&["bind"]).all(is_local)) {
+            report.add_finding(&rules::STATS_PASSWORD, Some(line.number), line.statement());
         }
     }
-    global(config, report);
+    lint_global(config, report);
 }
 
-/// Whether a login `user:password` is one of those that are tried first.
-fn is_guessed(login: &str) -> bool {
+/// Returns whether a `user:password` login is among the first that an attacker would try.
+fn is_weak_login(login: &str) -> bool {
     login.split_once(':').is_some_and(|(user, password)| {
         user == password
             || ["admin", "password", "haproxy", "stats", "changeme", "secret", "123456"].contains(&password)
     })
 }
 
-/// Where clients of the API come in.
-fn front(proxy: &Proxy, report: &mut Report) {
-    timeout(proxy, "client", report);
+/// Lints a frontend that accepts API clients.
+fn lint_frontend(proxy: &Proxy, report: &mut Report) {
+    lint_timeout(proxy, "client", report);
     if proxy.option("clitcpka").is_none() {
-        report.say(&rules::KEEPALIVE, Some(proxy.section.header.number), "no option clitcpka");
+        report.add_finding(&rules::KEEPALIVE, Some(proxy.section.header.number), "no option clitcpka");
     }
     if proxy.is_tcp() {
         return;
     }
-    let ends_tls = proxy.section.find(&["bind"]).all(|bind| bind.has_word("ssl"));
-    let rule = if ends_tls { &rules::MODE_TERMINATES } else { &rules::MODE_HTTP };
-    let line = proxy.last(&["mode"]).map_or(proxy.section.header.number, |line| line.number);
-    report.say(rule, Some(line), format!("mode http for {}", proxy.section.header.statement()));
+    let terminates_tls = proxy.section.find(&["bind"]).all(|bind| bind.has_word("ssl"));
+    let rule = if terminates_tls { &rules::MODE_TERMINATES } else { &rules::MODE_HTTP };
+    let line = proxy.last_line(&["mode"]).map_or(proxy.section.header.number, |line| line.number);
+    report.add_finding(rule, Some(line), format!("mode http for {}", proxy.section.header.statement()));
 }
 
-/// Which question is asked.
-fn check(proxy: &Proxy, report: &mut Report) {
-    let chosen =
-        proxy.lines().filter(|line| line.keyword() == "option" && CHECKS.contains(&line.word(1))).last();
-    let asked = proxy.option("httpchk");
-    match (asked, chosen) {
-        (Some(asked), Some(chosen)) if chosen.word(1) != "httpchk" => {
-            let current = format!("{} (overrides line {})", chosen.statement(), asked.number);
-            report.say(&rules::CHECK_OVERRIDDEN, Some(chosen.number), current);
+/// Lints the type and path of the health check.
+fn lint_health_check(proxy: &Proxy, report: &mut Report) {
+    let effective = proxy
+        .lines()
+        .filter(|line| line.keyword() == "option" && CHECK_OPTIONS.contains(&line.word(1)))
+        .last();
+    let httpchk = proxy.option("httpchk");
+    match (httpchk, effective) {
+        (Some(httpchk), Some(effective)) if effective.word(1) != "httpchk" => {
+            let current = format!("{} (overrides line {})", effective.statement(), httpchk.number);
+            report.add_finding(&rules::CHECK_OVERRIDDEN, Some(effective.number), current);
         }
-        (None, Some(chosen)) => report.say(&rules::CHECK_SHALLOW, Some(chosen.number), chosen.statement()),
-        (None, None) => report.say(&rules::CHECK_SHALLOW, Some(proxy.section.header.number), "TCP connect"),
+        (None, Some(effective)) => {
+            report.add_finding(&rules::CHECK_SHALLOW, Some(effective.number), effective.statement());
+        }
+        (None, None) => {
+            report.add_finding(&rules::CHECK_SHALLOW, Some(proxy.section.header.number), "TCP connect");
+        }
         _ => {}
     }
-    let Some(asked) = asked else { return };
-    let sent = proxy.last(&["http-check", "send"]);
-    let path = sent
+    let Some(httpchk) = httpchk else { return };
+    let send_line = proxy.last_line(&["http-check", "send"]);
+    let path = send_line
         .and_then(|line| Some((line, line.value("uri")?)))
-        .or_else(|| asked.words().skip(2).find(|word| word.starts_with('/')).map(|path| (asked, path)));
-    let (line, path) = path.unwrap_or((asked, "/"));
+        .or_else(|| httpchk.words().skip(2).find(|word| word.starts_with('/')).map(|path| (httpchk, path)));
+    let (line, path) = path.unwrap_or((httpchk, "/"));
     if !path.starts_with("/readyz") {
-        report.say(&rules::CHECK_PATH, Some(line.number), path);
+        report.add_finding(&rules::CHECK_PATH, Some(line.number), path);
     }
-    // `ssl-hello-chk`, if it has won, speaks TLS by itself.
-    let spoken = chosen.is_some_and(|chosen| chosen.word(1) == "httpchk");
-    for server in proxy.servers().filter(|_| spoken) {
-        if !proxy.has(server, "check-ssl") && !proxy.has(server, "ssl") {
-            return report.say(&rules::CHECK_PLAIN, Some(server.number), server.statement());
+    // If `ssl-hello-chk` overrides the HTTP check, it uses TLS without `check-ssl`.
+    let uses_http_check = effective.is_some_and(|effective| effective.word(1) == "httpchk");
+    for server in proxy.servers().filter(|_| uses_http_check) {
+        if !proxy.server_has(server, "check-ssl") && !proxy.server_has(server, "ssl") {
+            return report.add_finding(&rules::CHECK_PLAIN, Some(server.number), server.statement());
         }
     }
 }
 
-/// What stands on the lines of the servers.
-fn servers(proxy: &Proxy, report: &mut Report) {
+/// Lints the `server` lines.
+fn lint_servers(proxy: &Proxy, report: &mut Report) {
     for server in proxy.servers() {
-        if !proxy.has(server, "check") {
-            report.say(&rules::CHECK_MISSING, Some(server.number), server.statement());
+        if !proxy.server_has(server, "check") {
+            report.add_finding(&rules::CHECK_MISSING, Some(server.number), server.statement());
         }
-        // ssl-server-verify in `global` is "required" unless it says otherwise.
-        if proxy.value(server, "verify") == Some("none") {
-            report.say(&rules::CHECK_UNVERIFIED, Some(server.number), "verify none");
+        // `ssl-server-verify` in `global` defaults to "required".
+        if proxy.server_value(server, "verify") == Some("none") {
+            report.add_finding(&rules::CHECK_UNVERIFIED, Some(server.number), "verify none");
         }
     }
-    if let Some(server) =
-        proxy.servers().find(|server| proxy.value(server, "on-marked-down") != Some("shutdown-sessions"))
+    if let Some(server) = proxy
+        .servers()
+        .find(|server| proxy.server_value(server, "on-marked-down") != Some("shutdown-sessions"))
     {
-        report.say(&rules::SESSIONS_KEPT, Some(server.number), "");
+        report.add_finding(&rules::SESSIONS_KEPT, Some(server.number), "");
     }
 }
 
-/// How long a server that falls silent, or accepts connections and says nothing, stays in rotation.
-fn detection(proxy: &Proxy, for_itself: bool, report: &mut Report) {
-    let Some(server) = proxy.servers().find(|server| proxy.has(server, "check")) else { return };
-    let time = |name: &str| proxy.value(server, name).and_then(duration_ms);
-    let inter = time("inter").unwrap_or(2000.0);
-    let fast = time("fastinter").unwrap_or(inter);
-    let fall = proxy.value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64);
+/// Lints how long an unreachable or hung server stays in rotation.
+fn lint_detection_time(proxy: &Proxy, is_node_local: bool, report: &mut Report) {
+    let Some(server) = proxy.servers().find(|server| proxy.server_has(server, "check")) else { return };
+    let duration = |name: &str| proxy.server_value(server, name).and_then(parse_duration_ms);
+    let inter = duration("inter").unwrap_or(2000.0);
+    let fastinter = duration("fastinter").unwrap_or(inter);
+    let fall = proxy.server_value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64);
     let connect = proxy.timeout("connect").map_or(inter, |(_, connect)| connect.min(inter));
-    // Who only connects awaits no answer.
-    let asks = proxy.lines().any(|line| line.keyword() == "option" && CHECKS.contains(&line.word(1)))
-        || proxy.has(server, "check-ssl");
-    let answer = proxy.timeout("check");
-    let shakes_hands = proxy.has(server, "check-ssl") || proxy.has(server, "ssl");
-    if let Some((line, _)) = answer.filter(|_| shakes_hands && connect < inter.min(500.0)) {
-        report.say(&rules::CHECK_HASTY, Some(line.number), format!("{connect} ms"));
+    // A plain TCP check only connects and waits for no response.
+    let awaits_response =
+        proxy.lines().any(|line| line.keyword() == "option" && CHECK_OPTIONS.contains(&line.word(1)))
+            || proxy.server_has(server, "check-ssl");
+    let check_timeout = proxy.timeout("check");
+    let uses_tls = proxy.server_has(server, "check-ssl") || proxy.server_has(server, "ssl");
+    if let Some((line, _)) = check_timeout.filter(|_| uses_tls && connect < inter.min(500.0)) {
+        report.add_finding(&rules::CHECK_HASTY, Some(line.number), format!("{connect} ms"));
     }
-    let one = answer.map_or(inter, |(_, check)| if asks { connect + check } else { connect });
-    let pauses = inter + (fall - 1.0).max(0.0) * fast;
-    let all = pauses + fall * one;
-    if all > 5000.0 {
-        let line = answer.filter(|_| asks).map_or(server.number, |(line, _)| line.number);
-        // A proxy that serves its own machine alone takes nobody else with it.
-        let lost = pauses + fall * one.min(connect) > LEASE_MS && !for_itself;
-        let rule = if lost { &rules::CHECK_SLOW } else { &rules::CHECK_SLOWISH };
-        report.say(rule, Some(line), format!("up to {:.1} s", all / 1000.0));
+    let per_check_ms =
+        check_timeout.map_or(inter, |(_, check)| if awaits_response { connect + check } else { connect });
+    let pauses_ms = inter + (fall - 1.0).max(0.0) * fastinter;
+    let total_ms = pauses_ms + fall * per_check_ms;
+    if total_ms > 5000.0 {
+        let line = check_timeout.filter(|_| awaits_response).map_or(server.number, |(line, _)| line.number);
+        // A node-local proxy affects no other node.
+        let loses_lease = pauses_ms + fall * per_check_ms.min(connect) > LEADER_LEASE_MS && !is_node_local;
+        let rule = if loses_lease { &rules::CHECK_SLOW } else { &rules::CHECK_SLOW_WARNING };
+        report.add_finding(rule, Some(line), format!("up to {:.1} s", total_ms / 1000.0));
     }
 }
 
-/// What happens to connections.
-fn connections(proxy: &Proxy, report: &mut Report) {
-    let head = Some(proxy.section.header.number);
-    timeout(proxy, "server", report);
+/// Lints a backend's timeouts, redispatch, TCP keep-alive and balancing algorithm.
+fn lint_connections(proxy: &Proxy, report: &mut Report) {
+    let section_line = Some(proxy.section.header.number);
+    lint_timeout(proxy, "server", report);
     match proxy.timeout("connect") {
-        None => report.say(&rules::TIMEOUT_MISSING, head, "no timeout connect"),
+        None => report.add_finding(&rules::TIMEOUT_MISSING, section_line, "no timeout connect"),
         Some((line, ms)) if ms > 1000.0 => {
-            report.say(&rules::CONNECT_SLOW, Some(line.number), line.statement());
+            report.add_finding(&rules::CONNECT_SLOW, Some(line.number), line.statement());
         }
         Some(_) => {}
     }
     if proxy.option("redispatch").is_none() && proxy.servers().count() > 1 {
-        report.say(&rules::REDISPATCH, head, "no option redispatch");
+        report.add_finding(&rules::REDISPATCH, section_line, "no option redispatch");
     }
     if proxy.option("srvtcpka").is_none() {
-        report.say(&rules::KEEPALIVE, head, "no option srvtcpka");
+        report.add_finding(&rules::KEEPALIVE, section_line, "no option srvtcpka");
     }
-    match proxy.last(&["balance"]) {
+    match proxy.last_line(&["balance"]) {
         Some(line) if line.word(1) == "leastconn" => {}
-        Some(line) => report.say(&rules::BALANCE, Some(line.number), line.statement()),
-        None => report.say(&rules::BALANCE, head, "roundrobin"),
+        Some(line) => report.add_finding(&rules::BALANCE, Some(line.number), line.statement()),
+        None => report.add_finding(&rules::BALANCE, section_line, "roundrobin"),
     }
 }
 
-fn timeout(proxy: &Proxy, side: &str, report: &mut Report) {
+fn lint_timeout(proxy: &Proxy, side: &str, report: &mut Report) {
     match proxy.timeout(side) {
         None => {
-            report.say(
+            report.add_finding(
                 &rules::TIMEOUT_MISSING,
                 Some(proxy.section.header.number),
                 format!("no timeout {side}"),
             );
         }
-        // Once data flows both ways, `timeout tunnel` counts instead.
+        // Once data flows in both directions, `timeout tunnel` applies instead.
         Some((line, ms))
             if ms < HOUR_MS && proxy.timeout("tunnel").is_none_or(|(_, tunnel)| tunnel < HOUR_MS) =>
         {
-            report.say(&rules::TIMEOUT_SHORT, Some(line.number), line.statement());
+            report.add_finding(&rules::TIMEOUT_SHORT, Some(line.number), line.statement());
         }
         Some(_) => {}
     }
 }
 
-/// Where it listens.
-fn bind(line: &Line, served: &[&Proxy], own: &[IpAddr], report: &mut Report) {
-    for place in line.word(1).split(',') {
-        let Some((host, port)) = place.rsplit_once(':') else { continue };
+/// Lints a `bind` line for non-local addresses and for port clashes with local API servers.
+fn lint_bind(line: &Line, backends: &[&Proxy], local_addresses: &[IpAddr], report: &mut Report) {
+    for endpoint in line.word(1).split(',') {
+        let Some((host, port)) = endpoint.rsplit_once(':') else { continue };
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         if address.is_some_and(|address| {
-            !address.is_unspecified() && !address.is_loopback() && !own.contains(&address)
+            !address.is_unspecified() && !address.is_loopback() && !local_addresses.contains(&address)
         }) && !line.has_word("transparent")
         {
-            report.say(&rules::BIND_ADDRESS, Some(line.number), line.statement());
+            report.add_finding(&rules::BIND_ADDRESS, Some(line.number), line.statement());
         }
-        let here = |server: &SocketAddr| server.ip().is_loopback() || own.contains(&server.ip());
-        let clash = |server: &SocketAddr| {
+        let is_local =
+            |server: &SocketAddr| server.ip().is_loopback() || local_addresses.contains(&server.ip());
+        let clashes = |server: &SocketAddr| {
             server.port().to_string() == port
                 && address.is_none_or(|a| a.is_unspecified() || a == server.ip())
         };
-        let servers = served.iter().flat_map(|proxy| proxy.servers());
+        let servers = backends.iter().flat_map(|proxy| proxy.servers());
         let addresses = servers.filter_map(|server| server.word(2).parse::<SocketAddr>().ok());
-        if let Some(server) = addresses.into_iter().find(|server| here(server) && clash(server)) {
-            report.say(
+        if let Some(server) = addresses.into_iter().find(|server| is_local(server) && clashes(server)) {
+            report.add_finding(
                 &rules::PORT_CLASH,
                 Some(line.number),
                 format!("{} and server {server}", line.statement()),
@@ -260,17 +275,17 @@ fn bind(line: &Line, served: &[&Proxy], own: &[IpAddr], report: &mut Report) {
     }
 }
 
-fn global(config: &Config, report: &mut Report) {
+fn lint_global(config: &Config, report: &mut Report) {
     let global = config.sections("global").last();
     let line = global.map(|section| section.header.number);
     match global.and_then(|section| section.last(&["stats", "socket"])) {
-        None => report.say(&rules::SOCKET, line, "no stats socket"),
+        None => report.add_finding(&rules::SOCKET, line, "no stats socket"),
         Some(socket) if !socket.has_word("expose-fd") => {
-            report.say(&rules::SOCKET, Some(socket.number), socket.statement());
+            report.add_finding(&rules::SOCKET, Some(socket.number), socket.statement());
         }
         Some(_) => {}
     }
     if global.is_none_or(|section| section.last(&["hard-stop-after"]).is_none()) {
-        report.say(&rules::HARD_STOP, line, "no hard-stop-after");
+        report.add_finding(&rules::HARD_STOP, line, "no hard-stop-after");
     }
 }

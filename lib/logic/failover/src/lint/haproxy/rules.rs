@@ -1,4 +1,5 @@
-//! What a haproxy.cfg in front of API servers gets wrong: want, why, fix, source.
+//! Lint rules for a haproxy.cfg in front of API servers. The four texts of a rule are the expected setting,
+//! the reason, the fix and a reference.
 
 use records::Severity::{Critical, High, Low, Medium};
 use records::Status;
@@ -75,8 +76,8 @@ pub(super) const CHECK_SLOW: Rule = fail(
         "haproxy configuration manual, inter",
     ],
 );
-/// The same where it is survived: controllers keep their leases for 15 s.
-pub(super) const CHECK_SLOWISH: Rule = Rule { status: Status::Warn, ..CHECK_SLOW };
+/// [`CHECK_SLOW`] as a warning, for delays that the cluster survives: controllers keep their leases for 15 s.
+pub(super) const CHECK_SLOW_WARNING: Rule = Rule { status: Status::Warn, ..CHECK_SLOW };
 pub(super) const CHECK_HASTY: Rule = warn(
     "check-hasty",
     High,

@@ -1,4 +1,5 @@
-//! What a keepalived.conf in front of haproxy gets wrong: want, why, fix, source.
+//! Lint rules for a keepalived.conf in front of haproxy. The four texts of a rule are the expected setting,
+//! the reason, the fix and a reference.
 
 use records::Severity::{Critical, High, Low, Medium};
 

@@ -1,0 +1,192 @@
+//! Models the VRRP election: which node takes an address over from the master, and how fast.
+
+use super::node::{Check, DetectionTime, VrrpNode};
+
+/// The predicted result of a fault for one virtual address.
+#[derive(Debug, PartialEq)]
+pub(super) struct Outcome {
+    /// The index of the node that holds the address afterwards, or `None` if the files do not determine it.
+    pub(super) master: Option<usize>,
+    /// The shortest and longest outage in milliseconds, or `None` if it is endless or unknown.
+    pub(super) outage_ms: Option<(f64, f64)>,
+    pub(super) formula: String,
+    pub(super) explanation: String,
+}
+
+/// Returns the node that is master when all are healthy: the highest priority wins, then the highest source
+/// address. Returns `None` for a tie between nodes whose addresses are not configured.
+pub(super) fn initial_master(nodes: &[VrrpNode]) -> Option<usize> {
+    let rank = |node: &VrrpNode| (node.priority, node.source_address);
+    let best = (0..nodes.len()).max_by_key(|index| rank(&nodes[*index]))?;
+    let is_tied = |index: usize| index != best && nodes[index].priority == nodes[best].priority;
+    let is_decided = (0..nodes.len()).all(|index| {
+        !is_tied(index) || nodes[index].source_address.is_some() && nodes[best].source_address.is_some()
+    });
+    is_decided.then_some(best)
+}
+
+/// Returns the candidate whose timer expires first, and the length of that timer.
+fn first_to_expire(
+    nodes: &[VrrpNode],
+    is_candidate: impl Fn(usize) -> bool,
+    wait: impl Fn(&VrrpNode) -> f64,
+) -> Option<(usize, f64)> {
+    let waits =
+        (0..nodes.len()).filter(|index| is_candidate(*index)).map(|index| (index, wait(&nodes[index])));
+    waits.min_by(|(_, left), (_, right)| left.total_cmp(right))
+}
+
+/// Predicts the failover when the master stops sending adverts.
+pub(super) fn silent_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
+    let advert = nodes[master].advert_ms;
+    let Some((successor, wait)) =
+        first_to_expire(nodes, |index| index != master, |node| node.master_down_ms(advert))
+    else {
+        return no_successor();
+    };
+    let node = &nodes[successor];
+    Outcome {
+        master: Some(successor),
+        outage_ms: Some((wait - f64::from(advert), wait)),
+        formula: format!("{} - (0 ... {advert})", master_down_formula(node, advert)),
+        explanation: format!(
+            "{} gets no more adverts, and waits for {} adverts and its skew",
+            node.name, node.down_timer_adverts
+        ),
+    }
+}
+
+/// Predicts the failover when the master resigns by advertising priority 0.
+pub(super) fn graceful_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
+    let advert = nodes[master].advert_ms;
+    let Some((successor, skew)) =
+        first_to_expire(nodes, |index| index != master, |node| node.skew_ms(advert))
+    else {
+        return no_successor();
+    };
+    Outcome {
+        master: Some(successor),
+        outage_ms: Some((skew, skew)),
+        formula: format!("skew {skew:.0}"),
+        explanation: format!(
+            "{} announces that it stops, and {} waits its skew",
+            nodes[master].name, nodes[successor].name
+        ),
+    }
+}
+
+/// Predicts the failover when haproxy fails on the master. `detection_of` selects how each check reacts to
+/// that kind of failure.
+pub(super) fn failover_after_check(
+    nodes: &[VrrpNode],
+    master: usize,
+    detection_of: fn(&Check) -> &DetectionTime,
+) -> Outcome {
+    let master_node = &nodes[master];
+    let checks = || master_node.checks.iter().map(|check| (check, detection_of(check)));
+    let unknown = checks().find_map(|(_, detection)| match detection {
+        DetectionTime::Unknown(explanation) => Some(explanation),
+        _ => None,
+    });
+    let mut failing_checks: Vec<_> = checks()
+        .filter_map(|(check, detection)| match detection {
+            DetectionTime::Within { min, max, formula, explanation } => {
+                Some((check, *min, *max, formula, explanation))
+            }
+            _ => None,
+        })
+        .collect();
+    failing_checks.sort_by(|(_, _, left, ..), (_, _, right, ..)| left.total_cmp(right));
+    let mut priority = master_node.priority;
+    for (check, min, max, formula, explanation) in &failing_checks {
+        // A check without a weight puts the instance into FAULT, which sends priority 0. A weight only lowers
+        // the priority.
+        let (failover, effect) = if check.weight == 0 {
+            (graceful_failover(nodes, master), format!("then {}", master_node.name))
+        } else {
+            let previous = priority;
+            priority = (priority - check.weight.abs()).max(1);
+            (
+                preemption(nodes, master, priority),
+                format!("that lowers {} from {previous} to {priority}", master_node.name),
+            )
+        };
+        let Some((failover_min, failover_max)) = failover.outage_ms else { continue };
+        let soonest = if unknown.is_some() { 0.0 } else { *min };
+        let takeover = failover.explanation.strip_prefix(&master_node.name).unwrap_or(&failover.explanation);
+        return Outcome {
+            outage_ms: Some((soonest + failover_min, max + failover_max)),
+            formula: format!("{formula} + {}", failover.formula),
+            explanation: format!("{explanation}; {effect}{takeover}"),
+            ..failover
+        };
+    }
+    if let Some(explanation) = unknown {
+        return Outcome {
+            master: None,
+            outage_ms: None,
+            formula: "unknown".into(),
+            explanation: explanation.clone(),
+        };
+    }
+    let explanation = match (failing_checks.last(), checks().next()) {
+        (Some((check, ..)), _) => explain_no_failover(nodes, master, priority, &check.name),
+        (None, Some((_, DetectionTime::Never(explanation)))) => explanation.clone(),
+        _ => "keepalived does not watch haproxy".into(),
+    };
+    Outcome { master: Some(master), outage_ms: None, formula: "no end".into(), explanation }
+}
+
+/// Predicts the failover when the master's priority drops to `priority`. A backup with a higher priority
+/// ignores the master's adverts until its own timer expires.
+fn preemption(nodes: &[VrrpNode], master: usize, priority: i32) -> Outcome {
+    let advert = nodes[master].advert_ms;
+    let can_preempt =
+        |index: usize| index != master && nodes[index].preempts && nodes[index].priority > priority;
+    let wait = |node: &VrrpNode| node.master_down_ms(advert) + f64::from(node.preempt_delay_ms);
+    let Some((successor, wait)) = first_to_expire(nodes, can_preempt, wait) else { return no_successor() };
+    let node = &nodes[successor];
+    // `preempt_delay` starts at the first advert with a lower priority (keepalived 2.2.7).
+    let delay = if node.preempt_delay_ms > 0 {
+        format!(" + preempt_delay {}", node.preempt_delay_ms)
+    } else {
+        String::new()
+    };
+    Outcome {
+        master: Some(successor),
+        outage_ms: Some((wait - f64::from(advert), wait)),
+        formula: format!("{} - (0 ... {advert}){delay}", master_down_formula(node, advert)),
+        explanation: format!(
+            ", below the {} of {}, which ignores its adverts from then on, and waits out {} of them and its skew",
+            node.priority, node.name, node.down_timer_adverts
+        ),
+    }
+}
+
+/// Explains why the master keeps the address although a check has failed.
+fn explain_no_failover(nodes: &[VrrpNode], master: usize, priority: i32, check: &str) -> String {
+    let others = || nodes.iter().enumerate().filter(|(index, _)| *index != master).map(|(_, node)| node);
+    let lowered =
+        format!("{check} lowers {} from {} to {priority}", nodes[master].name, nodes[master].priority);
+    match others().max_by_key(|node| node.priority) {
+        Some(best) if best.priority > priority => {
+            format!("{lowered}, but {} has nopreempt: it does not take over from a living holder", best.name)
+        }
+        Some(best) => format!("{lowered}, and {} has no more than {}", best.name, best.priority),
+        None => lowered,
+    }
+}
+
+fn master_down_formula(node: &VrrpNode, advert: u32) -> String {
+    format!("{} x advert {advert} + skew {:.0}", node.down_timer_adverts, node.skew_ms(advert))
+}
+
+/// Returns the outcome when no other node can take the address over.
+fn no_successor() -> Outcome {
+    Outcome {
+        master: None,
+        outage_ms: None,
+        formula: "no end".into(),
+        explanation: "no other node has the address".into(),
+    }
+}

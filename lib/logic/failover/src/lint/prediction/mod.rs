@@ -1,0 +1,336 @@
+//! Predicts the effect of a single fault on a virtual address: which node holds it afterwards, how long the
+//! outage lasts, and why.
+//!
+//! The timers follow the manuals and sources of keepalived 2.2.7 and haproxy 2.6. Anything that the files do
+//! not determine is reported as unknown.
+
+mod election;
+mod node;
+mod probe;
+mod servers;
+mod shell;
+
+#[cfg(test)]
+mod tests;
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use conf::haproxy;
+use election::Outcome;
+use load_balancing_records::{FailoverOutcome, Prediction};
+use node::VrrpNode;
+use probe::HostInfo;
+use servers::{ClientImpact, ServerFailure};
+
+use super::pair::{self, RouterMember};
+use super::{ParsedFiles, SourceFile};
+use crate::VrrpVersion;
+use crate::timing::round_ms;
+
+pub(super) fn predict_all(parsed: &ParsedFiles) -> Vec<Prediction> {
+    let routers = pair::group_by_router(&parsed.keepalived_configs);
+    routers
+        .iter()
+        .filter(|members| members.len() > 1)
+        .flat_map(|members| predict_router(members, parsed))
+        .collect()
+}
+
+/// Predicts the faults of one virtual router, which moves one or more addresses together.
+fn predict_router(members: &[RouterMember], parsed: &ParsedFiles) -> Vec<Prediction> {
+    let names = node_names(members);
+    let addresses =
+        || members.iter().flat_map(|(_, instance)| instance.addresses()).map(|(_, address)| address);
+    let mut vips: Vec<String> = Vec::new();
+    addresses().map(|address| address.to_string()).for_each(|vip| {
+        if !vips.contains(&vip) {
+            vips.push(vip);
+        }
+    });
+    let haproxy_configs: Vec<_> =
+        members.iter().map(|(file, _)| matching_haproxy_config(file, parsed)).collect();
+    let mut nodes = Vec::new();
+    for (index, (file, instance)) in members.iter().enumerate() {
+        let Some((_, config)) = parsed.keepalived_configs.iter().find(|(other, _)| other.name == file.name)
+        else {
+            continue;
+        };
+        let host = HostInfo {
+            ports: haproxy_configs[index].map(servers::listen_ports),
+            addresses: addresses().chain(instance.source_address()).collect(),
+        };
+        nodes.push(VrrpNode::new(&names[index], instance, config, &host, parsed));
+    }
+    let router = VirtualRouter { vips, nodes };
+    if let Some(rule) = split_brain_rule(members) {
+        let explanation =
+            format!("they do not get each other's adverts, so each holds the address: see {rule}");
+        return vec![router.unknown_prediction("none", Some(names.clone()), Some(names), &explanation)];
+    }
+    let Some(master) = election::initial_master(&router.nodes) else {
+        let explanation =
+            "their priorities are equal, and the source addresses, which then decide, are not in the files";
+        return vec![router.unknown_prediction("none", None, None, explanation)];
+    };
+    router.predictions(master, haproxy_configs[master])
+}
+
+/// A set of virtual addresses and the nodes that share them.
+struct VirtualRouter {
+    vips: Vec<String>,
+    nodes: Vec<VrrpNode>,
+}
+
+impl VirtualRouter {
+    fn predictions(&self, master: usize, haproxy_config: Option<&haproxy::Config>) -> Vec<Prediction> {
+        let nodes = &self.nodes;
+        let mut predictions = vec![
+            self.failover_prediction(
+                "haproxy-killed",
+                master,
+                election::failover_after_check(nodes, master, |check| &check.when_killed),
+            ),
+            self.failover_prediction(
+                "haproxy-hung",
+                master,
+                election::failover_after_check(nodes, master, |check| &check.when_hung),
+            ),
+            self.failover_prediction(
+                "keepalived-stopped",
+                master,
+                election::graceful_failover(nodes, master),
+            ),
+        ];
+        let holders = || Some(vec![nodes[master].name.clone()]);
+        for case in ["host-killed", "carrier"] {
+            predictions.push(if nodes.iter().any(|node| node.tracks_bfd) {
+                self.unknown_prediction(case, holders(), None, "track_bfd was not evaluated")
+            } else {
+                let prediction =
+                    self.failover_prediction(case, master, election::silent_failover(nodes, master));
+                with_local_server_loss(prediction, nodes[master].source_address, haproxy_config)
+            });
+        }
+        predictions.extend(self.failback_prediction(master));
+        predictions.extend(
+            [("api-killed", ServerFailure::Killed), ("api-silent", ServerFailure::Silent)].map(
+                |(case, loss)| {
+                    let holders = holders();
+                    match haproxy_config.map(|config| servers::predict_server_loss(config, loss)) {
+                        None => {
+                            self.unknown_prediction(case, holders.clone(), holders, "no haproxy.cfg given")
+                        }
+                        Some(None) => self.unknown_prediction(
+                            case,
+                            holders.clone(),
+                            holders,
+                            "its haproxy.cfg has no API server",
+                        ),
+                        Some(Some(impact)) => self.server_loss_prediction(case, holders, impact),
+                    }
+                },
+            ),
+        );
+        predictions
+    }
+
+    fn failover_prediction(&self, case: &str, master: usize, outcome: Outcome) -> Prediction {
+        let name = |index: usize| vec![self.nodes[index].name.clone()];
+        Prediction {
+            case: case.into(),
+            min_ms: outcome
+                .outage_ms
+                .filter(|_| outcome.master.is_some())
+                .map_or(0, |(min, _)| round_ms(min)),
+            max_ms: outcome.outage_ms.map(|(_, max)| round_ms(max)),
+            unknown: outcome.master.is_none(),
+            formula: outcome.formula,
+            why: outcome.explanation,
+            fate: Some(FailoverOutcome {
+                vips: self.vips.clone(),
+                node: Some(self.nodes[master].name.clone()),
+                holders_before: Some(name(master)),
+                holders_after: outcome.master.map(name),
+                partial: None,
+            }),
+        }
+    }
+
+    /// Predicts the failback when the failed master recovers.
+    fn failback_prediction(&self, master: usize) -> Option<Prediction> {
+        let recovered = &self.nodes[master];
+        let successor = election::silent_failover(&self.nodes, master).master?;
+        let (current, advert) = (&self.nodes[successor], self.nodes[successor].advert_ms);
+        let fails_back = recovered.preempts && recovered.priority > current.priority;
+        let delay_ms = recovered.master_down_ms(advert)
+            + f64::from(recovered.preempt_delay_ms)
+            + f64::from(recovered.startup_delay_ms);
+        let explanation = if fails_back {
+            let delays = [
+                ("preempt_delay", recovered.preempt_delay_ms),
+                ("vrrp_startup_delay", recovered.startup_delay_ms),
+            ];
+            let delays = delays.iter().filter(|(_, ms)| *ms > 0).map(|(name, _)| format!(", {name}"));
+            let delays: String = delays.collect();
+            format!(
+                "{} takes it back {:.1} s after it started: its adverts, its skew{delays}",
+                recovered.name,
+                delay_ms / 1000.0
+            )
+        } else {
+            format!("{} has nopreempt, and does not take it back", recovered.name)
+        };
+        let max_ms = if fails_back { advert } else { 0 };
+        let name = |node: &VrrpNode| Some(vec![node.name.clone()]);
+        Some(Prediction {
+            case: "failback".into(),
+            min_ms: 0,
+            max_ms: Some(max_ms),
+            unknown: false,
+            formula: if fails_back { format!("0 ... advert {advert}") } else { "0".into() },
+            why: explanation,
+            fate: Some(FailoverOutcome {
+                vips: self.vips.clone(),
+                node: Some(recovered.name.clone()),
+                holders_before: name(current),
+                holders_after: name(if fails_back { recovered } else { current }),
+                partial: None,
+            }),
+        })
+    }
+
+    fn server_loss_prediction(
+        &self,
+        case: &str,
+        holders: Option<Vec<String>>,
+        impact: ClientImpact,
+    ) -> Prediction {
+        Prediction {
+            case: case.into(),
+            min_ms: 0,
+            max_ms: impact.max_outage_ms.map(round_ms),
+            unknown: false,
+            formula: impact.formula,
+            why: impact.explanation,
+            fate: Some(FailoverOutcome {
+                vips: self.vips.clone(),
+                node: None,
+                holders_before: holders.clone(),
+                holders_after: holders,
+                partial: impact.partial,
+            }),
+        }
+    }
+
+    /// Builds the prediction for a case that the files do not determine.
+    fn unknown_prediction(
+        &self,
+        case: &str,
+        holders_before: Option<Vec<String>>,
+        holders_after: Option<Vec<String>>,
+        explanation: &str,
+    ) -> Prediction {
+        let effect = FailoverOutcome {
+            vips: self.vips.clone(),
+            node: None,
+            holders_before,
+            holders_after,
+            partial: None,
+        };
+        let (formula, explanation) = ("unknown".into(), explanation.into());
+        Prediction {
+            case: case.into(),
+            min_ms: 0,
+            max_ms: None,
+            unknown: true,
+            formula,
+            why: explanation,
+            fate: Some(effect),
+        }
+    }
+}
+
+/// Adds the loss of the local API server to a prediction, if the failed balancer is also a control-plane
+/// node.
+fn with_local_server_loss(
+    mut prediction: Prediction,
+    source: Option<IpAddr>,
+    haproxy_config: Option<&haproxy::Config>,
+) -> Prediction {
+    let server_loss = haproxy_config
+        .filter(|config| source.is_some_and(|source| servers::api_server_addresses(config).contains(&source)))
+        .and_then(|config| servers::predict_server_loss(config, ServerFailure::Silent)?.partial);
+    if let (Some(effect), Some(partial)) = (&mut prediction.fate, server_loss) {
+        effect.partial = Some(partial);
+        prediction.why += "; its API server is lost as well: see api-silent";
+    }
+    prediction
+}
+
+/// Returns the ID of the violated rule that keeps two nodes from accepting each other's adverts, if there is
+/// one.
+fn split_brain_rule(members: &[RouterMember]) -> Option<&'static str> {
+    let (_, first) = members.first()?;
+    members[1..].iter().find_map(|(_, other)| {
+        let is_unicast = |member: &RouterMember| member.1.node.get("unicast_peer").is_some();
+        let advertises_to = |sender: &super::keepalived::Instance, receiver: &super::keepalived::Instance| {
+            sender.node.get("unicast_peer").is_none()
+                || receiver.source_address().is_none_or(|source| sender.peers().contains(&source))
+        };
+        let is_version_2 = first.version == VrrpVersion::V2;
+        [
+            ("pair-vrid", first.vrid() != other.vrid()),
+            ("pair-version", first.version != other.version),
+            ("pair-password", first.authentication() != other.authentication()),
+            // Version 3 uses the interval in the received adverts, so only version 2 needs equal intervals.
+            ("pair-advert", is_version_2 && first.advert_ms != other.advert_ms),
+            ("pair-addresses", {
+                let addresses = |instance: &super::keepalived::Instance| {
+                    instance.addresses().into_iter().map(|(_, address)| address).collect::<Vec<_>>()
+                };
+                addresses(first) != addresses(other)
+            }),
+            (
+                "pair-peer",
+                members.iter().any(is_unicast) != members.iter().all(is_unicast)
+                    || !advertises_to(first, other)
+                    || !advertises_to(other, first),
+            ),
+        ]
+        .into_iter()
+        .find_map(|(rule, is_violated)| is_violated.then_some(rule))
+    })
+}
+
+/// Finds the haproxy.cfg of a keepalived.conf's node: the only one given, or the one in the same directory.
+fn matching_haproxy_config<'a>(file: &SourceFile, parsed: &'a ParsedFiles) -> Option<&'a haproxy::Config> {
+    let directory = |file: &SourceFile| Path::new(&file.name).parent().map(Path::to_owned);
+    match &parsed.haproxy_configs[..] {
+        [] => None,
+        [(_, config)] => Some(config),
+        configs => {
+            let mut siblings = configs.iter().filter(|(other, _)| directory(other) == directory(file));
+            let sibling = siblings.next();
+            // If a directory has several, pair the nth keepalived.conf with the nth haproxy.cfg.
+            let position = parsed.keepalived_configs.iter().position(|(other, _)| other.name == file.name)?;
+            let config = if siblings.next().is_none() { sibling } else { configs.get(position) };
+            config.or_else(|| configs.get(position)).map(|(_, config)| config)
+        }
+    }
+}
+
+/// Derives a short name for each node from the first path component in which all their files differ.
+fn node_names(members: &[RouterMember]) -> Vec<String> {
+    let paths: Vec<Vec<&str>> = members.iter().map(|(file, _)| file.name.split('/').collect()).collect();
+    let min_depth = paths.iter().map(Vec::len).min().unwrap_or_default();
+    let all_differ = |depth: usize| {
+        paths.iter().enumerate().all(|(n, path)| paths[..n].iter().all(|other| other[depth] != path[depth]))
+    };
+    let depth = (0..min_depth).find(|depth| all_differ(*depth));
+    let name = |path: &Vec<&str>| match depth {
+        Some(depth) => path[depth].strip_suffix(".conf").unwrap_or(path[depth]).to_owned(),
+        None => path.join("/"),
+    };
+    paths.iter().map(name).collect()
+}

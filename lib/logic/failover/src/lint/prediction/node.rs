@@ -1,0 +1,324 @@
+//! A load balancer's part in the VRRP election: its timers, priority and health checks.
+
+use std::net::IpAddr;
+
+use conf::keepalived::{Config, Node as Statement};
+
+use super::probe::{HostInfo, Probe, ProbeResult, base_name, split_words};
+use super::shell;
+use crate::lint::keepalived::{Instance, Track, TrackDefinitions};
+use crate::lint::{ParsedFiles, SourceFile};
+use crate::{Timing, VrrpVersion};
+
+/// One node of a virtual router.
+pub(super) struct VrrpNode {
+    pub(super) name: String,
+    pub(super) version: VrrpVersion,
+    pub(super) advert_ms: u32,
+    /// The number of missed adverts after which the node takes the address over.
+    pub(super) down_timer_adverts: u32,
+    /// The effective priority while all checks pass, including their positive weights.
+    pub(super) priority: i32,
+    pub(super) source_address: Option<IpAddr>,
+    pub(super) preempts: bool,
+    pub(super) preempt_delay_ms: u32,
+    pub(super) startup_delay_ms: u32,
+    /// The longest skew time and master-down interval in the node's sync group, or zeros without a group. A
+    /// group moves only when all its members are ready (keepalived 2.2.7, `vrrp_sync_can_goto_master`).
+    group_timers_ms: (f64, f64),
+    /// Whether BFD may detect a silent peer before the VRRP timers do.
+    pub(super) tracks_bfd: bool,
+    pub(super) checks: Vec<Check>,
+}
+
+/// A tracked script, process or file through which keepalived can detect a failed haproxy.
+pub(super) struct Check {
+    pub(super) name: String,
+    /// A failure lowers the priority by the absolute value of this weight. With weight 0, it puts the
+    /// instance into FAULT.
+    pub(super) weight: i32,
+    pub(super) when_killed: DetectionTime,
+    pub(super) when_hung: DetectionTime,
+}
+
+/// The time that a check needs to report a failure to keepalived, in milliseconds.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum DetectionTime {
+    Within { min: f64, max: f64, formula: String, explanation: String },
+    Never(String),
+    Unknown(String),
+}
+
+impl VrrpNode {
+    pub(super) fn new(
+        name: &str,
+        instance: &Instance,
+        config: &Config,
+        host: &HostInfo,
+        parsed: &ParsedFiles,
+    ) -> Self {
+        let globals: Vec<_> = config.find("global_defs").collect();
+        let global = |name: &str| globals.iter().rev().find_map(|node| node.get(name));
+        let parse_ms = |node: Option<&Statement>| {
+            node.and_then(|node| node.word(1).parse::<f64>().ok())
+                .map_or(0, |s| crate::timing::round_ms(s.max(0.0) * 1000.0))
+        };
+        let node = instance.node;
+        let starts_as_master = node.get("state").is_some_and(|state| state.word(1) == "MASTER");
+        let is_owner = instance.priority == 255;
+        let adverts = node.get("down_timer_adverts").or_else(|| global("vrrp_down_timer_adverts"));
+        let definitions = TrackDefinitions::from_config(config);
+        let tracks = instance.tracks();
+        let checks: Vec<_> = tracks
+            .iter()
+            .filter_map(|track| {
+                let weight = effective_weight(instance, track, &definitions)?;
+                // The address owner ignores every check that has a weight.
+                (!is_owner || weight == 0).then(|| evaluate_track(track, weight, &definitions, host, parsed))
+            })
+            .collect();
+        // A positive weight is added while the check passes (keepalived.conf(5), vrrp_script).
+        let bonus: i32 = checks.iter().map(|check| check.weight.max(0)).sum();
+        let priority = i32::from(instance.priority);
+        Self {
+            name: name.to_owned(),
+            version: instance.version,
+            advert_ms: effective_advert_ms(instance),
+            down_timer_adverts: adverts.and_then(|node| node.word(1).parse().ok()).unwrap_or(3),
+            priority: if is_owner { priority } else { (priority + bonus).clamp(1, 254) },
+            source_address: instance.source_address(),
+            // `state MASTER` disables both `nopreempt` and `preempt_delay` (keepalived 2.2.7 logs this at
+            // startup).
+            preempts: !instance.nopreempt() || starts_as_master || is_owner,
+            preempt_delay_ms: if starts_as_master { 0 } else { parse_ms(node.get("preempt_delay")) },
+            startup_delay_ms: parse_ms(global("vrrp_startup_delay")),
+            group_timers_ms: sync_group_timers(instance, config),
+            tracks_bfd: tracks.iter().any(|track| track.kind == "track_bfd"),
+            checks,
+        }
+    }
+
+    /// Returns the skew time: the node's wait after the master advertises priority 0.
+    pub(super) fn skew_ms(&self, advert_ms: u32) -> f64 {
+        let priority = u8::try_from(self.priority).unwrap_or(u8::MAX);
+        let detection = crate::Detection::Unmonitored;
+        let timing = Timing { version: self.version, advert_ms, priority, preempt: self.preempts, detection };
+        timing.skew_ms().max(self.group_timers_ms.0)
+    }
+
+    /// Returns the master-down interval: the node's wait after the last advert of a master that advertises
+    /// every `advert_ms`. Version 3 uses the interval in the adverts, not the node's own (RFC 5798 section
+    /// 6.1).
+    pub(super) fn master_down_ms(&self, advert_ms: u32) -> f64 {
+        let own_ms = f64::from(self.down_timer_adverts) * f64::from(advert_ms) + self.skew_ms(advert_ms);
+        own_ms.max(self.group_timers_ms.1)
+    }
+}
+
+/// Returns the longest skew time and master-down interval among the members of an instance's sync group.
+fn sync_group_timers(instance: &Instance, config: &Config) -> (f64, f64) {
+    let Some(group) = instance.group else { return (0.0, 0.0) };
+    let instances = Instance::all(config);
+    let members = instances
+        .iter()
+        .filter(|other| other.group.is_some_and(|other_group| other_group.line == group.line));
+    members.fold((0.0, 0.0), |(skew, down), member| {
+        let timing = Timing { advert_ms: effective_advert_ms(member), ..member.timing() };
+        (timing.skew_ms().max(skew), timing.master_down_ms().max(down))
+    })
+}
+
+/// Returns the advert interval in effect. Version 2 rounds to whole seconds (keepalived 2.2.7 logs this at
+/// startup).
+fn effective_advert_ms(instance: &Instance) -> u32 {
+    match instance.version {
+        VrrpVersion::V2 => ((instance.advert_ms + 500) / 1000 * 1000).max(1000),
+        VrrpVersion::V3 => instance.advert_ms,
+    }
+}
+
+/// Returns the weight in effect, or `None` if the tracked entry is ignored. In a sync group, an instance's
+/// own entries have no weight (keepalived.conf(5), VRRP synchronization group(s)).
+fn effective_weight(instance: &Instance, track: &Track, definitions: &TrackDefinitions) -> Option<i32> {
+    let weight = definitions.weight(track);
+    let group_ignores_weights =
+        instance.group.is_some_and(|group| group.get("sync_group_tracking_weight").is_none());
+    let is_own_track = instance.node.get(track.kind).is_some_and(|block| block.nodes().contains(track.node));
+    match track.kind {
+        "track_interface" | "track_bfd" => None,
+        "track_script" if group_ignores_weights && is_own_track && weight != 0 => None,
+        _ if group_ignores_weights && is_own_track => Some(0),
+        _ => Some(weight),
+    }
+}
+
+fn evaluate_track(
+    track: &Track,
+    weight: i32,
+    definitions: &TrackDefinitions,
+    host: &HostInfo,
+    parsed: &ParsedFiles,
+) -> Check {
+    let check_name = track.node.keyword().to_owned();
+    let unknown = |explanation: &str| {
+        (DetectionTime::Unknown(explanation.to_owned()), DetectionTime::Unknown(explanation.to_owned()))
+    };
+    let (killed, hung) = match definitions.find(&check_name) {
+        None => unknown(&format!("{check_name} is not defined in the files given")),
+        Some(_) if definitions.is_reversed(track) => unknown(&format!("{check_name} counts in reverse")),
+        Some(definition) => match track.kind {
+            "track_script" => script_detection(definition, host, parsed),
+            "track_process" => process_detection(definition),
+            "track_file" => track_file_detection(definition, weight, parsed),
+            kind => unknown(&format!("{kind} was not evaluated")),
+        },
+    };
+    Check { name: check_name, weight, when_killed: killed, when_hung: hung }
+}
+
+/// Returns the detection times of a `vrrp_script` for a killed and for a hung haproxy.
+///
+/// The script runs every `interval` and must fail `fall` times. A run that hangs is killed after `timeout`,
+/// by default the interval, and counts as failed (keepalived 2.2.7).
+fn script_detection(
+    definition: &Statement,
+    host: &HostInfo,
+    parsed: &ParsedFiles,
+) -> (DetectionTime, DetectionTime) {
+    let number = |name: &str| definition.get(name).and_then(|value| value.word(1).parse::<u32>().ok());
+    let interval = number("interval").unwrap_or(1).max(1).saturating_mul(1000);
+    let timeout_ms = number("timeout").map_or(interval, |timeout| timeout.max(1).saturating_mul(1000));
+    let fall = number("fall").unwrap_or(1).max(1);
+    let check_name = definition.word(1);
+    let probe = evaluate_script(definition, host, parsed);
+    let detection = |result: &ProbeResult| match result {
+        ProbeResult::Passes(explanation) => {
+            DetectionTime::Never(format!("{check_name} does not notice it: {explanation}"))
+        }
+        ProbeResult::Unknown(explanation) => {
+            DetectionTime::Unknown(format!("the result of {check_name} is unknown: {explanation}"))
+        }
+        ProbeResult::Fails(run_ms) => {
+            let run_ms = run_ms.unwrap_or(timeout_ms).min(timeout_ms);
+            let (timeout_term, min_intervals) =
+                (if run_ms == 0 { String::new() } else { format!(" + timeout {run_ms}") }, fall - 1);
+            let (interval_ms, run_ms) = (f64::from(interval), f64::from(run_ms));
+            DetectionTime::Within {
+                min: f64::from(min_intervals) * interval_ms + run_ms,
+                max: f64::from(fall) * interval_ms + run_ms,
+                formula: format!("({min_intervals} ... {fall}) x interval {interval}{timeout_term}"),
+                explanation: format!(
+                    "{check_name}, run every {} s, has to fail {}",
+                    interval / 1000,
+                    format_times(fall)
+                ),
+            }
+        }
+    };
+    (detection(&probe.killed), detection(&probe.hung))
+}
+
+fn format_times(count: u32) -> String {
+    if count == 1 { "once".into() } else { format!("{count} times") }
+}
+
+/// Predicts the results of a `vrrp_script`'s command for a killed and for a hung haproxy.
+fn evaluate_script(definition: &Statement, host: &HostInfo, parsed: &ParsedFiles) -> Probe {
+    let unknown = |explanation: String| Probe {
+        killed: ProbeResult::Unknown(explanation.clone()),
+        hung: ProbeResult::Unknown(explanation),
+    };
+    let Some(script) = definition.get("script") else { return unknown("it has no `script`".into()) };
+    let command = script.words().skip(1).collect::<Vec<_>>().join(" ");
+    if command.contains(['|', ';', '&', '<', '>', '`']) && !command.contains(" -c ") {
+        return unknown("keepalived starts it without a shell, but it uses shell syntax".into());
+    }
+    if let Some((shell, text)) = command.split_once(" -c ")
+        && ["sh", "bash", "dash"].contains(&base_name(shell))
+    {
+        return shell::evaluate(text.trim_matches(['"', '\'']), host);
+    }
+    if let Some(probe) = Probe::from_command(&command, host) {
+        return probe;
+    }
+    let words = split_words(&command);
+    let file = words
+        .iter()
+        .find(|word| !["sh", "bash", "dash"].contains(&base_name(word)) && !word.starts_with('-'));
+    let Some(script_name) = file.map(|file| base_name(file)) else {
+        return unknown("its command is empty".into());
+    };
+    match parsed.scripts.iter().find(|file| base_name(&file.name) == script_name) {
+        Some(file) if file.text.lines().next().is_some_and(|first| first.ends_with("sh")) => {
+            shell::evaluate(&file.text, host)
+        }
+        Some(_) => unknown(format!("{script_name} is not a shell script")),
+        None => unknown(format!("{script_name} is not among the files")),
+    }
+}
+
+/// Returns the detection times of a `vrrp_track_process`. The kernel reports a process exit immediately.
+fn process_detection(definition: &Statement) -> (DetectionTime, DetectionTime) {
+    let check_name = definition.word(1);
+    let watched = definition.get("process").map_or("", |process| base_name(process.word(1)));
+    if watched != "haproxy" {
+        let explanation = format!("{check_name} follows another process than haproxy");
+        return (DetectionTime::Never(explanation.clone()), DetectionTime::Never(explanation));
+    }
+    let delay = definition.get("terminate_delay").or_else(|| definition.get("delay"));
+    let delay = delay.and_then(|delay| delay.word(1).parse::<f64>().ok()).unwrap_or(0.0) * 1000.0;
+    let killed = DetectionTime::Within {
+        min: delay,
+        max: delay,
+        formula: format!("delay {delay:.0}"),
+        explanation: format!("{check_name} sees the process end"),
+    };
+    (
+        killed,
+        DetectionTime::Never(format!("{check_name} does not notice it: a hung haproxy is still a process")),
+    )
+}
+
+/// Returns the detection times of a track file. They are known only if the unit of the `ha-vipcheck --watch`
+/// that writes the file was given.
+fn track_file_detection(
+    definition: &Statement,
+    weight: i32,
+    parsed: &ParsedFiles,
+) -> (DetectionTime, DetectionTime) {
+    let check_name = definition.word(1);
+    let path = definition.get("file").map_or("", |file| file.word(1));
+    let unknown = |explanation: String| {
+        (DetectionTime::Unknown(explanation.clone()), DetectionTime::Unknown(explanation))
+    };
+    if weight != 0 {
+        return unknown(format!("the value in {path} times {weight} counts for {check_name}"));
+    }
+    let Some(watcher) = parsed.units.iter().find_map(|file| watcher_command(file, path)) else {
+        return unknown(format!("unknown what writes {path}: also give the unit that starts it"));
+    };
+    let option_ms = |option: &str, default: u32| {
+        let value = watcher.iter().skip_while(|word| *word != option).nth(1);
+        value.and_then(|value| value.strip_suffix("ms")?.parse().ok()).unwrap_or(default)
+    };
+    let fall = watcher.iter().skip_while(|word| *word != "--fall").nth(1).and_then(|fall| fall.parse().ok());
+    let (interval_ms, timeout_ms) = (option_ms("--interval", 100), option_ms("--timeout", 800));
+    let hang_detection_ms = crate::timing::hang_detection_ms(interval_ms, timeout_ms, fall.unwrap_or(2));
+    let detected_after = |delay_ms: f64, explanation: &str| DetectionTime::Within {
+        min: delay_ms,
+        max: delay_ms + f64::from(interval_ms),
+        formula: format!("{delay_ms:.0} + (0 ... interval {interval_ms})"),
+        explanation: format!("ha-vipcheck {explanation}, and writes it for {check_name}"),
+    };
+    (detected_after(0.0, "sees haproxy end"), detected_after(hang_detection_ms, "gets no answers"))
+}
+
+/// Returns the unit's `ha-vipcheck --watch` command line, if it writes the track file at `path`.
+fn watcher_command(unit: &SourceFile, path: &str) -> Option<Vec<String>> {
+    let exec_starts = unit.text.lines().filter_map(|line| line.trim().strip_prefix("ExecStart="));
+    let mut commands = exec_starts.map(split_words);
+    commands.find(|words| {
+        let watches = words.iter().any(|word| word == "--watch");
+        watches && words.windows(2).any(|pair| pair[0] == "--track-file" && pair[1] == path)
+    })
+}
