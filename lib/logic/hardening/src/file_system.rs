@@ -13,27 +13,27 @@ pub trait Files {
     fn text(&self, path: &str) -> Result<Option<String>, Self::Error>;
 
     /// Returns the sorted names in a directory.
-    fn names(&self, directory: &str) -> Vec<String>;
+    fn list_directory(&self, directory: &str) -> Vec<String>;
 
-    /// Returns the path without links, or `None` if nothing is there.
+    /// Resolves all symbolic links in a path; `None` if the path does not exist.
     fn resolve(&self, path: &str) -> Option<String>;
 
-    /// Whether something is there.
-    fn has(&self, path: &str) -> bool {
+    /// Whether a path exists.
+    fn exists(&self, path: &str) -> bool {
         self.resolve(path).is_some()
     }
 
     /// Returns the sorted paths that match a glob pattern.
-    fn named(&self, pattern: &str) -> Vec<String> {
+    fn glob(&self, pattern: &str) -> Vec<String> {
         let Some(first) = pattern.find(['*', '?', '[']) else {
-            return if self.has(pattern) { vec![pattern.to_owned()] } else { Vec::new() };
+            return if self.exists(pattern) { vec![pattern.to_owned()] } else { Vec::new() };
         };
         let (start, rest) = pattern.split_at(pattern[..first].rfind('/').unwrap_or(0));
         let mut found = vec![start.to_owned()];
         for segment in rest.split('/').filter(|segment| !segment.is_empty()) {
             let Ok(segment) = Pattern::new(segment) else { return Vec::new() };
             let matching = |directory: &String| -> Vec<String> {
-                let names = self.names(&format!("{directory}/")).into_iter();
+                let names = self.list_directory(&format!("{directory}/")).into_iter();
                 names.filter(|name| segment.matches(name)).map(|name| format!("{directory}/{name}")).collect()
             };
             found = found.iter().flat_map(matching).collect();
@@ -43,10 +43,10 @@ pub trait Files {
 
     /// Returns the drop-ins of several directories, sorted by name. A file hides those of its name in
     /// later directories, as in sysctl.d(5).
-    fn layered(&self, directories: &[&str], ending: &str) -> Vec<String> {
+    fn drop_ins(&self, directories: &[&str], suffix: &str) -> Vec<String> {
         let mut by_name: BTreeMap<String, String> = BTreeMap::new();
         for directory in directories {
-            for name in self.names(directory).into_iter().filter(|name| name.ends_with(ending)) {
+            for name in self.list_directory(directory).into_iter().filter(|name| name.ends_with(suffix)) {
                 let path = format!("{directory}/{name}");
                 by_name.entry(name).or_insert(path);
             }
@@ -55,7 +55,7 @@ pub trait Files {
     }
 }
 
-/// Whether a path is a directory or lies below it.
+/// Whether `path` is `directory` or lies below it.
 pub fn is_within(path: &str, directory: &str) -> bool {
     let rest = path.strip_prefix(directory.trim_end_matches('/'));
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -67,7 +67,7 @@ pub fn machine_id_sha256(system: &impl Files) -> Option<String> {
     (!["", "uninitialized"].contains(&text.trim())).then(|| files::sha256_hex(text.trim().as_bytes()))
 }
 
-/// Paths and texts, without links.
+/// An in-memory file system of (path, text) pairs, without links.
 impl Files for [(&str, &str)] {
     type Error = std::convert::Infallible;
 
@@ -75,7 +75,7 @@ impl Files for [(&str, &str)] {
         Ok(self.iter().find(|(file, _)| *file == path).map(|(_, text)| (*text).to_owned()))
     }
 
-    fn names(&self, directory: &str) -> Vec<String> {
+    fn list_directory(&self, directory: &str) -> Vec<String> {
         let prefix = format!("{}/", directory.trim_end_matches('/'));
         let names = self.iter().filter_map(|(file, _)| file.strip_prefix(&prefix)?.split('/').next());
         let mut names: Vec<_> = names.map(str::to_owned).collect();

@@ -4,7 +4,7 @@ use conf::sysctl::{self, Assignment, Loader};
 
 use crate::Files;
 
-const MODPROBE: [&str; 5] = [
+const MODPROBE_DIRECTORIES: [&str; 5] = [
     "/etc/modprobe.d",
     "/run/modprobe.d",
     "/usr/local/lib/modprobe.d",
@@ -12,7 +12,7 @@ const MODPROBE: [&str; 5] = [
     "/lib/modprobe.d",
 ];
 
-/// The assignments that each program applies, in order.
+/// The sysctl assignments that systemd, procps and ufw each apply, in order.
 #[derive(Debug)]
 pub struct Parameters {
     systemd: Vec<Assignment>,
@@ -25,7 +25,7 @@ impl Parameters {
     pub fn read<F: Files + ?Sized>(system: &F) -> Result<Self, F::Error> {
         let read = |path: &str| system.text(path).map(|text| sysctl::parse(path, &text.unwrap_or_default()));
         let mut systemd = Vec::new();
-        for path in system.layered(&sysctl::DIRECTORIES, ".conf") {
+        for path in system.drop_ins(&sysctl::DIRECTORIES, ".conf") {
             systemd.extend(read(&path)?);
         }
         let procps = [systemd.clone(), read(sysctl::SYSCTL_CONF)?].concat();
@@ -34,8 +34,9 @@ impl Parameters {
         Ok(Self { systemd, procps, ufw: if has_ufw { read("/etc/ufw/sysctl.conf")? } else { Vec::new() } })
     }
 
-    /// Returns the line that wins at boot, after `sysctl --system` and after a start of ufw, where one does.
-    pub fn winners(&self, key: &str) -> Vec<&Assignment> {
+    /// Returns the effective assignment of a key at boot, after `sysctl --system` and after ufw starts,
+    /// omitting each stage that does not set it.
+    pub fn effective_assignments(&self, key: &str) -> Vec<&Assignment> {
         let name = sysctl::normalize_key(key);
         let readers =
             [(&self.systemd, Loader::Systemd), (&self.procps, Loader::Procps), (&self.ufw, Loader::Procps)];
@@ -46,9 +47,12 @@ impl Parameters {
     }
 }
 
-/// Returns file and number of the line that keeps a module from being loaded, even by its name.
-pub fn module_block<F: Files + ?Sized>(system: &F, name: &str) -> Result<Option<(String, u32)>, F::Error> {
-    for path in system.layered(&MODPROBE, ".conf") {
+/// Returns the file and line number of the modprobe rule that blocks a module, even if it is loaded by name.
+pub fn find_module_block<F: Files + ?Sized>(
+    system: &F,
+    name: &str,
+) -> Result<Option<(String, u32)>, F::Error> {
+    for path in system.drop_ins(&MODPROBE_DIRECTORIES, ".conf") {
         let text = system.text(&path)?.unwrap_or_default();
         for (number, line) in (1..).zip(text.lines()) {
             if let ["install", module, program, ..] = line.split_whitespace().collect::<Vec<_>>()[..]

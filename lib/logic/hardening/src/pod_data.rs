@@ -11,7 +11,7 @@ use conf::fstab::Fstab;
 
 use crate::{Files, is_within};
 
-/// Locations that need no configuration.
+/// The default storage directories of container runtimes and volume provisioners.
 const DEFAULT_STORES: [&str; 20] = [
     "/opt/local-path-provisioner",
     "/run/containerd",
@@ -36,7 +36,7 @@ const DEFAULT_STORES: [&str; 20] = [
 ];
 const DEFAULT_KUBELET_ROOTS: [&str; 2] = ["/var/lib/kubelet", "/var/snap/microk8s/common/var/lib/kubelet"];
 const DEFAULT_DATA_DIRS: [&str; 3] = ["/var/lib/rancher/k3s", "/var/lib/rancher/rke2", "/var/lib/k0s"];
-/// Below the data directory of k3s, RKE2 and k0s.
+/// Storage directories relative to the data directory of k3s, RKE2 and k0s.
 const DISTRIBUTION_STORES: [&str; 3] = ["storage", "agent/containerd", "containerd"];
 const DISTRIBUTION_KUBELET_ROOTS: [&str; 2] = ["kubelet", "agent/kubelet"];
 /// Options of containerd, CRI-O, containers-storage, Docker and k3s that name a directory of containers.
@@ -74,10 +74,10 @@ const SYSTEM_TREES: [&str; 13] = [
 const SHARED_DIRECTORIES: [&str; 10] =
     ["", "/home", "/opt", "/run", "/tmp", "/var", "/var/lib", "/var/log", "/var/run", "/var/tmp"];
 
-/// Existing directories, without links in their paths.
+/// The existing directories that hold container data, with symbolic links resolved.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct PodData {
-    /// Images, container file systems and managed volumes: nothing in them is the host's.
+    /// Images, container file systems and managed volumes. Nothing in them belongs to the host.
     pub stores: BTreeSet<String>,
     /// Host paths that containers mount. Pods choose the modes and owners in them.
     pub volumes: BTreeSet<String>,
@@ -86,9 +86,9 @@ pub struct PodData {
 impl PodData {
     /// Reads the configuration of a system. Unreadable files are skipped.
     pub fn find<F: Files + ?Sized>(system: &F) -> Self {
-        let text = options::of_runtimes(system);
+        let text = options::read_runtime_config(system);
         let configured = |key, defaults: &[&str]| -> Vec<String> {
-            defaults.iter().map(|&path| path.to_owned()).chain(options::paths(&text, key)).collect()
+            defaults.iter().map(|&path| path.to_owned()).chain(options::paths_for_key(&text, key)).collect()
         };
         let data_dirs = configured("data-dir", &DEFAULT_DATA_DIRS);
         let kubelet_roots = [
@@ -96,12 +96,17 @@ impl PodData {
             configured("kubelet-root-dir", &[]),
             join(&data_dirs, &DISTRIBUTION_KUBELET_ROOTS),
         ];
-        let mut stores: Vec<_> = DEFAULT_STORES.iter().flat_map(|pattern| system.named(pattern)).collect();
+        let mut stores: Vec<_> = DEFAULT_STORES.iter().flat_map(|pattern| system.glob(pattern)).collect();
         stores.extend(join(&data_dirs, &DISTRIBUTION_STORES));
         stores.extend(join(&kubelet_roots.concat(), &["pods", "plugins"]));
-        let containerd = options::read(system, &join(&data_dirs, &["agent/etc/containerd/config*.toml"]));
+        let containerd =
+            options::read_matching(system, &join(&data_dirs, &["agent/etc/containerd/config*.toml"]));
         for key in STORE_OPTIONS {
-            stores.extend(options::paths(&text, key).into_iter().chain(options::paths(&containerd, key)));
+            stores.extend(
+                options::paths_for_key(&text, key)
+                    .into_iter()
+                    .chain(options::paths_for_key(&containerd, key)),
+            );
         }
 
         let manifest_directories = [
@@ -109,26 +114,27 @@ impl PodData {
             configured("pod-manifest-path", &[]),
             join(&data_dirs, &["agent/pod-manifests", "server/manifests"]),
         ];
-        let manifests = options::read(system, &join(&manifest_directories.concat(), &["*"]));
+        let manifests = options::read_matching(system, &join(&manifest_directories.concat(), &["*"]));
         let mut volumes = options::volume_paths(&manifests);
         // The `nodePathMap` of local-path-provisioner.
-        volumes.extend(options::paths(&manifests, "paths"));
+        volumes.extend(options::paths_for_key(&manifests, "paths"));
         let bundles = [
             "io.containerd.runtime.v2.task/*/*/config.json",
             "overlay-containers/*/userdata/config.json",
             "storage/overlay-containers/*/userdata/config.json",
             "containers/*/config.v2.json",
         ];
-        let specifications = options::read(system, &join(&stores, &bundles));
-        volumes.extend(["source", "Source"].iter().flat_map(|key| options::paths(&specifications, key)));
+        let specifications = options::read_matching(system, &join(&stores, &bundles));
+        volumes
+            .extend(["source", "Source"].iter().flat_map(|key| options::paths_for_key(&specifications, key)));
 
-        let mut found = Self { stores: existing(system, &stores), volumes: BTreeSet::new() };
+        let mut found = Self { stores: resolve_non_host_paths(system, &stores), volumes: BTreeSet::new() };
         volumes.extend(found.bind_sources(system));
-        found.volumes = existing(system, &volumes);
+        found.volumes = resolve_non_host_paths(system, &volumes);
         found
     }
 
-    /// Whether a path without links belongs to containers.
+    /// Whether a path belongs to containers. Its symbolic links must already be resolved.
     pub fn contains(&self, path: &str) -> bool {
         self.stores.iter().chain(&self.volumes).any(|directory| is_within(path, directory))
     }
@@ -151,13 +157,17 @@ impl PodData {
             })
             .filter(|fields| fields.len() == 3)
             .collect();
-        let below = |path: &str, directory: &str| path[directory.trim_end_matches('/').len()..].to_owned();
+        let relative_to =
+            |path: &str, directory: &str| path[directory.trim_end_matches('/').len()..].to_owned();
         for mount in &mounts {
             let origins = mounts.iter().filter(|other| {
                 other[0] == mount[0] && other[2] != mount[2] && is_within(&mount[1], &other[1])
             });
             binds.extend(origins.map(|origin| {
-                (origin[2].trim_end_matches('/').to_owned() + &below(&mount[1], &origin[1]), mount[2].clone())
+                (
+                    origin[2].trim_end_matches('/').to_owned() + &relative_to(&mount[1], &origin[1]),
+                    mount[2].clone(),
+                )
             }));
         }
         let mut sources = Vec::new();
@@ -166,7 +176,7 @@ impl PodData {
                 if is_within(target, store) {
                     sources.push(source.clone());
                 } else if is_within(store, target) {
-                    sources.push(source.trim_end_matches('/').to_owned() + &below(store, target));
+                    sources.push(source.trim_end_matches('/').to_owned() + &relative_to(store, target));
                 }
             }
         }
@@ -175,12 +185,12 @@ impl PodData {
 }
 
 /// Whether a directory has a name that containerd, the kubelet or a volume provisioner gives to pod data.
-/// This finds data whose location is configured in the cluster, or nowhere any more.
+/// This finds data whose location is configured only in the cluster, or is no longer configured.
 pub fn is_store_name(path: &str) -> bool {
     let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
     let is_uid = |text: &str| {
         text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-            && text.chars().all(|sign| sign == '-' || sign.is_ascii_hexdigit())
+            && text.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
     };
     let volume = name.split_once("pvc-").and_then(|(_, rest)| rest.get(..36));
     name.starts_with("io.containerd.")
@@ -194,16 +204,17 @@ fn join(directories: &[String], names: &[&str]) -> Vec<String> {
     paths.flat_map(|directory| names.iter().map(move |name| format!("{directory}/{name}"))).collect()
 }
 
-fn existing<F: Files + ?Sized>(system: &F, paths: &[String]) -> BTreeSet<String> {
-    let is_hosts = |path: &str| {
+fn resolve_non_host_paths<F: Files + ?Sized>(system: &F, paths: &[String]) -> BTreeSet<String> {
+    let is_host_path = |path: &str| {
         SHARED_DIRECTORIES.contains(&path.trim_end_matches('/'))
             || (SYSTEM_TREES.iter().any(|tree| is_within(path, tree)) && !is_local_data(path))
     };
     let paths: BTreeSet<_> = paths.iter().collect();
-    paths.into_iter().filter_map(|path| system.resolve(path)).filter(|path| !is_hosts(path)).collect()
+    paths.into_iter().filter_map(|path| system.resolve(path)).filter(|path| !is_host_path(path)).collect()
 }
 
-/// Directories that administrators add to `/usr/local` or `/root`, as opposed to those of programs and keys.
+/// Whether a path is in a directory that an administrator added to `/usr/local` or `/root`, as opposed to
+/// those for programs and keys.
 fn is_local_data(path: &str) -> bool {
     let name = path
         .strip_prefix("/usr/local/")
@@ -218,7 +229,7 @@ fn is_local_data(path: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn is_found(path: &str, configuration: &[(&str, &str)]) -> bool {
+    fn is_pod_data(path: &str, configuration: &[(&str, &str)]) -> bool {
         PodData::find([configuration, &[(path, "")]].concat().as_slice()).contains(path)
     }
 
@@ -273,8 +284,8 @@ mod tests {
             ("/d/pv1/f", &[("/proc/self/mountinfo", mounts), ("/var/lib/kubelet/pods/a/v/f", "")]),
         ];
         for (path, configuration) in cases {
-            assert!(is_found(path, configuration), "{configuration:?}");
-            assert!(!is_found("/d/other/f", configuration), "{configuration:?}");
+            assert!(is_pod_data(path, configuration), "{configuration:?}");
+            assert!(!is_pod_data("/d/other/f", configuration), "{configuration:?}");
         }
     }
 
@@ -284,12 +295,12 @@ mod tests {
         let files =
             [("/etc/kubernetes/manifests/a.yaml", pod), ("/etc/containerd/config.toml", "# root = \"/srv\"")];
         for path in ["/etc/ssl/key", "/var/log/syslog", "/srv/f", "/var/lib/kubelet/config.yaml"] {
-            assert!(!is_found(path, &files), "{path}");
+            assert!(!is_pod_data(path, &files), "{path}");
         }
     }
 
     #[test]
-    fn claims_and_pods_are_known_by_their_uids() {
+    fn recognizes_claim_and_pod_directories_by_uid() {
         let uid = "9f1c22aa-17b0-4c3e-8d55-0123456789ab";
         assert!(
             is_store_name(&format!("srv/shop-db-pvc-{uid}")) && is_store_name(&format!("old/pods/{uid}"))

@@ -5,20 +5,20 @@ use conf::sshd;
 
 const BOOLEANS: [[&str; 6]; 2] =
     [["yes", "true", "on", "1", "with", "enable"], ["no", "false", "off", "0", "without", "disable"]];
-/// From loose to strict; the second and third mean the same.
+/// The values of `PermitRootLogin`, from loose to strict. The second and third are synonyms.
 const ROOT_LOGINS: [&str; 5] = ["yes", "prohibit-password", "without-password", "forced-commands-only", "no"];
 
-/// The meaning of "stricter" for a setting.
+/// The ordering that defines which values of a setting are stricter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scale {
-    /// Words, booleans and numbers: only the rule says what passes.
+    /// Words, booleans and numbers without an ordering: only the rule defines which values pass.
     #[default]
     Plain,
-    /// Octal; more bits are stricter.
+    /// An octal umask; more bits are stricter.
     Umask,
-    /// Octal; fewer bits are stricter.
+    /// An octal file mode; fewer bits are stricter.
     Mode,
-    /// Comma-separated; a subset is stricter.
+    /// A comma-separated list of algorithms; a subset is stricter.
     Algorithms,
     /// The values of `PermitRootLogin`.
     RootLogin,
@@ -37,7 +37,7 @@ impl Scale {
         }
     }
 
-    /// Whether a value passes.
+    /// Whether a value satisfies the constraints in `accepted`.
     pub fn accepts(self, accepted: &AcceptedValues, value: &str) -> bool {
         let number = match value {
             // apt's shortest interval.
@@ -49,60 +49,62 @@ impl Scale {
         // A list may remove from the default (`-`) or add to it (`+`, `^`).
         let list = if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };
         is_in_range
-            && list.split(',').all(|item| !contains(&accepted.without, item))
-            && (accepted.any.is_empty() || accepted.any.iter().any(|wanted| self.is_as_strict(value, wanted)))
+            && list.split(',').all(|item| !contains_ignore_case(&accepted.without, item))
+            && (accepted.any.is_empty()
+                || accepted.any.iter().any(|required| self.is_as_strict(value, required)))
     }
 
     /// Returns the value to write in place of `current`: `target`, with all restrictions of `current`.
     pub fn tighten(self, accepted: &AcceptedValues, current: Option<&str>, target: &str) -> String {
         let current = current.unwrap_or_default();
         let width = target.len();
-        match (self, octal(current).zip(octal(target))) {
+        match (self, parse_octal(current).zip(parse_octal(target))) {
             (Self::Umask, Some((current, target))) => format!("{:0width$o}", current | target),
             (Self::Mode, Some((current, target))) => format!("{:0width$o}", current & target),
             (Self::Algorithms, _) if is_explicit_list(current) => {
-                let kept: Vec<_> = current.split(',').filter(|item| self.accepts(accepted, item)).collect();
-                if kept.is_empty() { target.to_owned() } else { kept.join(",") }
+                let allowed: Vec<_> =
+                    current.split(',').filter(|item| self.accepts(accepted, item)).collect();
+                if allowed.is_empty() { target.to_owned() } else { allowed.join(",") }
             }
             _ => target.to_owned(),
         }
     }
 
-    /// Returns a word, and the other words that mean the same or something stricter.
-    pub fn equivalents(self, wanted: &str) -> Vec<&str> {
-        let is_wanted = |word: &&str| word.eq_ignore_ascii_case(wanted);
-        match (self, ROOT_LOGINS.iter().position(is_wanted)) {
+    /// Returns the words that mean the same as `required` or something stricter, including `required` itself.
+    pub fn equivalents(self, required: &str) -> Vec<&str> {
+        let is_required = |word: &&str| word.eq_ignore_ascii_case(required);
+        match (self, ROOT_LOGINS.iter().position(is_required)) {
             (Self::RootLogin, Some(2)) => ROOT_LOGINS[1..].to_vec(),
             (Self::RootLogin, Some(rank)) => ROOT_LOGINS[rank..].to_vec(),
             _ => BOOLEANS
                 .iter()
-                .find(|words| words[..3].iter().any(is_wanted))
-                .map_or(vec![wanted], |words| words.to_vec()),
+                .find(|words| words[..3].iter().any(is_required))
+                .map_or(vec![required], |words| words.to_vec()),
         }
     }
 
-    fn is_as_strict(self, value: &str, wanted: &str) -> bool {
-        match (self, octal(value).zip(octal(wanted))) {
-            (Self::Umask, Some((value, wanted))) => wanted & !value == 0,
-            (Self::Mode, Some((value, wanted))) => value & !wanted == 0,
-            (Self::Algorithms, _) if is_explicit_list(value) && is_explicit_list(wanted) => {
-                value.split(',').all(|item| wanted.split(',').any(|allowed| allowed == item))
+    fn is_as_strict(self, value: &str, required: &str) -> bool {
+        match (self, parse_octal(value).zip(parse_octal(required))) {
+            (Self::Umask, Some((value, required))) => required & !value == 0,
+            (Self::Mode, Some((value, required))) => value & !required == 0,
+            (Self::Algorithms, _) if is_explicit_list(value) && is_explicit_list(required) => {
+                value.split(',').all(|item| required.split(',').any(|allowed| allowed == item))
             }
-            _ => self.equivalents(wanted).iter().any(|word| word.eq_ignore_ascii_case(value)),
+            _ => self.equivalents(required).iter().any(|word| word.eq_ignore_ascii_case(value)),
         }
     }
 }
 
-fn contains(words: &[String], word: &str) -> bool {
-    words.iter().any(|one| one.eq_ignore_ascii_case(word))
+fn contains_ignore_case(words: &[String], word: &str) -> bool {
+    words.iter().any(|candidate| candidate.eq_ignore_ascii_case(word))
 }
 
 fn is_explicit_list(value: &str) -> bool {
     !value.is_empty() && !value.starts_with(['+', '-', '^'])
 }
 
-/// A comment may follow the number.
-fn octal(value: &str) -> Option<u32> {
+/// Parses an octal number, which may be quoted or followed by a comment.
+fn parse_octal(value: &str) -> Option<u32> {
     u32::from_str_radix(value.split_whitespace().next()?.trim_matches('"'), 8).ok()
 }
 
@@ -110,7 +112,7 @@ fn octal(value: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    fn any(word: &str) -> AcceptedValues {
+    fn accepting(word: &str) -> AcceptedValues {
         AcceptedValues { any: vec![word.to_owned()], ..AcceptedValues::default() }
     }
 
@@ -118,16 +120,23 @@ mod tests {
     fn a_fixed_umask_or_mode_passes_and_allows_nothing_new() {
         for bits in 0..=0o777 {
             let value = format!("{bits:o}");
-            let umask = Scale::Umask.tighten(&any("027"), Some(&value), "027");
-            let mode = Scale::Mode.tighten(&any("0750"), Some(&value), "0750");
-            assert!(Scale::Umask.accepts(&any("027"), &umask) && Scale::Mode.accepts(&any("0750"), &mode));
-            assert_eq!((bits & !octal(&umask).unwrap(), octal(&mode).unwrap() & !bits), (0, 0), "{value}");
+            let umask = Scale::Umask.tighten(&accepting("027"), Some(&value), "027");
+            let mode = Scale::Mode.tighten(&accepting("0750"), Some(&value), "0750");
+            assert!(
+                Scale::Umask.accepts(&accepting("027"), &umask)
+                    && Scale::Mode.accepts(&accepting("0750"), &mode)
+            );
+            assert_eq!(
+                (bits & !parse_octal(&umask).unwrap(), parse_octal(&mode).unwrap() & !bits),
+                (0, 0),
+                "{value}"
+            );
         }
     }
 
     #[test]
     fn stricter_values_and_other_spellings_pass() {
-        for (key, wanted, passing, failing) in [
+        for (key, required, passing, failing) in [
             ("UMASK", "027", "\"0077\" # private", "072"),
             ("HOME_MODE", "0750", "500", "0705"),
             ("PermitRootLogin", "without-password", "No", "yes"),
@@ -135,14 +144,14 @@ mod tests {
             ("Compress", "yes", "true", "off"),
             ("kernel.sysrq", "0", "0", "no"),
         ] {
-            let accepts = |value| Scale::for_key(key).accepts(&any(wanted), value);
+            let accepts = |value| Scale::for_key(key).accepts(&accepting(required), value);
             assert!(accepts(passing) && !accepts(failing), "{key}");
         }
     }
 
     #[test]
     fn a_fixed_list_gains_no_algorithm() {
-        let fixed = |current| Scale::Algorithms.tighten(&any("a,b,c"), current, "a,b,c");
+        let fixed = |current| Scale::Algorithms.tighten(&accepting("a,b,c"), current, "a,b,c");
         assert_eq!([fixed(Some("weak,b")), fixed(Some("weak")), fixed(None)], ["b", "a,b,c", "a,b,c"]);
     }
 }

@@ -1,24 +1,24 @@
-//! Files of keys and values, with their drop-ins. The last assignment wins.
+//! Reads key-value configuration files and their drop-ins. The last assignment wins.
 
 use base_image_records::SettingSyntax;
 use conf::apt_conf;
 
 use crate::Files;
 
-const DROP_IN: &str = "99-zz-bareplane-hardening";
-const APT: &str = "/etc/apt/apt.conf";
-const PWQUALITY: &str = "/etc/security/pwquality.conf";
+const DROP_IN_NAME: &str = "99-zz-bareplane-hardening";
+const APT_CONF: &str = "/etc/apt/apt.conf";
+const PWQUALITY_CONF: &str = "/etc/security/pwquality.conf";
 const PAM_PASSWORD_STACKS: [&str; 3] =
     ["/etc/pam.d/password-auth", "/etc/pam.d/system-auth", "/etc/pam.d/common-password"];
-const SYSTEMD: [&str; 5] =
+const SYSTEMD_DIRECTORIES: [&str; 5] =
     ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd", "/lib/systemd"];
 
-/// A key of a configuration.
+/// A key in a configuration file.
 #[derive(Clone, Copy, Debug)]
 pub struct Key<'a> {
-    /// The main file.
+    /// The path of the main configuration file.
     pub file: &'a str,
-    /// Its syntax.
+    /// The syntax of the file.
     pub form: SettingSyntax,
     /// The section, if the file has sections.
     pub section: Option<&'a str>,
@@ -29,27 +29,28 @@ pub struct Key<'a> {
 /// The value in effect, and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// The file that sets it.
+    /// The file that sets the value.
     pub file: String,
-    /// The line in that file.
+    /// The line number in that file.
     pub line: u32,
-    /// The value.
+    /// The text of the value.
     pub text: String,
-    /// Whether it is an argument of a PAM module, which no configuration file overrides.
+    /// Whether the value is an argument of a PAM module, which no configuration file overrides.
     pub is_pam_argument: bool,
 }
 
 /// Returns the main file to which the result of [`Key::file_to_edit`] belongs.
 pub fn main_file(path: &str) -> &str {
-    path.split_once(&format!(".d/{DROP_IN}")).map_or(path, |(main, _)| main)
+    path.split_once(&format!(".d/{DROP_IN_NAME}")).map_or(path, |(main, _)| main)
 }
 
 impl Key<'_> {
-    /// Returns the file to which os-harden writes: its own drop-in where the program reads those last.
+    /// Returns the file to which os-harden writes: its own drop-in if the program reads drop-ins last,
+    /// otherwise the main file.
     pub fn file_to_edit(&self) -> String {
         match self.form {
-            SettingSyntax::Apt => format!("{APT}.d/{DROP_IN}"),
-            _ if self.systemd_name().is_some() => format!("{}.d/{DROP_IN}.conf", self.file),
+            SettingSyntax::Apt => format!("{APT_CONF}.d/{DROP_IN_NAME}"),
+            _ if self.systemd_name().is_some() => format!("{}.d/{DROP_IN_NAME}.conf", self.file),
             _ => self.file.to_owned(),
         }
     }
@@ -62,10 +63,10 @@ impl Key<'_> {
                 last = Some(Value { file, line, text, is_pam_argument: false });
             }
         }
-        if self.file == PWQUALITY {
+        if self.file == PWQUALITY_CONF {
             return Ok(self.pam_argument(system)?.or(last));
         }
-        // Without it, useradd(8) derives the mode of a home from UMASK.
+        // Without HOME_MODE, useradd(8) derives the mode of a home directory from UMASK.
         if last.is_none() && self.name == "HOME_MODE" {
             return Ok(Self { name: "UMASK", ..*self }.read(system)?.and_then(|umask| {
                 let bits = u32::from_str_radix(umask.text.trim_matches('"'), 8).ok()?;
@@ -82,19 +83,25 @@ impl Key<'_> {
     /// Lists the files in the order in which the program reads them.
     fn sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
         if self.form == SettingSyntax::Apt {
-            let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, ending)| ending == "conf");
-            let names = system.names(&format!("{APT}.d")).into_iter().filter(is_read);
-            return names.map(|name| format!("{APT}.d/{name}")).chain([APT.to_owned()]).collect();
+            let is_read =
+                |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "conf");
+            let names = system.list_directory(&format!("{APT_CONF}.d")).into_iter().filter(is_read);
+            return names.map(|name| format!("{APT_CONF}.d/{name}")).chain([APT_CONF.to_owned()]).collect();
         }
         if let Some(name) = self.systemd_name() {
-            let main =
-                SYSTEMD.iter().map(|directory| format!("{directory}/{name}")).find(|path| system.has(path));
-            let directories = SYSTEMD.map(|directory| format!("{directory}/{name}.d"));
-            let drop_ins = system.layered(&directories.each_ref().map(String::as_str), ".conf");
+            let main = SYSTEMD_DIRECTORIES
+                .iter()
+                .map(|directory| format!("{directory}/{name}"))
+                .find(|path| system.exists(path));
+            let directories = SYSTEMD_DIRECTORIES.map(|directory| format!("{directory}/{name}.d"));
+            let drop_ins = system.drop_ins(&directories.each_ref().map(String::as_str), ".conf");
             return main.into_iter().chain(drop_ins).collect();
         }
-        let drop_ins =
-            if self.file == PWQUALITY { system.named(&format!("{PWQUALITY}.d/*.conf")) } else { Vec::new() };
+        let drop_ins = if self.file == PWQUALITY_CONF {
+            system.glob(&format!("{PWQUALITY_CONF}.d/*.conf"))
+        } else {
+            Vec::new()
+        };
         drop_ins.into_iter().chain([self.file.to_owned()]).collect()
     }
 
@@ -158,16 +165,16 @@ mod tests {
     fn pwquality_reads_drop_ins_then_its_file_then_arguments() {
         let files = [
             ("/etc/security/pwquality.conf.d/site.conf", "minlen = 20\n"),
-            (PWQUALITY, "minlen=12 # short\n"),
+            (PWQUALITY_CONF, "minlen=12 # short\n"),
             ("/etc/pam.d/common-password", "password requisite pam_pwquality.so retry=3 minlen=9\n"),
         ];
         let found = [1, 2, 3]
-            .map(|count| value(&files[..count], PWQUALITY, SettingSyntax::Equals, "minlen").unwrap());
+            .map(|count| value(&files[..count], PWQUALITY_CONF, SettingSyntax::Equals, "minlen").unwrap());
         assert_eq!(found, ["20", "12", "9"]);
     }
 
     #[test]
-    fn the_umask_decides_the_mode_of_homes_unless_that_is_set() {
+    fn home_mode_defaults_to_the_complement_of_umask() {
         let mode =
             |text| value(&[("/etc/login.defs", text)], "/etc/login.defs", SettingSyntax::Words, "HOME_MODE");
         assert_eq!(mode("UMASK 077\n").as_deref(), Some("0700"));

@@ -1,4 +1,4 @@
-//! The configuration of the SSH daemon.
+//! Reads the configuration of the SSH daemon.
 
 use conf::sshd::{self, Directive};
 
@@ -6,17 +6,17 @@ use crate::Files;
 
 /// Returns the path of the file that the daemon reads.
 pub fn config_path<F: Files + ?Sized>(system: &F) -> &'static str {
-    let [own, shipped] = sshd::CONFIG_PATHS;
-    if system.has(own) { own } else { shipped }
+    let [local, shipped] = sshd::CONFIG_PATHS;
+    if system.exists(local) { local } else { shipped }
 }
 
-/// Reads that file and those that it includes.
+/// Reads the daemon's configuration file and the files that it includes.
 pub fn read<F: Files + ?Sized>(system: &F) -> Result<Vec<Directive>, F::Error> {
     let path = config_path(system);
     let mut failure = None;
     let lines = sshd::parse(path, &system.text(path)?.unwrap_or_default(), &mut |pattern| {
         let mut files = Vec::new();
-        for path in system.named(pattern) {
+        for path in system.glob(pattern) {
             match system.text(&path) {
                 Ok(text) => files.push((path, text.unwrap_or_default())),
                 Err(error) => failure = Some(error),

@@ -1,10 +1,10 @@
-//! Words in the lines of a configuration.
+//! Searches for words in the lines of a configuration file.
 
-/// Whether a line has `word`, and `with` if that is given, outside of a comment.
-pub fn has(line: &str, word: &str, with: Option<&str>) -> bool {
+/// Whether a line contains `word`, and also `companion` if given, outside of a comment.
+pub fn line_contains(line: &str, word: &str, companion: Option<&str>) -> bool {
     let line = line.split('#').next().unwrap_or_default();
-    let has = |word: &str| {
-        line.split(|sign: char| sign.is_whitespace() || ",:=()".contains(sign)).any(|one| one == word)
+    let contains = |word: &str| {
+        line.split(|c: char| c.is_whitespace() || ",:=()".contains(c)).any(|token| token == word)
     };
-    has(word) && with.is_none_or(has)
+    contains(word) && companion.is_none_or(contains)
 }

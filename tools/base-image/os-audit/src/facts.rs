@@ -98,7 +98,7 @@ impl<'a> Facts<'a> {
     /// The SSH daemon; `None` if there is none.
     pub(crate) fn sshd(&self) -> Option<Result<&Sshd, String>> {
         let found = self.sshd.get_or_init(|| {
-            let program = SSHD.iter().find(|path| self.system.has(path))?;
+            let program = SSHD.iter().find(|path| self.system.exists(path))?;
             Some(self.read_sshd(program))
         });
         found.as_ref().map(|found| found.as_ref().map_err(Clone::clone))
@@ -118,7 +118,7 @@ impl<'a> Facts<'a> {
     pub(crate) fn packages(&self) -> Result<Option<&BTreeMap<String, String>>, String> {
         let found = self.packages.get_or_init(|| {
             let (mut seen, mut all) = (BTreeSet::new(), BTreeMap::new());
-            for path in DATABASES.iter().flat_map(|pattern| self.system.named(pattern)) {
+            for path in DATABASES.iter().flat_map(|pattern| self.system.glob(pattern)) {
                 let bytes = |path: &str| Ok::<_, String>(self.system.bytes(path)?.unwrap_or_default());
                 // Folders of databases are links to each other.
                 if self.system.find(&path).is_some_and(|(place, _)| seen.insert(place)) {
@@ -138,7 +138,7 @@ impl<'a> Facts<'a> {
     /// The modules that the installed kernels have, with `_` in their names; `None` if there is no kernel.
     pub(crate) fn modules(&self) -> Result<Option<&BTreeSet<String>>, String> {
         let found = self.modules.get_or_init(|| {
-            let kernels = self.system.named("/lib/modules/*/modules.dep");
+            let kernels = self.system.glob("/lib/modules/*/modules.dep");
             let mut all = BTreeSet::new();
             for path in &kernels {
                 let text = self.system.text(path)?.unwrap_or_default();
@@ -159,12 +159,12 @@ impl<'a> Facts<'a> {
         let found = self.units.get_or_init(|| {
             let mut links = BTreeMap::new();
             for folder in folders {
-                let others = self.system.names(folder);
+                let others = self.system.list_directory(folder);
                 for other in
                     others.iter().filter(|name| [".wants", ".requires"].iter().any(|end| name.ends_with(end)))
                 {
                     let by = format!("{folder}/{other}");
-                    for unit in self.system.names(&by) {
+                    for unit in self.system.list_directory(&by) {
                         let link = format!("{by}/{unit}");
                         links.entry(unit).or_insert(link);
                     }

@@ -81,13 +81,13 @@ pub(crate) fn judge(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFindin
         let found = Found::not_applicable("a running machine has its own");
         return vec![finding(rule, target, found)];
     }
-    let needed = rule.needs.is_empty() || rule.needs.iter().any(|path| facts.system.has(path));
+    let needed = rule.needs.is_empty() || rule.needs.iter().any(|path| facts.system.exists(path));
     let found = if needed {
         look(rule, facts).unwrap_or_else(|why| vec![Found::unknown(why)])
     } else {
         vec![Found::not_applicable(format!("no {}", rule.needs.join(" or ")))]
     };
-    let may_mend = !rule.remediate_unless.iter().any(|path| facts.system.has(path));
+    let may_mend = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
     // A record cannot carry a file name that is not UTF-8.
     let has_exact_path =
         |found: &Found| found.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER));

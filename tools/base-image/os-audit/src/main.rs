@@ -197,7 +197,7 @@ fn system(args: &Args) -> cli::Result<(String, System)> {
         let name = root.display().to_string();
         let system = System::tree(root).doing(format!("reading {name}"))?;
         // What nobody says has its default, so a folder of anything would pass half of the rules.
-        if !system.has("/etc") && !system.has("/usr") {
+        if !system.exists("/etc") && !system.exists("/usr") {
             let error = Error::invalid(format!("judging {name}"), "there is no /etc in it, and no /usr");
             return Err(error.hint("is this the root folder of a system?"));
         }

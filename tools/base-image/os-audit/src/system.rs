@@ -146,7 +146,7 @@ impl Files for System {
         self.find(path).map(|(place, _)| place)
     }
 
-    fn names(&self, directory: &str) -> Vec<String> {
+    fn list_directory(&self, directory: &str) -> Vec<String> {
         let inside = match self.find(directory) {
             Some((place, Node { kind: Kind::Directory, .. })) => format!("{}/", &place[1..]),
             // The root itself is no entry of anything.
@@ -201,7 +201,7 @@ pub(crate) mod tests {
         for path in ["/etc/os-release", "/lib/os-release", "/etc/../lib/./os-release"] {
             assert_eq!(system.text(path).unwrap().as_deref(), Some("ID=x\n"), "{path}");
         }
-        assert!(!system.has("/etc/out") && !system.has("/etc/loop") && !system.has("/etc/none"));
+        assert!(!system.exists("/etc/out") && !system.exists("/etc/loop") && !system.exists("/etc/none"));
         assert_eq!(system.link("/etc/out"), Some("../../../../../../etc/passwd"));
         assert_eq!(system.find("/lib/os-release").unwrap().0, "/usr/lib/os-release");
     }
@@ -215,17 +215,19 @@ pub(crate) mod tests {
             ("etc/a.conf", ""),
             ("etc/b.txt", ""),
         ]);
-        assert_eq!(system.named("/home/*/.ssh/authorized_keys").len(), 2);
-        assert_eq!(system.named("/etc/*.conf"), ["/etc/a.conf"]);
-        assert_eq!(system.named("/etc/b.txt"), ["/etc/b.txt"]);
-        assert_eq!(system.names("/"), ["etc", "home"]);
+        assert_eq!(system.glob("/home/*/.ssh/authorized_keys").len(), 2);
+        assert_eq!(system.glob("/etc/*.conf"), ["/etc/a.conf"]);
+        assert_eq!(system.glob("/etc/b.txt"), ["/etc/b.txt"]);
+        assert_eq!(system.list_directory("/"), ["etc", "home"]);
     }
 
     #[test]
     fn files_of_containers_are_not_the_machines() {
         let (_folder, system) =
             system(&[("var/lib/kubelet/pods/1/log", ""), ("var/lib/kubelet/config.yaml", "")]);
-        assert!(system.has("/var/lib/kubelet/config.yaml") && !system.has("/var/lib/kubelet/pods/1/log"));
+        assert!(
+            system.exists("/var/lib/kubelet/config.yaml") && !system.exists("/var/lib/kubelet/pods/1/log")
+        );
     }
 
     #[test]
@@ -233,7 +235,7 @@ pub(crate) mod tests {
         let (_folder, system) =
             system(&[("etc/x.d/b.conf", ""), ("lib/x.d/b.conf", ""), ("lib/x.d/a.conf", "")]);
         assert_eq!(
-            system.layered(&["/etc/x.d", "/lib/x.d"], ".conf"),
+            system.drop_ins(&["/etc/x.d", "/lib/x.d"], ".conf"),
             ["/lib/x.d/a.conf", "/etc/x.d/b.conf"]
         );
     }

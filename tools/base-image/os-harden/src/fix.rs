@@ -74,7 +74,7 @@ fn change(tree: &mut Staged, remedy: &Remedy) -> Result<()> {
         Remedy::File { path, .. } if tree.stat(path).is_some_and(|stat| stat.is_directory) => {}
         Remedy::File { path, content: None, .. } => tree.remove(path),
         Remedy::File { path, content: Some(text), mode, group, .. } => {
-            let group = group.as_ref().filter(|_| !tree.has(path) && nix::unistd::geteuid().is_root());
+            let group = group.as_ref().filter(|_| !tree.exists(path) && nix::unistd::geteuid().is_root());
             tree.write(path, octal(mode)?, text.clone());
             if let Some((name, stat)) = group.zip(tree.stat(path)) {
                 tree.set_stat(path, Stat { group: tree.id("/etc/group", name)?, ..stat });
@@ -118,7 +118,8 @@ fn change(tree: &mut Staged, remedy: &Remedy) -> Result<()> {
 fn set_parameter(tree: &mut Staged, key: &str, requirement: &Requirement) -> Result<()> {
     let running = tree.running_parameter(key);
     let parameters = Parameters::read(tree)?;
-    let configured = parameters.winners(key).into_iter().filter_map(|line| line.value.as_deref());
+    let configured =
+        parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.as_deref());
     let passing = configured.chain(running.as_deref()).find(|value| requirement.accepts(value));
     let value = passing.unwrap_or(requirement.target);
     tree.edit(SYSCTL, 0o644, |text| edit::line(&with_header(text), key, " = ", value))?;
@@ -127,7 +128,7 @@ fn set_parameter(tree: &mut Staged, key: &str, requirement: &Requirement) -> Res
     }
     loop {
         let parameters = Parameters::read(tree)?;
-        let mut winners = parameters.winners(key).into_iter();
+        let mut winners = parameters.effective_assignments(key).into_iter();
         match winners.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
             Some(line) if line.file != SYSCTL => {
                 tree.edit(&line.file, 0o644, |text| edit::comment(text, line.line))?;

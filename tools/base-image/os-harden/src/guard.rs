@@ -160,7 +160,7 @@ impl Logins {
                 "keyboard-interactive" if session.is_on("usepam") && root_login == "yes" => {
                     password.or(list.contains(',').then_some(Confidence::Unverified))
                 }
-                "gssapi-with-mic" => host.tree.has("/etc/krb5.keytab").then_some(Confidence::Unverified),
+                "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab").then_some(Confidence::Unverified),
                 "hostbased" => Some(Confidence::Doubtful),
                 _ => None,
             };

@@ -43,7 +43,7 @@ impl Task {
     /// Returns the command that makes a running machine use the changes.
     fn reload(self, tree: &Staged) -> Option<&'static str> {
         let is_debian =
-            ["/lib", "/usr/lib"].iter().any(|lib| tree.has(&format!("{lib}/systemd/system/ssh.service")));
+            ["/lib", "/usr/lib"].iter().any(|lib| tree.exists(&format!("{lib}/systemd/system/ssh.service")));
         match self {
             Self::Parameters => Some("sysctl -q --system"),
             Self::Units => Some("systemctl daemon-reload"),

@@ -185,7 +185,7 @@ impl Files for Staged {
         Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    fn names(&self, directory: &str) -> Vec<String> {
+    fn list_directory(&self, directory: &str) -> Vec<String> {
         let prefix = format!("{}/", self.canonical(directory).trim_end_matches('/'));
         let mut names = BTreeSet::from_iter(self.machine.list(directory));
         for (path, content) in &self.contents {

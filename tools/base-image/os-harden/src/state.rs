@@ -41,13 +41,13 @@ pub(crate) fn passes(tree: &Staged, remedy: &Remedy) -> Result<bool> {
     let text = |path: &str| tree.text(path).map(Option::unwrap_or_default);
     Ok(match remedy {
         Remedy::Access { path, .. } => restricted(tree, remedy)? == tree.stat(path),
-        Remedy::File { path, content: None, .. } => !tree.has(path),
-        Remedy::File { path, keep_existing: true, .. } => tree.has(path),
+        Remedy::File { path, content: None, .. } => !tree.exists(path),
+        Remedy::File { path, keep_existing: true, .. } => tree.exists(path),
         Remedy::File { path, content, .. } => tree.text(path)? == *content,
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
             let parameters = Parameters::read(tree)?;
-            let winners = parameters.winners(key);
+            let winners = parameters.effective_assignments(key);
             !winners.is_empty()
                 && winners
                     .iter()
@@ -58,10 +58,10 @@ pub(crate) fn passes(tree: &Staged, remedy: &Remedy) -> Result<bool> {
             let requirement = Requirement::new(key, value, accepted.as_ref());
             current(tree, remedy)?.is_some_and(|value| requirement.accepts(&value))
         }
-        Remedy::Module { name } => kernel::module_block(tree, name)?.is_some(),
+        Remedy::Module { name } => kernel::find_module_block(tree, name)?.is_some(),
         Remedy::Mask { unit } => tree.is_masked(unit)?,
         Remedy::Word { path, word, with } => {
-            !text(path)?.lines().any(|line| hardening::words::has(line, word, with.as_deref()))
+            !text(path)?.lines().any(|line| hardening::words::line_contains(line, word, with.as_deref()))
         }
         Remedy::Mount { options, .. } => current(tree, remedy)?
             .is_none_or(|present| options.iter().all(|option| fstab::has_option(&present, option))),
@@ -77,7 +77,8 @@ pub(crate) fn current(tree: &Staged, remedy: &Remedy) -> Result<Option<String>> 
         Remedy::Sysctl { key, value, accepted } => {
             let requirement = Requirement::new(key, value, accepted.as_ref());
             let parameters = Parameters::read(tree)?;
-            let mut values = parameters.winners(key).into_iter().filter_map(|line| line.value.clone());
+            let mut values =
+                parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.clone());
             values.find(|value| !requirement.accepts(value))
         }
         Remedy::Sshd { keyword, .. } => {

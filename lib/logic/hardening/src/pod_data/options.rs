@@ -31,80 +31,80 @@ const CONFIGURATIONS: [&str; 14] = [
     "/var/lib/kubelet/kubeadm-flags.env",
     "/var/snap/microk8s/current/args/*",
 ];
-/// Options that name further files.
+/// Options whose values are further configuration files.
 const REFERENCES: [&str; 7] =
     ["EnvironmentFile", "config", "c", "config-file", "config-dir", "imports", "K3S_CONFIG_FILE"];
 /// A unit names an environment file, which names a configuration, which imports others.
 const MAX_REFERENCE_DEPTH: usize = 3;
 
 /// Returns the text of all files that configure runtimes and kubelets, with variables expanded.
-pub(super) fn of_runtimes<F: Files + ?Sized>(system: &F) -> String {
+pub(super) fn read_runtime_config<F: Files + ?Sized>(system: &F) -> String {
     let is_runtime = |name: &str| PROGRAMS.iter().any(|program| name.starts_with(program));
     let mut patterns: Vec<_> = CONFIGURATIONS.map(str::to_owned).into();
     for directory in UNIT_DIRECTORIES.iter().chain(&["/etc/default", "/etc/sysconfig", "/etc/conf.d"]) {
-        for name in system.names(directory).iter().filter(|name| is_runtime(name)) {
+        for name in system.list_directory(directory).iter().filter(|name| is_runtime(name)) {
             patterns.extend([format!("{directory}/{name}"), format!("{directory}/{name}/*.conf")]);
         }
     }
-    for pid in system.names("/proc").iter().filter(|name| name.parse::<u32>().is_ok()) {
+    for pid in system.list_directory("/proc").iter().filter(|name| name.parse::<u32>().is_ok()) {
         if system.text(&format!("/proc/{pid}/comm")).ok().flatten().is_some_and(|name| is_runtime(&name)) {
             patterns.push(format!("/proc/{pid}/cmdline"));
         }
     }
-    let mut text = read(system, &patterns);
+    let mut text = read_matching(system, &patterns);
     for _ in 0..MAX_REFERENCE_DEPTH {
-        let expanded = expand(&text);
+        let expanded = expand_variables(&text);
         let mut added = Vec::new();
-        for path in REFERENCES.iter().flat_map(|key| paths(&expanded, key)) {
+        for path in REFERENCES.iter().flat_map(|key| paths_for_key(&expanded, key)) {
             if !patterns.contains(&path) {
                 added.extend([format!("{path}/*"), path.clone()]);
                 patterns.push(path);
             }
         }
-        text += &read(system, &added);
+        text += &read_matching(system, &added);
     }
-    expand(&text).replace("K3S_DATA_DIR", "data-dir").replace("RKE2_DATA_DIR", "data-dir")
+    expand_variables(&text).replace("K3S_DATA_DIR", "data-dir").replace("RKE2_DATA_DIR", "data-dir")
 }
 
 /// Concatenates the files that match the patterns, without comment lines.
-pub(super) fn read<F: Files + ?Sized>(system: &F, patterns: &[String]) -> String {
-    let mut all = String::new();
-    for path in patterns.iter().flat_map(|pattern| system.named(pattern)) {
+pub(super) fn read_matching<F: Files + ?Sized>(system: &F, patterns: &[String]) -> String {
+    let mut combined = String::new();
+    for path in patterns.iter().flat_map(|pattern| system.glob(pattern)) {
         let text = system.text(&path).ok().flatten().unwrap_or_default();
         for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {
-            all += &line.replace('\0', " ");
-            all.push('\n');
+            combined += &line.replace('\0', " ");
+            combined.push('\n');
         }
     }
-    all
+    combined
 }
 
 /// Replaces `${NAME}` and `$NAME` where an assignment gives `NAME` a path.
-fn expand(text: &str) -> String {
-    let is_in_name = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
+fn expand_variables(text: &str) -> String {
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let mut values = BTreeMap::new();
-    let mut pieces = text.split('$');
-    let mut expanded = pieces.next().unwrap_or_default().to_owned();
-    for piece in pieces {
-        let inner = piece.strip_prefix('{').unwrap_or(piece);
-        let (name, rest) = inner.split_at(inner.find(|sign| !is_in_name(sign)).unwrap_or(inner.len()));
-        if let Some(value) = values.entry(name).or_insert_with(|| paths(text, name).pop()) {
+    let mut chunks = text.split('$');
+    let mut expanded = chunks.next().unwrap_or_default().to_owned();
+    for chunk in chunks {
+        let inner = chunk.strip_prefix('{').unwrap_or(chunk);
+        let (name, rest) = inner.split_at(inner.find(|c| !is_in_name(c)).unwrap_or(inner.len()));
+        if let Some(value) = values.entry(name).or_insert_with(|| paths_for_key(text, name).pop()) {
             expanded += value;
             expanded += rest.strip_prefix('}').unwrap_or(rest);
         } else {
             expanded.push('$');
-            expanded += piece;
+            expanded += chunk;
         }
     }
     expanded
 }
 
-/// Returns the absolute paths that follow a key: one, or all of a list in brackets.
-pub(super) fn paths(text: &str, key: &str) -> Vec<String> {
-    let is_in_key = |sign: char| sign.is_alphanumeric() || "_/.".contains(sign);
+/// Returns the absolute paths that follow a key: a single path, or every path of a bracketed list.
+pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
+    let is_in_key = |c: char| c.is_alphanumeric() || "_/.".contains(c);
     let mut found = Vec::new();
-    for (at, _) in text.match_indices(key).filter(|_| !key.is_empty()) {
-        let (before, mut rest) = (&text[..at], &text[at + key.len()..]);
+    for (offset, _) in text.match_indices(key).filter(|_| !key.is_empty()) {
+        let (before, mut rest) = (&text[..offset], &text[offset + key.len()..]);
         if before.trim_end_matches('-').ends_with(is_in_key)
             || !rest.starts_with(is_punctuation)
             || rest.starts_with('-')
@@ -113,16 +113,15 @@ pub(super) fn paths(text: &str, key: &str) -> Vec<String> {
         }
         let mut is_list = false;
         loop {
-            let value = rest.trim_start_matches(|sign| is_punctuation(sign) || (is_list && sign == ','));
+            let value = rest.trim_start_matches(|c| is_punctuation(c) || (is_list && c == ','));
             let skipped = &rest[..rest.len() - value.len()];
             if !value.starts_with('/') {
                 break;
             }
             is_list |= skipped.contains('[');
             let is_quoted = skipped.ends_with(['"', '\'']);
-            let is_end = |sign: char| {
-                "\"'\\\n".contains(sign) || (!is_quoted && (sign.is_whitespace() || ",]}".contains(sign)))
-            };
+            let is_end =
+                |c: char| "\"'\\\n".contains(c) || (!is_quoted && (c.is_whitespace() || ",]}".contains(c)));
             let (path, after) = value.split_at(value.find(is_end).unwrap_or(value.len()));
             found.push(path.to_owned());
             rest = after;
@@ -134,8 +133,8 @@ pub(super) fn paths(text: &str, key: &str) -> Vec<String> {
     found
 }
 
-fn is_punctuation(sign: char) -> bool {
-    sign.is_whitespace() || "\"'=:[\\-".contains(sign)
+fn is_punctuation(c: char) -> bool {
+    c.is_whitespace() || "\"'=:[\\-".contains(c)
 }
 
 /// Returns the paths of `hostPath` and `local` volumes in manifests.
@@ -143,9 +142,9 @@ pub(super) fn volume_paths(text: &str) -> Vec<String> {
     // `path` is one of at most two fields, so it comes within the next few words.
     const MAX_WORDS: usize = 8;
     let starts = ["hostPath", "local:", "local\":"].into_iter().flat_map(|key| text.match_indices(key));
-    let first_path = |(at, _): (usize, &str)| {
-        let words: Vec<_> = text[at..].split_whitespace().take(MAX_WORDS).collect();
-        paths(&words.join(" "), "path").into_iter().next()
+    let first_path = |(offset, _): (usize, &str)| {
+        let words: Vec<_> = text[offset..].split_whitespace().take(MAX_WORDS).collect();
+        paths_for_key(&words.join(" "), "path").into_iter().next()
     };
     starts.filter_map(first_path).collect()
 }

@@ -21,7 +21,7 @@ const BY_ALL: u32 = 0o0002;
 
 pub(super) fn access(wanted: &Access, facts: &Facts) -> Result<Vec<Found>, String> {
     let known = facts.accounts()?;
-    let paths: BTreeSet<_> = wanted.paths.iter().flat_map(|pattern| facts.system.named(pattern)).collect();
+    let paths: BTreeSet<_> = wanted.paths.iter().flat_map(|pattern| facts.system.glob(pattern)).collect();
     if paths.is_empty() {
         return Ok(vec![Found::not_applicable(format!("no {}", wanted.paths.join(" or ")))]);
     }
@@ -114,7 +114,7 @@ pub(super) fn broken_or_one(mut found: Vec<Found>) -> Vec<Found> {
 }
 
 pub(super) fn content(wanted: &Content, image_only: bool, facts: &Facts) -> Result<Vec<Found>, String> {
-    let paths = facts.system.named(&wanted.path);
+    let paths = facts.system.glob(&wanted.path);
     let (mode, group) = new_file_access(&wanted.path, facts);
     let remedy = |path: &str, content: Option<&str>| Remedy::File {
         path: path.to_owned(),

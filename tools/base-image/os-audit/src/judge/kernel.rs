@@ -6,7 +6,7 @@ use base_image_records::Remedy;
 use conf::fstab::{self, Fstab};
 use conf::sysctl;
 use hardening::Files;
-use hardening::kernel::module_block;
+use hardening::kernel::find_module_block;
 
 use super::{Found, services, value};
 use crate::facts::Facts;
@@ -17,7 +17,7 @@ pub(super) fn parameter(key: &str, expected: &Expected, facts: &Facts) -> Result
     let name = sysctl::normalize_key(key);
     let accepted = Some(expected.accepted());
     let remedy = expected.target().map(|value| Remedy::Sysctl { key: key.to_owned(), value, accepted });
-    let winners = files.winners(key);
+    let winners = files.effective_assignments(key);
     let is_good =
         |line: &&&sysctl::Assignment| line.value.as_ref().is_some_and(|value| expected.holds(value));
     // Whoever reads them: one bad end is enough.
@@ -43,7 +43,7 @@ pub(super) fn parameter(key: &str, expected: &Expected, facts: &Facts) -> Result
 }
 
 pub(super) fn module(name: &str, wanted: bool, facts: &Facts) -> Result<Found, String> {
-    let forbidden = module_block(facts.system, name)?;
+    let forbidden = find_module_block(facts.system, name)?;
     let at = |found: Found| match &forbidden {
         Some((file, line)) => found.at(file, Some(*line)),
         None => found,
@@ -66,7 +66,7 @@ pub(super) fn module(name: &str, wanted: bool, facts: &Facts) -> Result<Found, S
 /// The list of a kernel that has a module built in.
 fn built_in(name: &str, facts: &Facts) -> Result<Option<String>, String> {
     let end = format!("/{}.ko", plain(name));
-    for path in facts.system.named("/lib/modules/*/modules.builtin") {
+    for path in facts.system.glob("/lib/modules/*/modules.builtin") {
         if facts.system.text(&path)?.is_some_and(|text| plain(&text).lines().any(|line| line.ends_with(&end)))
         {
             return Ok(Some(path));

@@ -23,15 +23,15 @@ pub(super) fn sources(what: Sources, facts: &Facts) -> Result<Vec<Found>, String
     let mut files = Vec::new();
     for path in facts
         .system
-        .named("/etc/apt/sources.list")
+        .glob("/etc/apt/sources.list")
         .into_iter()
-        .chain(facts.system.named("/etc/apt/sources.list.d/*"))
+        .chain(facts.system.glob("/etc/apt/sources.list.d/*"))
     {
         if let Some(form) = Format::from_file_name(&path) {
             files.push((path.clone(), File::new(form, facts.system.text(&path)?.unwrap_or_default())));
         }
     }
-    if !facts.system.has("/etc/apt") {
+    if !facts.system.exists("/etc/apt") {
         return Ok(vec![Found::not_applicable("apt is not used here")]);
     }
     let all: Vec<(&str, Source)> = files

@@ -78,9 +78,9 @@ pub(super) fn started_by(unit: &str, facts: &Facts) -> Result<Vec<String>, Strin
     if !matches!(state(unit, facts)?, Unit::Wanted(_)) {
         return Ok(Vec::new());
     }
-    let own = UNITS.iter().map(|folder| format!("{folder}/{unit}")).find(|path| facts.system.has(path));
+    let own = UNITS.iter().map(|folder| format!("{folder}/{unit}")).find(|path| facts.system.exists(path));
     let folders = UNITS.map(|folder| format!("{folder}/{unit}.d"));
-    let parts = facts.system.layered(&folders.each_ref().map(String::as_str), ".conf");
+    let parts = facts.system.drop_ins(&folders.each_ref().map(String::as_str), ".conf");
     Ok(own.into_iter().chain(parts).collect())
 }
 
@@ -89,14 +89,14 @@ fn state(unit: &str, facts: &Facts) -> Result<Unit, String> {
     if UNITS.iter().any(|folder| system.link(&format!("{folder}/{unit}")) == Some("/dev/null")) {
         return Ok(Unit::Masked);
     }
-    let file = UNITS.iter().map(|folder| format!("{folder}/{unit}")).find(|path| system.has(path));
+    let file = UNITS.iter().map(|folder| format!("{folder}/{unit}")).find(|path| system.exists(path));
     let script = format!("/etc/init.d/{}", unit.trim_end_matches(".service"));
     let Some(file) = file else {
-        if !system.has(&script) {
+        if !system.exists(&script) {
             return Ok(Unit::Missing);
         }
         let name = script.trim_start_matches("/etc/init.d/");
-        let links = system.named("/etc/rc[2345].d/S[0-9][0-9]*");
+        let links = system.glob("/etc/rc[2345].d/S[0-9][0-9]*");
         let link = links
             .into_iter()
             .find(|link| link.rsplit('/').next().is_some_and(|last| last.get(3..) == Some(name)));
@@ -116,7 +116,7 @@ fn state(unit: &str, facts: &Facts) -> Result<Unit, String> {
     let is_installable =
         || Ok::<_, String>(system.text(&file)?.is_some_and(|text| text.contains("[Install]")));
     if is_first
-        && system.has("/usr/lib/systemd/systemd")
+        && system.exists("/usr/lib/systemd/systemd")
         && is_installable()?
         && let Some(by) = preset(unit, system)?
     {
@@ -128,7 +128,7 @@ fn state(unit: &str, facts: &Facts) -> Result<Unit, String> {
 /// The file that enables a unit at first boot, by the first line that fits; without one it is enabled
 /// too (systemd.preset(5)).
 fn preset(unit: &str, system: &System) -> Result<Option<String>, String> {
-    for path in system.layered(&PRESETS, ".preset") {
+    for path in system.drop_ins(&PRESETS, ".preset") {
         let text = system.text(&path)?.unwrap_or_default();
         for line in text.lines() {
             let mut words = line.split_whitespace();

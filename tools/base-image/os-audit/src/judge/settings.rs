@@ -33,7 +33,7 @@ pub(super) fn look(wanted: &Setting, facts: &Facts) -> Result<Found, String> {
 }
 
 pub(super) fn words(wanted: &Words, facts: &Facts) -> Result<Vec<Found>, String> {
-    let paths: Vec<_> = wanted.paths.iter().flat_map(|pattern| facts.system.named(pattern)).collect();
+    let paths: Vec<_> = wanted.paths.iter().flat_map(|pattern| facts.system.glob(pattern)).collect();
     if paths.is_empty() {
         return Ok(vec![Found::not_applicable(format!("no {}", wanted.paths.join(" or ")))]);
     }
@@ -41,8 +41,10 @@ pub(super) fn words(wanted: &Words, facts: &Facts) -> Result<Vec<Found>, String>
     for path in paths {
         let text = facts.system.text(&path)?.unwrap_or_default();
         for (number, line) in (1..).zip(text.lines()) {
-            for word in
-                wanted.lacks.iter().filter(|word| hardening::words::has(line, word, wanted.with.as_deref()))
+            for word in wanted
+                .lacks
+                .iter()
+                .filter(|word| hardening::words::line_contains(line, word, wanted.with.as_deref()))
             {
                 let remedy =
                     Remedy::Word { path: path.clone(), word: word.clone(), with: wanted.with.clone() };

@@ -45,7 +45,7 @@ impl Files for Disk<'_> {
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
-    fn names(&self, directory: &str) -> Vec<String> {
+    fn list_directory(&self, directory: &str) -> Vec<String> {
         let entries = files::resolve_in_root(self.root, Path::new(directory))
             .ok()
             .and_then(|place| fs::read_dir(place).ok());

@@ -230,7 +230,7 @@ pub(super) fn has_host_key(host: &Host) -> bool {
     let configured = host.config.iter().filter(|line| line.keyword == "hostkey");
     let mut paths: Vec<_> = configured.map(|line| line.value.clone()).collect();
     if paths.is_empty() {
-        paths = host.tree.named("/etc/ssh/ssh_host_*_key");
+        paths = host.tree.glob("/etc/ssh/ssh_host_*_key");
     }
     paths.iter().filter_map(|path| host.tree.stat(path)).any(|stat| {
         let forbidden = if host.group_name(stat.group) == Some("ssh_keys") { 0o037 } else { 0o077 };

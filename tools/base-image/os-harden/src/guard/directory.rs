@@ -27,7 +27,7 @@ pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
         "publickey" => has_command || keys::trusts_an_authority(host, &session) || has_key_file(host),
         "password" => true,
         "keyboard-interactive" => session.is_on("usepam"),
-        "gssapi-with-mic" => host.tree.has("/etc/krb5.keytab"),
+        "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab"),
         _ => false,
     };
     let lists = session.required_methods().filter(|list| list.split(',').all(works));
@@ -42,8 +42,8 @@ fn is_configured(host: &Host) -> bool {
         // Red Hat's systems name it whether they have joined a domain or not.
         "sss" => {
             !host.is_complete()
-                || host.tree.has("/etc/sssd/sssd.conf")
-                || !host.tree.names("/etc/sssd/conf.d").is_empty()
+                || host.tree.exists("/etc/sssd/sssd.conf")
+                || !host.tree.list_directory("/etc/sssd/conf.d").is_empty()
         }
         "compat" => {
             host.text("/etc/passwd").is_some_and(|text| text.lines().any(|line| line.starts_with('+')))
@@ -55,7 +55,7 @@ fn is_configured(host: &Host) -> bool {
 /// Whether the home of a user who is not local has a key that gives a shell.
 fn has_key_file(host: &Host) -> bool {
     let patterns = ["/home/*/.ssh/authorized_keys", "/home/*/*/.ssh/authorized_keys"];
-    patterns.iter().flat_map(|pattern| host.tree.named(pattern)).any(|path| {
+    patterns.iter().flat_map(|pattern| host.tree.glob(pattern)).any(|path| {
         host.tree
             .stat(&path)
             .is_some_and(|stat| stat.mode & 0o022 == 0 && host.users.iter().all(|user| user.uid != stat.user))

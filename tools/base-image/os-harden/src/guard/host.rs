@@ -111,7 +111,7 @@ impl<'a> Host<'a> {
 
     /// Whether the tree has programs at all, and is more than an overlay of configuration files.
     pub(super) fn is_complete(&self) -> bool {
-        self.tree.has("/bin/sh") || self.tree.has("/usr/bin/sh")
+        self.tree.exists("/bin/sh") || self.tree.exists("/usr/bin/sh")
     }
 
     /// False for a tree that an unprivileged user unpacked: its owners mean nothing.

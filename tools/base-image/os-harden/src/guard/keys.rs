@@ -148,7 +148,7 @@ fn read(host: &Host, account: &Account, session: &Session, path: &str) -> Result
 }
 
 fn is_automounted(host: &Host, path: &str) -> bool {
-    let maps = ["/etc/auto.*", "/etc/auto.master.d/*"].iter().flat_map(|pattern| host.tree.named(pattern));
+    let maps = ["/etc/auto.*", "/etc/auto.master.d/*"].iter().flat_map(|pattern| host.tree.glob(pattern));
     maps.filter_map(|map| host.text(&map)).any(|text| {
         let mut points = text.lines().filter_map(|line| line.split_whitespace().next());
         points.any(|point| point.starts_with('/') && is_within(path, point))

@@ -12,7 +12,7 @@ const MAX_INCLUDE_DEPTH: usize = 4;
 
 /// Returns control, module and arguments of each line of a type, with includes expanded.
 fn stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
-    let exists = DIRECTORIES.iter().any(|directory| host.tree.has(&format!("{directory}/{service}")));
+    let exists = DIRECTORIES.iter().any(|directory| host.tree.exists(&format!("{directory}/{service}")));
     expand(host, if exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
 }
 
@@ -70,7 +70,7 @@ pub(super) fn admit(host: &Host, account: &Account, client: &str) -> Result<Conf
             return Err("PAM denies all accounts to sshd");
         } else if has_module(&line, "pam_nologin.so")
             && account.user.uid != 0
-            && host.tree.has("/etc/nologin")
+            && host.tree.exists("/etc/nologin")
         {
             confidence = Confidence::Doubtful;
         } else if has_module(&line, "pam_access.so") && !is_granted_access(host, account, client) {
@@ -94,7 +94,7 @@ fn access_rules(host: &Host) -> Vec<[String; 3]> {
         None => vec!["/etc/security/access.conf", "/etc/security/access.d/*.conf"],
     };
     let texts =
-        patterns.iter().flat_map(|pattern| host.tree.named(pattern)).filter_map(|path| host.text(&path));
+        patterns.iter().flat_map(|pattern| host.tree.glob(pattern)).filter_map(|path| host.text(&path));
     let rule = |line: &str| {
         line.splitn(3, ':').map(|field| field.trim().to_owned()).collect::<Vec<_>>().try_into().ok()
     };

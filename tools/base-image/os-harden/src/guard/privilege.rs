@@ -29,7 +29,7 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
         let text = host.text(&path).filter(|_| is_safe || !host.has_owners())?;
         Some((path, text))
     };
-    let (path, text) = match SUDOERS.into_iter().find(|path| host.tree.has(path)) {
+    let (path, text) = match SUDOERS.into_iter().find(|path| host.tree.exists(path)) {
         Some(path) => {
             host.text(path)?;
             read(path.to_owned()).unwrap_or_default()
@@ -41,8 +41,11 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
     Some(Sudoers::parse(&path, &text, &mut |include| match include {
         Include::File(path) => read(path.replace("%h", short_name)).into_iter().collect(),
         Include::Directory(path) => {
-            let names =
-                host.tree.names(path).into_iter().filter(|name| !name.contains('.') && !name.ends_with('~'));
+            let names = host
+                .tree
+                .list_directory(path)
+                .into_iter()
+                .filter(|name| !name.contains('.') && !name.ends_with('~'));
             names.filter_map(|name| read(format!("{path}/{name}"))).collect()
         }
     }))
@@ -117,7 +120,7 @@ fn sudo(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
 
 /// The last rule without `cmd` that matches decides (doas.conf(5)).
 fn doas(host: &Host, account: &Account) -> Option<Grant> {
-    let paths = ["/etc/doas.conf", "/etc/doas.d/*.conf"].iter().flat_map(|pattern| host.tree.named(pattern));
+    let paths = ["/etc/doas.conf", "/etc/doas.d/*.conf"].iter().flat_map(|pattern| host.tree.glob(pattern));
     let text = paths.filter_map(|path| host.text(&path)).collect::<Vec<_>>().join("\n");
     let rules = text
         .lines()
