@@ -1,89 +1,97 @@
-//! What tells one service from the others.
+//! The endpoints and wire protocols of the supported AWS services.
 
-/// What tells one service from the others.
+/// The description of one AWS service: its names, endpoint and wire protocol.
 #[derive(Clone, Copy, Debug)]
 pub struct Api {
-    /// Its name in signatures.
-    pub(crate) name: &'static str,
-    /// What its servers' names begin with.
-    pub(crate) host: &'static str,
-    /// What its variables end with: `AWS_ENDPOINT_URL_…`.
-    pub variable: &'static str,
-    /// Whether it is one for all regions.
+    /// The service name in the credential scope of a signature.
+    pub(crate) signing_name: &'static str,
+    /// The first label of the endpoint's host name.
+    pub(crate) endpoint_prefix: &'static str,
+    /// The suffix of the service's `AWS_ENDPOINT_URL_…` environment variable.
+    pub env_suffix: &'static str,
+    /// Whether one endpoint serves all regions.
     pub(crate) is_global: bool,
     pub(crate) protocol: Protocol,
 }
 
-/// How calls are written.
+/// The wire protocol of a service.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protocol {
-    /// A POST of JSON whose header names the operation.
+    /// A JSON POST whose `x-amz-target` header names the operation.
     Json {
-        /// What its operations' names begin with.
-        target: &'static str,
-        content: &'static str,
+        /// The prefix of the `x-amz-target` header.
+        target_prefix: &'static str,
+        content_type: &'static str,
     },
-    /// A method and a path, with JSON both ways: the operation is `PUT /CreateImage`.
+    /// REST with JSON bodies. The operation is a method and a path, such as `PUT /CreateImage`.
     Rest,
-    /// A form that names the operation, answered in XML.
+    /// The Query protocol: a form-encoded request and an XML response.
     Query {
         version: &'static str,
-        /// What stands between a list's name and its numbers: EC2 has nothing there.
-        member: &'static str,
+        /// The text between a list's name and its indexes; empty for EC2.
+        list_infix: &'static str,
     },
 }
 
-const fn json(
-    name: &'static str,
-    variable: &'static str,
-    target: &'static str,
-    content: &'static str,
+const fn json_api(
+    signing_name: &'static str,
+    env_suffix: &'static str,
+    target_prefix: &'static str,
+    content_type: &'static str,
 ) -> Api {
-    Api { name, host: name, variable, is_global: false, protocol: Protocol::Json { target, content } }
+    Api {
+        signing_name,
+        endpoint_prefix: signing_name,
+        env_suffix,
+        is_global: false,
+        protocol: Protocol::Json { target_prefix, content_type },
+    }
 }
 
-const fn query(name: &'static str, variable: &'static str, version: &'static str) -> Api {
-    let protocol = Protocol::Query { version, member: ".member" };
-    Api { name, host: name, variable, is_global: false, protocol }
+const fn query_api(signing_name: &'static str, env_suffix: &'static str, version: &'static str) -> Api {
+    let protocol = Protocol::Query { version, list_infix: ".member" };
+    Api { signing_name, endpoint_prefix: signing_name, env_suffix, is_global: false, protocol }
 }
 
 const JSON_1_0: &str = "application/x-amz-json-1.0";
 const JSON_1_1: &str = "application/x-amz-json-1.1";
 
 /// `DynamoDB`.
-pub const DYNAMODB: Api = json("dynamodb", "DYNAMODB", "DynamoDB_20120810", JSON_1_0);
+pub const DYNAMODB: Api = json_api("dynamodb", "DYNAMODB", "DynamoDB_20120810", JSON_1_0);
 /// The Data API of Redshift.
-pub const REDSHIFT_DATA: Api = json("redshift-data", "REDSHIFT_DATA", "RedshiftData", JSON_1_1);
+pub const REDSHIFT_DATA: Api = json_api("redshift-data", "REDSHIFT_DATA", "RedshiftData", JSON_1_1);
 /// Systems Manager: parameters, documents, associations.
-pub const SSM: Api = json("ssm", "SSM", "AmazonSSM", JSON_1_1);
+pub const SSM: Api = json_api("ssm", "SSM", "AmazonSSM", JSON_1_1);
 /// EC2 Image Builder.
 pub const IMAGEBUILDER: Api =
-    Api { protocol: Protocol::Rest, ..json("imagebuilder", "IMAGEBUILDER", "", "") };
-/// IAM, one for all regions.
-pub const IAM: Api = Api { is_global: true, ..query("iam", "IAM", "2010-05-08") };
-/// Who somebody is, and roles that somebody takes.
-pub const STS: Api = query("sts", "STS", "2011-06-15");
-/// Groups of machines.
-pub const AUTOSCALING: Api = query("autoscaling", "AUTO_SCALING", "2011-01-01");
-/// Machines, their images and launch templates.
-pub const EC2: Api =
-    Api { protocol: Protocol::Query { version: "2016-11-15", member: "" }, ..query("ec2", "EC2", "") };
+    Api { protocol: Protocol::Rest, ..json_api("imagebuilder", "IMAGEBUILDER", "", "") };
+/// IAM, which has one endpoint for all regions.
+pub const IAM: Api = Api { is_global: true, ..query_api("iam", "IAM", "2010-05-08") };
+/// Security Token Service: caller identity and assumed roles.
+pub const STS: Api = query_api("sts", "STS", "2011-06-15");
+/// EC2 Auto Scaling groups.
+pub const AUTOSCALING: Api = query_api("autoscaling", "AUTO_SCALING", "2011-01-01");
+/// EC2: instances, images and launch templates.
+pub const EC2: Api = Api {
+    protocol: Protocol::Query { version: "2016-11-15", list_infix: "" },
+    ..query_api("ec2", "EC2", "")
+};
 
 impl Api {
-    /// Amazon's own server for a region.
-    pub(crate) fn server(&self, region: &str) -> String {
-        let end = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
-        let place = match region {
+    /// Returns the URL of the public AWS endpoint for a region.
+    pub(crate) fn default_endpoint(&self, region: &str) -> String {
+        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+        let region_label = match region {
             _ if !self.is_global => format!(".{region}"),
             _ if region.starts_with("cn-") => ".cn-north-1".to_owned(),
             _ if region.starts_with("us-gov-") => ".us-gov".to_owned(),
             _ => String::new(),
         };
-        format!("https://{}{place}.{end}", self.host)
+        format!("https://{}{region_label}.{domain}", self.endpoint_prefix)
     }
 
-    /// The region that signatures name.
-    pub(crate) fn signed<'a>(&self, region: &'a str) -> &'a str {
+    /// Returns the region to sign for. A global service has a fixed one in each partition.
+    pub(crate) fn signing_region<'a>(&self, region: &'a str) -> &'a str {
         match region {
             _ if !self.is_global => region,
             _ if region.starts_with("cn-") => "cn-north-1",
@@ -92,12 +100,12 @@ impl Api {
         }
     }
 
-    /// Where a page names the next one, and where the next call does.
-    pub(crate) fn page(&self) -> (&'static str, &'static str) {
+    /// Returns the field names of the pagination token: in a response, and in the next request.
+    pub(crate) fn pagination_fields(&self) -> (&'static str, &'static str) {
         match self.protocol {
             _ if self.is_global => ("Marker", "Marker"),
             Protocol::Rest => ("nextToken", "nextToken"),
-            Protocol::Query { member: "", .. } => ("nextToken", "NextToken"),
+            Protocol::Query { list_infix: "", .. } => ("nextToken", "NextToken"),
             _ => ("NextToken", "NextToken"),
         }
     }
@@ -107,16 +115,16 @@ impl Api {
 mod tests {
     use super::*;
 
-    // botocore's endpoints.json and endpoint rules.
+    // The expected values come from botocore's endpoints.json and endpoint rules.
     #[test]
-    fn servers_are_where_amazon_has_them() {
-        assert_eq!(SSM.server("eu-west-1"), "https://ssm.eu-west-1.amazonaws.com");
-        assert_eq!(EC2.server("cn-north-1"), "https://ec2.cn-north-1.amazonaws.com.cn");
+    fn default_endpoints_match_botocore() {
+        assert_eq!(SSM.default_endpoint("eu-west-1"), "https://ssm.eu-west-1.amazonaws.com");
+        assert_eq!(EC2.default_endpoint("cn-north-1"), "https://ec2.cn-north-1.amazonaws.com.cn");
         assert_eq!(
-            (&*IAM.server("eu-west-1"), IAM.signed("eu-west-1")),
+            (&*IAM.default_endpoint("eu-west-1"), IAM.signing_region("eu-west-1")),
             ("https://iam.amazonaws.com", "us-east-1")
         );
-        assert_eq!(IAM.server("us-gov-east-1"), "https://iam.us-gov.amazonaws.com");
-        assert_eq!(IAM.server("cn-northwest-1"), "https://iam.cn-north-1.amazonaws.com.cn");
+        assert_eq!(IAM.default_endpoint("us-gov-east-1"), "https://iam.us-gov.amazonaws.com");
+        assert_eq!(IAM.default_endpoint("cn-northwest-1"), "https://iam.cn-north-1.amazonaws.com.cn");
     }
 }

@@ -1,16 +1,16 @@
-//! Who asks.
+//! AWS credentials, and a parser for the shared credentials file.
 
 use std::fmt;
 
-/// Who asks.
+/// AWS credentials that sign requests (Signature Version 4).
 #[derive(Clone)]
 pub struct Credentials {
-    /// The key's name.
-    pub key_id: String,
-    /// The key.
-    pub secret: String,
-    /// The session it belongs to, if it is a temporary one.
-    pub session: Option<String>,
+    /// The access key ID, as in `AWS_ACCESS_KEY_ID`.
+    pub access_key_id: String,
+    /// The secret access key, as in `AWS_SECRET_ACCESS_KEY`.
+    pub secret_access_key: String,
+    /// The session token of temporary credentials.
+    pub session_token: Option<String>,
 }
 
 impl fmt::Debug for Credentials {
@@ -20,24 +20,25 @@ impl fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// Those of a profile, in the form of `~/.aws/credentials`; `None` if key or secret are missing.
+    /// Parses a profile from text in the format of `~/.aws/credentials`. Returns `None` if the key ID or the
+    /// secret is missing.
     pub fn parse(text: &str, profile: &str) -> Option<Self> {
-        let (mut key_id, mut secret, mut session) = (None, None, None);
-        let mut ours = false;
+        let (mut access_key_id, mut secret_access_key, mut session_token) = (None, None, None);
+        let mut in_profile = false;
         for line in text.lines().map(str::trim) {
             if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-                ours = name.trim() == profile;
-            } else if let Some((name, value)) = line.split_once('=').filter(|_| ours) {
+                in_profile = name.trim() == profile;
+            } else if let Some((name, value)) = line.split_once('=').filter(|_| in_profile) {
                 let value = Some(value.trim().to_owned());
                 match name.trim() {
-                    "aws_access_key_id" => key_id = value,
-                    "aws_secret_access_key" => secret = value,
-                    "aws_session_token" => session = value,
+                    "aws_access_key_id" => access_key_id = value,
+                    "aws_secret_access_key" => secret_access_key = value,
+                    "aws_session_token" => session_token = value,
                     _ => {}
                 }
             }
         }
-        Some(Self { key_id: key_id?, secret: secret?, session })
+        Some(Self { access_key_id: access_key_id?, secret_access_key: secret_access_key?, session_token })
     }
 }
 
@@ -46,11 +47,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keys_of_a_profile_are_found_among_others() {
+    fn parses_the_keys_of_the_named_profile_only() {
         let text = "[other]\naws_access_key_id = no\naws_secret_access_key = no\n# a note\n[default]\n\
                     aws_access_key_id=A\naws_secret_access_key = b=c/d+\nregion = x\n[third]\n";
-        let found = Credentials::parse(text, "default").unwrap();
-        assert_eq!((&*found.key_id, &*found.secret, found.session), ("A", "b=c/d+", None));
+        let credentials = Credentials::parse(text, "default").unwrap();
+        assert_eq!(
+            (&*credentials.access_key_id, &*credentials.secret_access_key, credentials.session_token),
+            ("A", "b=c/d+", None)
+        );
         assert!(Credentials::parse(text, "third").is_none());
     }
 }

@@ -1,36 +1,38 @@
-//! Amazon's services: who we are there, signed requests, calls and refusals.
+//! A blocking AWS client: credential lookup, request signing, API calls and their errors.
 //!
-//! [`Signing`] makes the headers that every service wants; whoever sends the
-//! request does the rest, as S3's client does. All others are called alike,
-//! whether they speak JSON, have paths, or take forms and answer in XML: an
-//! [`Api`] knows. A [`Service`] makes one call and tries nothing again: a
-//! [`Refusal`] says whether another try could help. A [`Finder`] finds out who
-//! we are as Amazon's own tools do.
+//! - [`CredentialChain`] looks for [`Credentials`] and the region in the same places as the AWS CLI.
+//! - [`SignableRequest`] computes the Signature Version 4 headers, for callers that send requests themselves,
+//!   such as the S3 client.
+//! - [`Service`] calls any other service. An [`Api`] describes the service's endpoint and protocol: JSON,
+//!   REST, or Query (forms with XML responses).
+//!
+//! A call is sent once and never retried. [`ApiError::retry_reason`] tells the caller whether a retry could
+//! help.
 //!
 //! ```
-//! let who = aws::Credentials { key_id: "k".into(), secret: "s".into(), session: None };
-//! // Port 1 of this machine: nobody listens.
-//! let options = aws::Options { endpoint: Some("http://127.0.0.1:1".into()), ..aws::Options::new(who, "us-east-1") };
+//! let credentials = aws::Credentials { access_key_id: "k".into(), secret_access_key: "s".into(), session_token: None };
+//! // Nothing listens on local port 1.
+//! let options = aws::Options { endpoint: Some("http://127.0.0.1:1".into()), ..aws::Options::new(credentials, "us-east-1") };
 //! let service = aws::Service::new(aws::DYNAMODB, options).unwrap();
-//! let refusal = service.call("ListTables", &serde_json::json!({})).unwrap_err();
-//! assert_eq!(refusal.again(), Some("network"));
+//! let error = service.call("ListTables", &serde_json::json!({})).unwrap_err();
+//! assert_eq!(error.retry_reason(), Some("network"));
 //! ```
 
 mod api;
+mod credential_chain;
 mod credentials;
-mod find;
-mod form;
-mod machine;
+mod error;
+mod metadata;
 mod profile;
-mod refusal;
+mod query_protocol;
 mod response;
 mod service;
 mod sign;
 
 pub use api::{AUTOSCALING, Api, DYNAMODB, EC2, IAM, IMAGEBUILDER, REDSHIFT_DATA, SSM, STS};
+pub use credential_chain::CredentialChain;
 pub use credentials::Credentials;
-pub use find::Finder;
-pub use refusal::{Refusal, Why};
+pub use error::{ApiError, ErrorClass};
 pub use response::{empty_as_default, parse_field, parse_response};
 pub use service::{Options, Service};
-pub use sign::Signing;
+pub use sign::SignableRequest;

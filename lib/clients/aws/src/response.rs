@@ -4,7 +4,7 @@ use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::Refusal;
+use crate::ApiError;
 
 /// Deserializes the response to `operation`, or a part of it such as the items of all pages.
 ///
@@ -14,7 +14,7 @@ use crate::Refusal;
 pub fn parse_response<T: DeserializeOwned>(
     operation: &str,
     response: impl Into<Value>,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     serde_json::from_value(response.into()).map_err(|error| malformed(operation, &error))
 }
 
@@ -26,7 +26,7 @@ pub fn parse_field<T: DeserializeOwned>(
     operation: &str,
     mut response: Value,
     field: &'static str,
-) -> Result<T, Refusal> {
+) -> Result<T, ApiError> {
     match response.get_mut(field) {
         Some(value) => parse_response(operation, value.take()),
         None => Err(malformed(operation, &Error::missing_field(field))),
@@ -47,8 +47,8 @@ pub fn empty_as_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default
     }
 }
 
-fn malformed(operation: &str, error: &serde_json::Error) -> Refusal {
-    Refusal::network(format!("unexpected response to {operation}: {error}"))
+fn malformed(operation: &str, error: &serde_json::Error) -> ApiError {
+    ApiError::network(format!("unexpected response to {operation}: {error}"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! One call.
+//! Signs and sends a single API call, and decodes the response.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -6,166 +6,167 @@ use http_client::{Client, Request, Trust, percent_encode};
 use serde_json::{Map, Value};
 
 use crate::api::{Api, Protocol};
-use crate::{Credentials, Refusal, Signing, form};
+use crate::{ApiError, Credentials, SignableRequest, query_protocol};
 
-/// The longest answer.
-const ANSWER_BYTES: u64 = 64 << 20;
+const MAX_RESPONSE_BYTES: u64 = 64 << 20;
 
-/// How a service is reached.
+/// The connection settings of a [`Service`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Who asks.
+    /// The credentials that sign requests.
     pub credentials: Credentials,
-    /// The region.
+    /// The AWS region, such as `eu-west-1`.
     pub region: String,
-    /// The server, if it is not Amazon's: `https://HOST:PORT`.
+    /// Overrides the default AWS endpoint: `https://HOST:PORT`.
     pub endpoint: Option<String>,
-    /// Whose certificates are believed.
+    /// The CA certificates to trust.
     pub trust: Trust,
-    /// How long one call may take.
-    pub attempt: Duration,
+    /// The timeout of one call.
+    pub request_timeout: Duration,
 }
 
 impl Options {
-    /// Amazon's own server, 30 seconds a call.
+    /// Creates options for the default endpoint, with a timeout of 30 seconds.
     pub fn new(credentials: Credentials, region: &str) -> Self {
         let (region, trust) = (region.to_owned(), Trust::default());
-        Self { credentials, region, endpoint: None, trust, attempt: Duration::from_secs(30) }
+        Self { credentials, region, endpoint: None, trust, request_timeout: Duration::from_secs(30) }
     }
 }
 
-/// A service.
+/// A client for one AWS service.
 #[derive(Debug)]
 pub struct Service {
     api: Api,
     options: Options,
     client: Client,
-    server: String,
+    endpoint: String,
     host: String,
 }
 
 impl Service {
-    /// One that is reached so.
+    /// Creates a client without connecting.
     ///
     /// # Errors
-    /// Tells what is wrong with the server's name or the certificates.
+    /// Fails if the endpoint URL or the CA certificates are invalid.
     pub fn new(api: Api, options: Options) -> Result<Self, String> {
-        let server = options.endpoint.clone().unwrap_or_else(|| api.server(&options.region));
-        let server = server.trim_end_matches('/').to_owned();
-        let host = server.strip_prefix("https://").or_else(|| server.strip_prefix("http://"));
+        let endpoint = options.endpoint.clone().unwrap_or_else(|| api.default_endpoint(&options.region));
+        let endpoint = endpoint.trim_end_matches('/').to_owned();
+        let host = endpoint.strip_prefix("https://").or_else(|| endpoint.strip_prefix("http://"));
         let host = host.filter(|host| !host.is_empty() && !host.contains(['/', '@', '?', '#']));
         let host = host.ok_or("a server must be https://HOST[:PORT]")?.to_owned();
-        let trusting =
+        let http_options =
             http_client::Options { trust: options.trust.clone(), ..http_client::Options::default() };
-        let client = Client::new(&trusting).map_err(|error| error.to_string())?;
-        Ok(Self { api, options, client, server, host })
+        let client = Client::new(&http_options).map_err(|error| error.to_string())?;
+        Ok(Self { api, options, client, endpoint, host })
     }
 
-    /// Calls an operation once: `ListTables`, or `PUT /CreateImage` where services have paths. Names in
-    /// `body` are those on the wire. An answer in XML has texts in the place of numbers and booleans.
+    /// Calls an operation without retries: `ListTables`, or `PUT /CreateImage` for a REST service.
+    ///
+    /// `body` uses the field names of the wire format. In an XML response, numbers and booleans are strings.
     ///
     /// # Errors
-    /// Fails if the answer is no, or none.
-    pub fn call(&self, operation: &str, body: &Value) -> Result<Value, Refusal> {
-        self.send(&Call::new(&self.api.protocol, operation, body), Some(&self.options.credentials))
+    /// Fails if the service returns an error or does not respond.
+    pub fn call(&self, operation: &str, body: &Value) -> Result<Value, ApiError> {
+        self.send(&EncodedRequest::new(&self.api.protocol, operation, body), Some(&self.options.credentials))
     }
 
-    /// The same without a signature, for who has yet to become somebody.
+    /// Calls an operation without a signature, for a caller that has no credentials yet.
     ///
     /// # Errors
     /// As [`Service::call`].
-    pub(crate) fn call_as_nobody(&self, operation: &str, body: &Value) -> Result<Value, Refusal> {
-        self.send(&Call::new(&self.api.protocol, operation, body), None)
+    pub(crate) fn call_unsigned(&self, operation: &str, body: &Value) -> Result<Value, ApiError> {
+        self.send(&EncodedRequest::new(&self.api.protocol, operation, body), None)
     }
 
-    /// Where it is: `https://HOST`.
-    pub fn server(&self) -> &str {
-        &self.server
+    /// Returns the endpoint URL, such as `https://HOST`.
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
     }
 
-    /// Where a page names the next one, and where the next call does.
-    pub fn page(&self) -> (&'static str, &'static str) {
-        self.api.page()
+    /// Returns the field names of the pagination token: in a response, and in the next request.
+    pub fn pagination_fields(&self) -> (&'static str, &'static str) {
+        self.api.pagination_fields()
     }
 
-    fn send(&self, call: &Call, credentials: Option<&Credentials>) -> Result<Value, Refusal> {
-        let special: Vec<_> = call.headers.iter().map(|(name, value)| (*name, &**value)).collect();
-        let signing = Signing {
-            service: self.api.name,
+    fn send(&self, call: &EncodedRequest, credentials: Option<&Credentials>) -> Result<Value, ApiError> {
+        let protocol_headers: Vec<_> = call.headers.iter().map(|(name, value)| (*name, &**value)).collect();
+        let signable = SignableRequest {
+            service: self.api.signing_name,
             method: call.method,
             host: &self.host,
-            // All but S3 have it encoded twice.
+            // Every service except S3 signs the path percent-encoded twice.
             path: &percent_encode(&call.path, "/"),
             query: &call.query,
             body: call.body.as_bytes(),
-            headers: &special,
+            headers: &protocol_headers,
         };
-        let region = self.api.signed(&self.options.region);
-        let signed = credentials.map(|credentials| signing.headers(credentials, region, SystemTime::now()));
-        let signed = signed.iter().flatten().map(|(name, value)| (*name, &**value));
+        let region = self.api.signing_region(&self.options.region);
+        let auth_headers =
+            credentials.map(|credentials| signable.sign(credentials, region, SystemTime::now()));
+        let auth_headers = auth_headers.iter().flatten().map(|(name, value)| (*name, &**value));
         let query = if call.query.is_empty() { String::new() } else { format!("?{}", call.query) };
-        let mut request = Request::new(call.method, &format!("{}{}{query}", self.server, call.path));
-        for (name, value) in special.iter().copied().chain(signed) {
+        let mut request = Request::new(call.method, &format!("{}{}{query}", self.endpoint, call.path));
+        for (name, value) in protocol_headers.iter().copied().chain(auth_headers) {
             request = request.header(name, value);
         }
-        let until = Instant::now() + self.options.attempt;
-        let answer = self.client.send(&request.body(call.body.clone()), until)?;
-        let (status, asked, date) = (answer.status(), answer.retry_after(), answer.date());
-        let kind = answer.header("x-amzn-errortype").map(str::to_owned);
-        let answer = answer.bytes(ANSWER_BYTES)?;
+        let deadline = Instant::now() + self.options.request_timeout;
+        let response = self.client.send(&request.body(call.body.clone()), deadline)?;
+        let (status, retry_after, date) = (response.status(), response.retry_after(), response.date());
+        let error_type = response.header("x-amzn-errortype").map(str::to_owned);
+        let bytes = response.bytes(MAX_RESPONSE_BYTES)?;
         if (200..300).contains(&status) {
-            let answer = match self.api.protocol {
-                Protocol::Query { .. } => form::read(&String::from_utf8_lossy(&answer)),
-                _ if answer.is_empty() => Some(Value::Null),
-                _ => serde_json::from_slice(&answer).ok(),
+            let body = match self.api.protocol {
+                Protocol::Query { .. } => query_protocol::decode_response(&String::from_utf8_lossy(&bytes)),
+                _ if bytes.is_empty() => Some(Value::Null),
+                _ => serde_json::from_slice(&bytes).ok(),
             };
-            return answer.ok_or_else(|| Refusal::network("unexpected answer"));
+            return body.ok_or_else(|| ApiError::network("unexpected answer"));
         }
-        let mut answer = serde_json::from_slice(&answer)
+        let mut body = serde_json::from_slice(&bytes)
             .ok()
-            .or_else(|| form::refusal(&String::from_utf8_lossy(&answer)))
+            .or_else(|| query_protocol::decode_error(&String::from_utf8_lossy(&bytes)))
             .unwrap_or_default();
-        if let (Some(kind), Value::Object(answer)) = (kind, &mut answer) {
-            answer.entry("__type").or_insert_with(|| kind.split(':').next().unwrap_or_default().into());
+        if let (Some(error_type), Value::Object(fields)) = (error_type, &mut body) {
+            fields.entry("__type").or_insert_with(|| error_type.split(':').next().unwrap_or_default().into());
         }
-        Err(Refusal::of(status, answer, asked).by_the_clock(date, SystemTime::now()))
+        Err(ApiError::from_response(status, body, retry_after).detect_clock_skew(date, SystemTime::now()))
     }
 }
 
-/// What is sent.
-struct Call<'a> {
+/// An HTTP request in a service's protocol, before signing.
+struct EncodedRequest<'a> {
     method: &'a str,
-    /// Encoded.
+    /// The percent-encoded path.
     path: String,
-    /// Encoded and in order.
+    /// The percent-encoded query string, with sorted parameters.
     query: String,
     headers: Vec<(&'static str, String)>,
     body: String,
 }
 
-impl<'a> Call<'a> {
+impl<'a> EncodedRequest<'a> {
     fn new(protocol: &Protocol, operation: &'a str, body: &Value) -> Self {
-        let post = |content: &str, body| {
-            let headers = vec![("content-type", content.to_owned())];
+        let post = |content_type: &str, body| {
+            let headers = vec![("content-type", content_type.to_owned())];
             Self { method: "POST", path: "/".to_owned(), query: String::new(), headers, body }
         };
         match protocol {
-            Protocol::Json { target, content } => {
-                let mut call = post(content, body.to_string());
-                call.headers.push(("x-amz-target", format!("{target}.{operation}")));
+            Protocol::Json { target_prefix, content_type } => {
+                let mut call = post(content_type, body.to_string());
+                call.headers.push(("x-amz-target", format!("{target_prefix}.{operation}")));
                 call
             }
-            Protocol::Query { version, member } => {
-                let form = form::write(operation, version, member, body);
+            Protocol::Query { version, list_infix } => {
+                let form = query_protocol::encode_request(operation, version, list_infix, body);
                 post("application/x-www-form-urlencoded; charset=utf-8", form)
             }
             Protocol::Rest => {
                 let (method, path) = operation.split_once(' ').unwrap_or(("POST", operation));
                 let path = path.to_owned();
                 match (method, body) {
-                    // These have no body: what is asked stands in the address.
+                    // GET and DELETE have no body, so their parameters go into the query string.
                     ("GET" | "DELETE", Value::Object(fields)) => {
-                        let query = address(fields);
+                        let query = query_string(fields);
                         Self { method, path, query, headers: Vec::new(), body: String::new() }
                     }
                     _ => Self { method, path, ..post("application/json", body.to_string()) },
@@ -175,15 +176,15 @@ impl<'a> Call<'a> {
     }
 }
 
-fn address(fields: &Map<String, Value>) -> String {
-    let mut parts = Vec::new();
+fn query_string(fields: &Map<String, Value>) -> String {
+    let mut pairs = Vec::new();
     for (name, value) in fields {
         let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
-        parts.extend(values.iter().map(|value| {
+        pairs.extend(values.iter().map(|value| {
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             format!("{}={}", percent_encode(name, ""), percent_encode(&text, ""))
         }));
     }
-    parts.sort();
-    parts.join("&")
+    pairs.sort();
+    pairs.join("&")
 }

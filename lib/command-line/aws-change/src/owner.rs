@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use aws::{Refusal, Why};
+use aws::{ApiError, ErrorClass};
 use aws_options::Site;
-use plan_apply::Refused;
 use cli::{Context, Result};
+use plan_apply::Refused;
 use serde_json::{Value, json};
 
 /// The tags of a resource, by key.
@@ -78,10 +78,10 @@ pub fn refuse_owned(name: &str, owner: &str) -> Refused {
 ///
 /// # Errors
 /// Fails if another try could help.
-pub fn optional_tags(reply: std::result::Result<Value, Refusal>, name: &str) -> Result<Option<Value>> {
+pub fn optional_tags(reply: std::result::Result<Value, ApiError>, name: &str) -> Result<Option<Value>> {
     let doing = format!("reading the tags of {name}");
     match reply {
-        Err(refusal) if matches!(refusal.why, Why::Auth | Why::Refused) => {
+        Err(refusal) if matches!(refusal.class, ErrorClass::Auth | ErrorClass::Rejected) => {
             cli::note(format!("{doing}: {refusal}"));
             Ok(None)
         }

@@ -18,8 +18,8 @@ pub fn target(site: &Site, is_undo: bool) -> Target {
     let endpoint = site.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
     let mut target = Target::new("region", &options.region).with("endpoint", endpoint);
     let account = site.account_id();
-    if options.credentials.session.is_none() && !(is_undo && account.is_some()) {
-        let hash = files::sha256_hex(options.credentials.key_id.as_bytes());
+    if options.credentials.session_token.is_none() && !(is_undo && account.is_some()) {
+        let hash = files::sha256_hex(options.credentials.access_key_id.as_bytes());
         target = target.with("access key hash", format!("{hash:.12}"));
     }
     match account {

@@ -99,7 +99,11 @@ impl Aws {
             return of_file(path, &profile);
         }
         if let (Some(key_id), Some(secret)) = (set("AWS_ACCESS_KEY_ID"), set("AWS_SECRET_ACCESS_KEY")) {
-            return Ok(Credentials { key_id, secret, session: set("AWS_SESSION_TOKEN") });
+            return Ok(Credentials {
+                access_key_id: key_id,
+                secret_access_key: secret,
+                session_token: set("AWS_SESSION_TOKEN"),
+            });
         }
         let shared = set("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
         let shared = shared.or_else(|| set("HOME").map(|home| Path::new(&home).join(".aws/credentials")));

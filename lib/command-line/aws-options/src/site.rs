@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use aws::{Api, Finder, Options, Refusal, Service};
+use aws::{Api, ApiError, CredentialChain, Options, Service};
 use cli::{Context, Error, Look, Result};
 use process::StopSignal;
 use serde_json::Value;
@@ -56,14 +56,14 @@ impl Account {
 
     fn endpoint(&self, api: Api) -> Option<String> {
         let endpoint =
-            self.aws.endpoint.clone().or_else(|| set(&format!("AWS_ENDPOINT_URL_{}", api.variable)));
+            self.aws.endpoint.clone().or_else(|| set(&format!("AWS_ENDPOINT_URL_{}", api.env_suffix)));
         endpoint.or_else(|| set("AWS_ENDPOINT_URL"))
     }
 
     fn options(&self, api: Api) -> Result<Options> {
         const LOOKING: &str = "looking for credentials";
         let trust = self.aws.trust()?;
-        let finder = Finder { set: &set, trust: trust.clone() };
+        let finder = CredentialChain { env: &set, trust: trust.clone() };
         let credentials = match &self.aws.credentials_file {
             Some(path) => of_file(path, &set("AWS_PROFILE").unwrap_or_else(|| "default".to_owned()))?,
             None => finder.credentials().doing(LOOKING)?.ok_or_else(|| {
@@ -80,7 +80,7 @@ impl Account {
             Error::invalid("looking for the region", "no region given").hint("--region NAME, or AWS_REGION")
         })?;
         let (endpoint, attempt) = (self.endpoint(api), self.aws.request_timeout.into());
-        Ok(Options { endpoint, trust, attempt, ..Options::new(credentials, &region) })
+        Ok(Options { endpoint, trust, request_timeout: attempt, ..Options::new(credentials, &region) })
     }
 }
 
@@ -106,13 +106,15 @@ impl Site {
         if endpoint.is_none() && self.custom_endpoint().is_some() {
             return None;
         }
-        let attempt = self.options.attempt.min(STS_TIMEOUT);
-        let sts = Service::new(aws::STS, Options { endpoint, attempt, ..self.options.clone() }).ok()?;
+        let attempt = self.options.request_timeout.min(STS_TIMEOUT);
+        let sts =
+            Service::new(aws::STS, Options { endpoint, request_timeout: attempt, ..self.options.clone() })
+                .ok()?;
         for tried in 1..=self.account.aws.tries {
             match sts.call("GetCallerIdentity", &Value::Null) {
                 Ok(identity) => return identity["Account"].as_str().map(str::to_owned),
                 Err(refusal)
-                    if refusal.why == aws::Why::Throttled
+                    if refusal.class == aws::ErrorClass::Throttled
                         && self.wait(process::backoff_delay(PAUSES.0, PAUSES.1, tried)) => {}
                 Err(refusal) => {
                     cli::note(format!("asking STS for the account: {refusal}"));
@@ -127,8 +129,8 @@ impl Site {
     ///
     /// # Errors
     /// Fails if the answer is no, or none came in time.
-    pub fn call(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, Refusal> {
-        self.patiently(operation, body, |refusal| refusal.again().is_some())
+    pub fn call(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, ApiError> {
+        self.patiently(operation, body, |refusal| refusal.retry_reason().is_some())
     }
 
     /// Calls one that must not be done twice: it is tried again only where the service says that it did
@@ -136,8 +138,8 @@ impl Site {
     ///
     /// # Errors
     /// As [`Site::call`].
-    pub fn call_once(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, Refusal> {
-        self.patiently(operation, body, |refusal| refusal.again() == Some("throttled"))
+    pub fn call_once(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, ApiError> {
+        self.patiently(operation, body, |refusal| refusal.retry_reason() == Some("throttled"))
     }
 
     /// All pages of a list; `list` is its name in the answer.
@@ -149,8 +151,8 @@ impl Site {
         operation: &str,
         body: &Value,
         list: &str,
-    ) -> std::result::Result<Vec<Value>, Refusal> {
-        let (theirs, ours) = self.service.page();
+    ) -> std::result::Result<Vec<Value>, ApiError> {
+        let (theirs, ours) = self.service.pagination_fields();
         let (mut body, mut all) = (body.clone(), Vec::new());
         loop {
             let mut page = self.call(operation, &body)?;
@@ -173,8 +175,8 @@ impl Site {
         &mut self,
         operation: &str,
         body: &Value,
-        may_again: impl Fn(&Refusal) -> bool,
-    ) -> std::result::Result<Value, Refusal> {
+        may_again: impl Fn(&ApiError) -> bool,
+    ) -> std::result::Result<Value, ApiError> {
         let (mut tried, mut renewed) = (0, false);
         loop {
             let mut refusal = match self.service.call(operation, body) {
@@ -194,7 +196,7 @@ impl Site {
                 refusal.retry_after.unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, tried));
             if tried >= self.account.aws.tries || !may_again(&refusal) || !self.wait(pause) {
                 if refusal.status == 0 {
-                    refusal.message = format!("{}: {}", self.service.server(), refusal.message);
+                    refusal.message = format!("{}: {}", self.service.endpoint(), refusal.message);
                 }
                 return Err(refusal);
             }

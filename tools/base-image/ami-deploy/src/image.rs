@@ -95,7 +95,7 @@ pub(crate) fn describe(fleet: &mut Fleet, image: &str) -> cli::Result<Option<Ima
     let response = fleet.ec2.call(OPERATION, &json!({"ImageId": [image], "IncludeDeprecated": true}));
     match response.and_then(|response| aws::parse_response(OPERATION, response)) {
         Ok(DescribeImagesResponse { images }) => Ok(images.into_iter().next()),
-        Err(refusal) if refusal.name.ends_with("NotFound") => Ok(None),
+        Err(refusal) if refusal.code.ends_with("NotFound") => Ok(None),
         Err(refusal) => Err(refusal).doing(format!("looking for {image}")),
     }
 }

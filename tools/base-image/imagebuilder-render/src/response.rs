@@ -1,6 +1,6 @@
 //! The responses and errors of Image Builder.
 
-use aws::Refusal;
+use aws::ApiError;
 use aws_change::Tags;
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -59,13 +59,13 @@ impl Version {
     }
 }
 
-pub(crate) fn is_not_found(refusal: &Refusal) -> bool {
-    refusal.name == "ResourceNotFoundException"
+pub(crate) fn is_not_found(refusal: &ApiError) -> bool {
+    refusal.code == "ResourceNotFoundException"
 }
 
 /// Whether a request may have failed because a new resource has not propagated yet. Image Builder reports
 /// a new instance profile as an invalid parameter.
-pub(crate) fn is_propagation_delay(refusal: &Refusal) -> bool {
+pub(crate) fn is_propagation_delay(refusal: &ApiError) -> bool {
     is_not_found(refusal) || refusal.message.contains("instance profile does not exist")
 }
 
@@ -95,13 +95,13 @@ mod tests {
     // aws/aws-cdk#11441
     #[test]
     fn a_new_instance_profile_is_waited_for() {
-        let refusal = |message: &str| Refusal {
-            why: aws::Why::Refused,
-            name: "InvalidParameterValueException".to_owned(),
+        let refusal = |message: &str| ApiError {
+            class: aws::ErrorClass::Rejected,
+            code: "InvalidParameterValueException".to_owned(),
             message: message.to_owned(),
             status: 400,
             retry_after: None,
-            answer: Box::default(),
+            body: Box::default(),
         };
         assert!(is_propagation_delay(&refusal("this instance profile does not exist")));
         assert!(!is_propagation_delay(&refusal("no such subnet")));

@@ -1,6 +1,6 @@
 //! Typed calls that read SSM documents, associations and their executions.
 
-use aws::Refusal;
+use aws::ApiError;
 use aws_options::Site;
 use serde::{Deserialize, Deserializer, de};
 use serde_json::{Map, Value, json};
@@ -51,19 +51,19 @@ fn number_from_string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
     String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
 }
 
-pub(crate) fn list_associations(site: &mut Site, request: &Value) -> Result<Vec<Association>, Refusal> {
+pub(crate) fn list_associations(site: &mut Site, request: &Value) -> Result<Vec<Association>, ApiError> {
     const OPERATION: &str = "ListAssociations";
     aws::parse_response(OPERATION, site.pages(OPERATION, request, "Associations")?)
 }
 
 /// Returns the `AssociationDescription` untyped, because an update has to repeat its settings.
-pub(crate) fn describe_association(site: &mut Site, id: &str) -> Result<Value, Refusal> {
+pub(crate) fn describe_association(site: &mut Site, id: &str) -> Result<Value, ApiError> {
     const OPERATION: &str = "DescribeAssociation";
     let response = site.call(OPERATION, &json!({"AssociationId": id}))?;
     aws::parse_field::<Map<_, _>>(OPERATION, response, "AssociationDescription").map(Value::Object)
 }
 
-pub(crate) fn get_document(site: &mut Site, request: &Value) -> Result<GetDocumentResult, Refusal> {
+pub(crate) fn get_document(site: &mut Site, request: &Value) -> Result<GetDocumentResult, ApiError> {
     const OPERATION: &str = "GetDocument";
     aws::parse_response(OPERATION, site.call(OPERATION, request)?)
 }
@@ -71,7 +71,7 @@ pub(crate) fn get_document(site: &mut Site, request: &Value) -> Result<GetDocume
 pub(crate) fn describe_executions(
     site: &mut Site,
     request: &Value,
-) -> Result<Vec<AssociationExecution>, Refusal> {
+) -> Result<Vec<AssociationExecution>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutions";
     aws::parse_response(OPERATION, site.pages(OPERATION, request, "AssociationExecutions")?)
 }
@@ -79,7 +79,7 @@ pub(crate) fn describe_executions(
 pub(crate) fn describe_execution_targets(
     site: &mut Site,
     execution: &AssociationExecution,
-) -> Result<Vec<AssociationExecutionTarget>, Refusal> {
+) -> Result<Vec<AssociationExecutionTarget>, ApiError> {
     const OPERATION: &str = "DescribeAssociationExecutionTargets";
     let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
     aws::parse_response(OPERATION, site.pages(OPERATION, &request, "AssociationExecutionTargets")?)

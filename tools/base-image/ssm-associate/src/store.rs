@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::{Duration, SystemTime};
 
-use aws::Why;
+use aws::ErrorClass;
 use aws_change::{WriteTimes, epoch_time, foreign_owner, refuse_owned, ssm_tags};
 use aws_options::Site;
 use cli::{Context, Error, Result};
@@ -132,7 +132,7 @@ impl Store {
     fn version(&mut self, name: &str, field: &str, version: &str) -> Result<Option<(Value, u64)>> {
         let question = json!({"Name": name, field: version, "DocumentFormat": "JSON"});
         let document = match api::get_document(&mut self.site, &question) {
-            Err(refusal) if matches!(&*refusal.name, "InvalidDocument" | "InvalidDocumentVersion") => {
+            Err(refusal) if matches!(&*refusal.code, "InvalidDocument" | "InvalidDocumentVersion") => {
                 return Ok(None);
             }
             response => response.doing(format!("reading the document {name}"))?,
@@ -204,8 +204,8 @@ impl Store {
             let Err(refusal) = self.site.call_once(operation, &body) else { return Ok(()) };
             tried += 1;
             // A document that was just made is not seen everywhere yet.
-            let is_new = matches!(&*refusal.name, "InvalidDocument" | "InvalidDocumentVersion");
-            let is_lost = refusal.why == Why::Network;
+            let is_new = matches!(&*refusal.code, "InvalidDocument" | "InvalidDocumentVersion");
+            let is_lost = refusal.class == ErrorClass::Network;
             if !(is_new || is_lost) || tried > LOOKS || !self.pause(tried) {
                 return Err(refusal).doing(doing);
             }
@@ -327,7 +327,7 @@ impl Objects for Store {
             },
         };
         match removed {
-            Err(refusal) if !matches!(&*refusal.name, "InvalidDocument" | "AssociationDoesNotExist") => {
+            Err(refusal) if !matches!(&*refusal.code, "InvalidDocument" | "AssociationDoesNotExist") => {
                 Err(refusal).doing(format!("removing {name}"))
             }
             _ => Ok(()),

@@ -1,6 +1,6 @@
 //! Typed calls that read from Parameter Store.
 
-use aws::Refusal;
+use aws::ApiError;
 use aws_options::Site;
 use serde::Deserialize;
 use serde_json::Value;
@@ -49,22 +49,22 @@ pub(crate) struct Parameter {
 pub(crate) fn describe_parameters(
     site: &mut Site,
     request: &Value,
-) -> Result<Vec<ParameterMetadata>, Refusal> {
+) -> Result<Vec<ParameterMetadata>, ApiError> {
     const OPERATION: &str = "DescribeParameters";
     aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameters_by_path(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, Refusal> {
+pub(crate) fn get_parameters_by_path(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParametersByPath";
     aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameters(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, Refusal> {
+pub(crate) fn get_parameters(site: &mut Site, request: &Value) -> Result<Vec<Parameter>, ApiError> {
     const OPERATION: &str = "GetParameters";
     aws::parse_response(OPERATION, site.pages(OPERATION, request, "Parameters")?)
 }
 
-pub(crate) fn get_parameter(site: &mut Site, request: &Value) -> Result<Parameter, Refusal> {
+pub(crate) fn get_parameter(site: &mut Site, request: &Value) -> Result<Parameter, ApiError> {
     const OPERATION: &str = "GetParameter";
     aws::parse_field(OPERATION, site.call(OPERATION, request)?, "Parameter")
 }

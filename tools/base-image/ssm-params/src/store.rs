@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use aws::{Refusal, Why};
+use aws::{ApiError, ErrorClass};
 use aws_change::{WriteTimes, epoch_time, parse_tags, refuse_owned, ssm_tags};
 use aws_options::Site;
 use cli::{Context, Error, Result};
@@ -99,7 +99,7 @@ impl Store {
     }
 
     /// Describes the parameters below the prefix that also match `filter`.
-    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<ParameterMetadata>, Refusal> {
+    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<ParameterMetadata>, ApiError> {
         let path = json!({"Key": "Path", "Option": "Recursive", "Values": [self.prefix.to_string()]});
         let filters: Vec<_> = std::iter::once(path).chain(filter).collect();
         api::describe_parameters(&mut self.site, &json!({"ParameterFilters": filters, "MaxResults": 50}))
@@ -226,24 +226,24 @@ impl Store {
                 }
                 Err(refusal) => refusal,
             };
-            if refusal.name.starts_with("AccessDenied")
+            if refusal.code.starts_with("AccessDenied")
                 && body.as_object_mut().and_then(|fields| fields.remove("Tags")).is_some()
             {
                 tags::warn_untagged(name, &refusal);
                 continue;
             }
             tried += 1;
-            match refusal.why {
-                Why::Network if tried < TRIES => {
+            match refusal.class {
+                ErrorClass::Network if tried < TRIES => {
                     let question = json!({"Name": name, "WithDecryption": is_secret});
                     match api::get_parameter(&mut self.site, &question) {
                         Ok(now) if now.value == value => return Ok(None),
-                        Err(again) if again.again().is_some() => return Err(again).doing(&doing),
+                        Err(again) if again.retry_reason().is_some() => return Err(again).doing(&doing),
                         _ => {}
                     }
                 }
-                Why::Refused => return Ok(Some(refused(name, &refusal, is_secret))),
-                _ if refusal.name.starts_with("AccessDenied") => {
+                ErrorClass::Rejected => return Ok(Some(refused(name, &refusal, is_secret))),
+                _ if refusal.code.starts_with("AccessDenied") => {
                     return Ok(Some(refused(name, &refusal, is_secret)));
                 }
                 _ => return Err(refusal).doing(&doing),
@@ -291,7 +291,7 @@ impl Store {
         for number in 1..=LOOKS {
             match api::get_parameter(&mut self.site, &json!({"Name": name})) {
                 Ok(now) if now.value == value => return Ok(None),
-                Err(refusal) if refusal.name != "ParameterNotFound" => {
+                Err(refusal) if refusal.code != "ParameterNotFound" => {
                     return Err(refusal).doing(format!("reading {name}"));
                 }
                 _ => {}
@@ -308,9 +308,9 @@ impl Store {
 }
 
 /// What the service says of a secret may quote it: only the name of the refusal is told.
-fn refused(name: &str, refusal: &Refusal, is_secret: bool) -> Refused {
-    let by = if is_secret { refusal.name.clone() } else { refusal.to_string() };
-    let fix = match &*refusal.name {
+fn refused(name: &str, refusal: &ApiError, is_secret: bool) -> Refused {
+    let by = if is_secret { refusal.code.clone() } else { refusal.to_string() };
+    let fix = match &*refusal.code {
         "ParameterMaxVersionLimitExceeded" => Some("move the label away from its oldest version".to_owned()),
         _ => None,
     };
@@ -359,7 +359,7 @@ impl Objects for Store {
     fn remove(&mut self, name: &str) -> Result<()> {
         self.written.insert(name.to_owned(), None);
         match self.site.call("DeleteParameter", &json!({"Name": name})) {
-            Err(refusal) if refusal.name != "ParameterNotFound" => {
+            Err(refusal) if refusal.code != "ParameterNotFound" => {
                 Err(refusal).doing(format!("removing {name}"))
             }
             _ => Ok(()),

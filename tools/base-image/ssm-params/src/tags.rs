@@ -1,6 +1,6 @@
 //! The tags that record which document owns a parameter, and which of its settings the document made.
 
-use aws::{Refusal, Why};
+use aws::{ApiError, ErrorClass};
 use aws_change::{Tags, foreign_owner, parse_tags};
 use aws_options::Site;
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ pub(crate) fn for_creation(object: &Value) -> Vec<Value> {
 }
 
 /// Changes our two tags, and no others. A login that may not tag gets a warning.
-pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Result<(), Refusal> {
+pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
     let changed = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
     let (set, removed): (Vec<_>, Vec<_>) = changed.partition(|key| new.contains_key(*key));
     let set = set.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();
@@ -78,16 +78,18 @@ pub(crate) fn update(site: &mut Site, name: &str, old: &Tags, new: &Tags) -> Res
         [("AddTagsToResource", "Tags", set), ("RemoveTagsFromResource", "TagKeys", removed)];
     for (operation, field, list) in requests.into_iter().filter(|(.., list)| !list.is_empty()) {
         match site.call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: list})) {
-            Err(refusal) if matches!(refusal.why, Why::Auth | Why::Refused) => warn_untagged(name, &refusal),
+            Err(refusal) if matches!(refusal.class, ErrorClass::Auth | ErrorClass::Rejected) => {
+                warn_untagged(name, &refusal)
+            }
             reply => reply.map(drop)?,
         }
     }
     Ok(())
 }
 
-pub(crate) fn warn_untagged(name: &str, refusal: &Refusal) {
+pub(crate) fn warn_untagged(name: &str, refusal: &ApiError) {
     cli::warn_hint(
-        format!("tagging {name}: {}: settings that the document drops later may stay", refusal.name),
+        format!("tagging {name}: {}: settings that the document drops later may stay", refusal.code),
         "allow ssm:AddTagsToResource, ssm:RemoveTagsFromResource and ssm:ListTagsForResource",
     );
 }

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use aws::Signing;
+use aws::SignableRequest;
 use aws_options::Access;
 use cli::{Context, Error};
 use fault::FaultKind;
@@ -217,7 +217,7 @@ impl<'a> Service<'a> {
         let body = body.to_string().into_bytes();
         let target = format!("AmazonAthena.{what}");
         let special = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &*target)];
-        let signing = Signing {
+        let signing = SignableRequest {
             service: "athena",
             method: "POST",
             host: &self.host,
@@ -226,7 +226,7 @@ impl<'a> Service<'a> {
             body: &body,
             headers: &special,
         };
-        let signed = signing.headers(&self.access.credentials, &self.access.region, SystemTime::now());
+        let signed = signing.sign(&self.access.credentials, &self.access.region, SystemTime::now());
         let mut request = Request::new("POST", &format!("{}/", self.server));
         for (name, value) in special.into_iter().chain(signed.iter().map(|(name, value)| (*name, &**value))) {
             request = request.header(name, value);
@@ -379,7 +379,11 @@ mod tests {
         // It takes the call, and never says a word.
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let access = Access {
-            credentials: aws::Credentials { key_id: "k".into(), secret: "s".into(), session: None },
+            credentials: aws::Credentials {
+                access_key_id: "k".into(),
+                secret_access_key: "s".into(),
+                session_token: None,
+            },
             region: "eu-west-1".into(),
             endpoint: Some(format!("http://{}", silent.local_addr().unwrap())),
             trust: http_client::Trust::System,

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use aws::{DYNAMODB, Options, Refusal, Service};
+use aws::{ApiError, DYNAMODB, Options, Service};
 use aws_options::Access;
 use cli::{Backoff, Error};
 use process::StopSignal;
@@ -82,8 +82,11 @@ impl Dynamo {
         let doing = format!("writing to DynamoDB's {}", job.table);
         let Access { credentials, region, endpoint, trust, attempt, tries } = access;
         let endpoint = job.url.clone().or(endpoint);
-        let service = Service::new(DYNAMODB, Options { credentials, region, endpoint, trust, attempt })
-            .map_err(|why| Error::invalid(&doing, why))?;
+        let service = Service::new(
+            DYNAMODB,
+            Options { credentials, region, endpoint, trust, request_timeout: attempt },
+        )
+        .map_err(|why| Error::invalid(&doing, why))?;
         let backoff = Backoff::new(stop).tries(tries);
         let (table, hash) = (job.table.clone(), Part::default());
         let mut dynamo = Self { doing, service, table, hash, range: None, width: WIDTH, backoff };
@@ -116,12 +119,12 @@ impl Dynamo {
         self.service.call(what, body).map_err(|refusal| self.refused(refusal))
     }
 
-    fn refused(&self, mut refusal: Refusal) -> No {
-        if let Some(word) = refusal.again() {
+    fn refused(&self, mut refusal: ApiError) -> No {
+        if let Some(word) = refusal.retry_reason() {
             return No::Later(word, refusal.to_string(), refusal.retry_after);
         }
-        match &*refusal.name {
-            "ConditionalCheckFailedException" => No::Condition(refusal.answer["Item"].take()),
+        match &*refusal.code {
+            "ConditionalCheckFailedException" => No::Condition(refusal.body["Item"].take()),
             "ValidationException" | "ItemCollectionSizeLimitExceededException" => No::Row(refusal.message),
             "ResourceNotFoundException" => {
                 No::Failed(Error::invalid(&self.doing, format!("no_such_table: {}", refusal.message)))

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use aws::{Credentials, Signing};
+use aws::{Credentials, SignableRequest};
 use bytes::Bytes;
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response, Trust, percent_encode};
@@ -394,7 +394,7 @@ impl S3 {
             Call { from: 1.., .. } | Call { to: Some(_), .. } => &[("range", &range)],
             _ => &[],
         };
-        let signing = Signing {
+        let signing = SignableRequest {
             service: "s3",
             method: call.method,
             host: &self.host,
@@ -404,7 +404,7 @@ impl S3 {
             headers: special,
         };
         let S3Options { credentials, region, attempt, .. } = &self.options;
-        let signed = signing.headers(credentials, region, SystemTime::now());
+        let signed = signing.sign(credentials, region, SystemTime::now());
         let mark = if query.is_empty() { "" } else { "?" };
         let mut request = Request::new(call.method, &format!("{}{path}{mark}{query}", self.server));
         for (name, value) in

@@ -24,7 +24,7 @@ impl Store {
         kind: &Kind,
         request: &Value,
         field: &str,
-    ) -> Result<Vec<ResourceSummary>, aws::Refusal> {
+    ) -> Result<Vec<ResourceSummary>, aws::ApiError> {
         let operation = format!("List{}s", kind.api_name);
         aws::parse_response(&operation, self.site.pages(&format!("POST /{operation}"), request, field)?)
     }

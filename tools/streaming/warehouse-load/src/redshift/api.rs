@@ -55,7 +55,10 @@ pub(crate) struct Failure {
 impl Api {
     pub(crate) fn new(place: &Place, access: Access, stop: &Arc<StopSignal>) -> Result<Self, String> {
         let Access { credentials, region, endpoint, trust, attempt, tries } = access;
-        let service = Service::new(REDSHIFT_DATA, Options { credentials, region, endpoint, trust, attempt })?;
+        let service = Service::new(
+            REDSHIFT_DATA,
+            Options { credentials, region, endpoint, trust, request_timeout: attempt },
+        )?;
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
         Ok(Self {
             service,
@@ -161,7 +164,7 @@ impl Api {
                     self.backoff.reset();
                     return Ok(answer);
                 }
-                Err(refusal) => match refusal.again() {
+                Err(refusal) => match refusal.retry_reason() {
                     Some(word) => {
                         self.backoff.wait(doing, word, &refusal.to_string(), refusal.retry_after)?;
                     }
