@@ -1,4 +1,4 @@
-//! A request's documents.
+//! Builds the body of a bulk request.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -6,98 +6,99 @@ use std::ops::Range;
 use bytes::Bytes;
 use ndjson::Value;
 
-/// Documents for one request: for each a line that says what to do, and the document's.
+/// The body of a bulk request: an action line and a source line for each document.
 #[derive(Clone, Debug, Default)]
 pub struct Bulk {
     body: Vec<u8>,
     documents: Vec<Document>,
 }
 
-/// Where a document stands in a request.
+/// The byte offsets of a document in a [`Bulk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Document {
     start: usize,
     source: usize,
     end: usize,
-    /// The line it came from.
+    /// The number of the input line that the document came from.
     pub line: u64,
 }
 
-/// What begins a document that has an id of its own.
-const ID: &[u8] = b"{\"_id\":\"";
+/// The start of a row whose first field is a string `_id`.
+const ID_PREFIX: &[u8] = b"{\"_id\":\"";
 
 impl Bulk {
-    /// Adds a row: its field `_id` is the document's id, or else `id` is. False if it is no object.
+    /// Adds a row. The document ID is the row's `_id` field, or else the result of `default_id`. Returns
+    /// false if the row is not a JSON object.
     #[inline]
-    pub fn add(&mut self, row: &[u8], line: u64, id: impl FnOnce() -> String) -> bool {
+    pub fn add(&mut self, row: &[u8], line: u64, default_id: impl FnOnce() -> String) -> bool {
         let row = row.trim_ascii();
         if row.first() != Some(&b'{') || row.last() != Some(&b'}') {
             return false;
         }
-        let row = &*id_first(row);
+        let row = &*move_id_first(row);
         let start = self.body.len();
-        let own = row.strip_prefix(ID).and_then(|rest| {
-            let end = end_of_text(rest).filter(|end| *end > 0)?;
-            // A comma, if more follows.
-            let more = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
-            Some((&rest[..end], more))
+        let explicit_id = row.strip_prefix(ID_PREFIX).and_then(|rest| {
+            let end = find_closing_quote(rest).filter(|end| *end > 0)?;
+            // Skip the comma if more fields follow.
+            let fields = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
+            Some((&rest[..end], fields))
         });
         self.body.extend_from_slice(b"{\"create\":{\"_id\":\"");
-        let source = if let Some((own, more)) = own {
-            self.body.extend_from_slice(own);
-            more
+        let source = if let Some((id, fields)) = explicit_id {
+            self.body.extend_from_slice(id);
+            fields
         } else {
-            self.body.extend_from_slice(id().as_bytes());
+            self.body.extend_from_slice(default_id().as_bytes());
             &row[1..]
         };
         self.body.extend_from_slice(b"\"}}\n{");
-        let begins = self.body.len() - 1;
+        let source_start = self.body.len() - 1;
         self.body.extend_from_slice(source);
         self.body.push(b'\n');
-        self.documents.push(Document { start, source: begins, end: self.body.len(), line });
+        self.documents.push(Document { start, source: source_start, end: self.body.len(), line });
         true
     }
 
-    /// How many bytes the request has.
+    /// Returns the size of the request body in bytes.
     pub fn bytes(&self) -> usize {
         self.body.len()
     }
 
-    /// Its documents.
+    /// Returns the documents in the order they were added.
     pub fn documents(&self) -> &[Document] {
         &self.documents
     }
 
-    /// Takes all out, and keeps the room.
+    /// Removes all documents and keeps the allocated capacity.
     pub fn clear(&mut self) {
         self.body.clear();
         self.documents.clear();
     }
 
-    /// Lends the body to requests; it is given back by [`Bulk::take_back`].
-    pub(crate) fn lend(&mut self) -> Bytes {
+    /// Moves the body out, so that requests can share it. [`Bulk::restore_body`] puts it back.
+    pub(crate) fn take_body(&mut self) -> Bytes {
         std::mem::take(&mut self.body).into()
     }
 
-    pub(crate) fn take_back(&mut self, body: Bytes) {
+    pub(crate) fn restore_body(&mut self, body: Bytes) {
         self.body = body.into();
     }
 
-    /// The request for all documents of a body, or for some of them.
-    pub(crate) fn request(&self, body: &Bytes, which: &[usize]) -> Bytes {
-        if which.len() == self.documents.len() {
+    /// Returns a request body with the documents at `indices`.
+    pub(crate) fn request_body(&self, body: &Bytes, indices: &[usize]) -> Bytes {
+        if indices.len() == self.documents.len() {
             return body.clone();
         }
-        let mut some = Vec::new();
-        for at in which {
-            some.extend_from_slice(&body[self.documents[*at].start..self.documents[*at].end]);
+        let mut subset = Vec::new();
+        for index in indices {
+            subset.extend_from_slice(&body[self.documents[*index].start..self.documents[*index].end]);
         }
-        some.into()
+        subset.into()
     }
 
-    /// The row a document came from, with its id.
-    pub fn row(&self, at: usize) -> Vec<u8> {
-        let Document { start, source, end, .. } = self.documents[at];
+    /// Reconstructs the input row of a document, with its `_id` as the first field.
+    pub fn row(&self, index: usize) -> Vec<u8> {
+        let Document { start, source, end, .. } = self.documents[index];
         let id: Range<usize> = start + b"{\"create\":".len()..source - b"}}\n".len();
         let rest = &self.body[source + 1..end - 1];
         let comma: &[u8] = if rest.trim_ascii_start().starts_with(b"}") { b"" } else { b"," };
@@ -105,39 +106,39 @@ impl Bulk {
     }
 }
 
-/// Where the quote is that ends a string, of what stands behind the one that begins it.
-fn end_of_text(rest: &[u8]) -> Option<usize> {
-    let mut at = 0;
+/// Finds the closing quote of a JSON string. `rest` starts after the opening quote.
+fn find_closing_quote(rest: &[u8]) -> Option<usize> {
+    let mut offset = 0;
     loop {
-        at += memchr::memchr2(b'"', b'\\', rest.get(at..)?)?;
-        if rest[at] == b'"' {
-            return Some(at);
+        offset += memchr::memchr2(b'"', b'\\', rest.get(offset..)?)?;
+        if rest[offset] == b'"' {
+            return Some(offset);
         }
-        at += 2;
+        offset += 2;
     }
 }
 
-/// The row as log-parse writes it, where others write an id with spaces, behind other fields, or
-/// as a number.
-fn id_first(row: &[u8]) -> Cow<'_, [u8]> {
-    if row.starts_with(ID) || memchr::memmem::find(row, b"\"_id\"").is_none() {
+/// Normalizes a row so that it starts with a string `_id`, as log-parse writes it. Other producers put spaces
+/// around the ID, place it after other fields, or write it as a number.
+fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
+    if row.starts_with(ID_PREFIX) || memchr::memmem::find(row, b"\"_id\"").is_none() {
         return row.into();
     }
     let (mut id, mut rest) = (None, Vec::new());
-    let read = ndjson::for_each_field(row, |name, value| {
-        let written = match value {
+    let parsed = ndjson::for_each_field(row, |name, value| {
+        let raw = match value {
             Value::Missing | Value::Null => "null",
-            Value::Bool(is) => ["false", "true"][usize::from(is)],
+            Value::Bool(flag) => ["false", "true"][usize::from(flag)],
             Value::Text(text) => text.quoted(),
             Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
         };
         match (name.as_plain_str(), value) {
             (Some("_id"), Value::Text(text)) => id = Some(text.quoted().to_owned()),
             (Some("_id"), Value::Number(text)) => id = Some(format!("\"{text}\"")),
-            _ => rest.extend([",", name.quoted(), ":", written]),
+            _ => rest.extend([",", name.quoted(), ":", raw]),
         }
     });
-    match id.filter(|_| read.is_ok()) {
+    match id.filter(|_| parsed.is_ok()) {
         Some(id) => ["{\"_id\":", &id, &rest.concat(), "}"].concat().into_bytes().into(),
         None => row.into(),
     }
@@ -156,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn an_id_stands_outside_its_document_and_comes_back_with_the_row() {
+    fn moves_the_id_to_the_action_line_and_restores_it_in_the_row() {
         let rows = [r#"{"_id":"a1","m":1}"#, r#"{"m":2}"#, r#"{"_id":"b"}"#, "{}", r#"{"_id":"c\"","m":1}"#];
         let mut bulk = bulk(&rows);
-        let body = bulk.lend();
-        let request = String::from_utf8(bulk.request(&body, &[0, 1, 2, 3, 4]).to_vec()).unwrap();
-        assert_eq!(bulk.request(&body, &[1]), "{\"create\":{\"_id\":\"n1\"}}\n{\"m\":2}\n");
-        bulk.take_back(body);
+        let body = bulk.take_body();
+        let request = String::from_utf8(bulk.request_body(&body, &[0, 1, 2, 3, 4]).to_vec()).unwrap();
+        assert_eq!(bulk.request_body(&body, &[1]), "{\"create\":{\"_id\":\"n1\"}}\n{\"m\":2}\n");
+        bulk.restore_body(body);
         let lines: Vec<_> = request.lines().collect();
         assert_eq!(
             lines[..4],
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_one_however_and_wherever_it_is_written() {
+    fn finds_the_id_in_any_position_or_notation() {
         let row = r#"{"_id":"7","a":[1, "_id"],"b":{"_id":2},"c":1.50,"d":null}"#;
         for other in [
             r#"{"_id": "7", "a": [1, "_id"], "b": {"_id":2}, "c": 1.50, "d": null}"#,
@@ -184,12 +185,12 @@ mod tests {
         ] {
             assert_eq!(String::from_utf8(bulk(&[other]).row(0)).unwrap(), row);
         }
-        // The server says what is wrong with these.
+        // An ID of another type stays in the source, for the server to reject.
         assert_eq!(bulk(&[r#"{"a":1,"_id":[7]}"#]).row(0), br#"{"_id":"n0","a":1,"_id":[7]}"#);
     }
 
     #[test]
-    fn what_is_no_object_is_not_added() {
+    fn rejects_rows_that_are_not_objects() {
         for row in ["", "7", "[1]", "{\"a\":1", "x}"] {
             assert!(!Bulk::default().add(row.as_bytes(), 1, String::new), "{row}");
         }

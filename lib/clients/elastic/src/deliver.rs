@@ -1,4 +1,4 @@
-//! Sending until all is said.
+//! Sends a bulk request and retries until every document has a final outcome.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -11,43 +11,44 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http_client::{Client, Request, percent_encode};
 
-use crate::answer::{Outcome, PATHS, outcomes};
 use crate::bulk::Bulk;
+use crate::response::{FILTER_PATH, Outcome, parse_outcomes};
 
-/// An outcome is some thirty bytes, an error some hundreds.
-const ANSWER_BYTES: u64 = 256 << 20;
-/// The first pause between tries, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(20));
-/// A document that is answered with an error of the server so often, while all others are taken, is its cause.
-const ERRORS: u32 = 6;
-/// After so many tries, some seconds, somebody should know.
-const TOLD: u32 = 4;
-/// If so many documents are refused one by one and none is taken, it is not for what is in them.
-const ALONE: u32 = 8;
+/// The size limit of a response. An item takes about 30 bytes, or a few hundred with an error.
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+/// The initial and the maximum delay between retries.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(20));
+/// A document that still gets status 500 after this many retries, while all others are accepted, is
+/// considered the cause.
+const MAX_SERVER_ERROR_RETRIES: u32 = 6;
+/// The number of retries without progress, a few seconds, after which the caller is notified.
+const RETRIES_BEFORE_WARNING: u32 = 4;
+/// If this many single-document requests get status 400 and none succeeds, the documents are not the cause.
+const MAX_SINGLE_REJECTIONS: u32 = 8;
 
-/// Why documents are not there.
+/// An error that stops the delivery of a bulk request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The server does not answer as it should.
+    /// An HTTP request failed permanently.
     #[error(transparent)]
     Http(#[from] http_client::Error),
-    /// We may not write there.
+    /// The client is not authorized to write to the index.
     #[error("auth: {0}")]
     Forbidden(String),
-    /// The server takes nothing, whatever it is.
+    /// The server rejects every document, regardless of its contents.
     #[error("the server accepts no documents: {0}")]
-    Nothing(String),
-    /// It could not for so long.
+    RejectsAll(String),
+    /// Retries made no progress for this many seconds; the text is the last error.
     #[error("the server accepted no documents for {0} s: {1}")]
-    GaveUp(u64, String),
+    RetryTimeout(u64, String),
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
             Self::Http(error) => error.kind(),
-            Self::Forbidden(_) | Self::Nothing(_) => FaultKind::Invalid,
-            Self::GaveUp(..) => FaultKind::Unavailable,
+            Self::Forbidden(_) | Self::RejectsAll(_) => FaultKind::Invalid,
+            Self::RetryTimeout(..) => FaultKind::Unavailable,
         }
     }
 
@@ -63,193 +64,216 @@ impl Fault for Error {
     }
 }
 
-/// A document the server will never take.
+/// A document that the server rejected permanently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
-    /// Which one of the bulk.
-    pub at: usize,
+pub struct Rejection {
+    /// The document's index in the [`Bulk`].
+    pub index: usize,
     /// The server's reason.
-    pub why: String,
+    pub reason: String,
 }
 
-/// What became of a bulk.
+/// The counts and rejections from delivering one [`Bulk`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Delivered {
-    /// Documents that are there now.
+pub struct DeliveryReport {
+    /// The number of documents indexed.
     pub created: u64,
-    /// Those whose id was there already.
+    /// The number of documents whose ID already existed.
     pub duplicates: u64,
-    /// Those it refused.
-    pub refused: Vec<Refused>,
-    /// How many were sent more than once.
-    pub again: u64,
-    /// How much went over the wire.
+    /// The documents that were rejected permanently.
+    pub rejected: Vec<Rejection>,
+    /// The number of document retries.
+    pub retried: u64,
+    /// The total size of the request bodies, after compression.
     pub sent_bytes: u64,
 }
 
-/// An index or a data stream of a server.
+/// A client for one index or data stream.
 #[derive(Debug)]
 pub struct Index {
     client: Client,
     url: String,
-    /// How long an answer may take.
-    attempt: Duration,
-    /// How long nothing may get on.
-    patience: Duration,
+    /// The timeout of one request.
+    request_timeout: Duration,
+    /// The longest time to retry without progress.
+    retry_timeout: Duration,
     gzip: bool,
-    /// How many were refused one by one since one was taken.
-    alone: AtomicU32,
+    /// The number of single-document requests rejected since a document was last accepted.
+    single_rejections: AtomicU32,
 }
 
 impl Index {
-    /// One of a server; its URL ends without a slash.
+    /// Creates a client for `index`. The URL `server` must not end with a slash.
     pub fn new(
         client: Client,
         server: &str,
         index: &str,
-        attempt: Duration,
-        patience: Duration,
+        request_timeout: Duration,
+        retry_timeout: Duration,
         gzip: bool,
     ) -> Self {
-        let url = format!("{server}/{}/_bulk?{PATHS}", percent_encode(index, ""));
-        Self { client, url, attempt, patience, gzip, alone: AtomicU32::new(0) }
+        let url = format!("{server}/{}/_bulk?{FILTER_PATH}", percent_encode(index, ""));
+        Self { client, url, request_timeout, retry_timeout, gzip, single_rejections: AtomicU32::new(0) }
     }
 
-    /// Sends documents until each has its outcome. Says once why, if nothing gets on for some seconds.
+    /// Sends the documents until each has a final outcome. Calls `on_stall` once with the reason if there is
+    /// no progress for a few seconds.
     ///
     /// # Errors
-    /// Fails if we may not, or nothing got on for so long. What was taken until then is taken.
-    pub fn deliver(&self, bulk: &mut Bulk, stalled: impl Fn(&str)) -> Result<Delivered, Error> {
-        let body = bulk.lend();
-        let delivered = self.all(bulk, &body, stalled);
-        bulk.take_back(body);
-        delivered
+    /// Fails if the client is not authorized, or if there is no progress within the retry timeout. Documents
+    /// accepted before the error remain indexed.
+    pub fn deliver(&self, bulk: &mut Bulk, on_stall: impl Fn(&str)) -> Result<DeliveryReport, Error> {
+        let body = bulk.take_body();
+        let report = self.send_with_retries(bulk, &body, on_stall);
+        bulk.restore_body(body);
+        report
     }
 
-    fn all(&self, bulk: &Bulk, body: &Bytes, stalled: impl Fn(&str)) -> Result<Delivered, Error> {
-        let mut delivered = Delivered::default();
-        let mut waits = Waits { since: Instant::now(), tries: 0, patience: self.patience, stalled };
-        let mut work = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
-        while let Some(which) = work.pop().filter(|which| !which.is_empty()) {
-            let told = self.send(bulk.request(body, &which), &mut delivered.sent_bytes);
-            let (later, why, asked) = match told {
-                Ok(told) if told.len() == which.len() => {
-                    let taken = delivered.created + delivered.duplicates;
-                    let (later, why) = note(&mut delivered, &which, told, waits.tries)?;
-                    if delivered.created + delivered.duplicates > taken {
-                        self.alone.store(0, Ordering::Relaxed);
+    fn send_with_retries(
+        &self,
+        bulk: &Bulk,
+        body: &Bytes,
+        on_stall: impl Fn(&str),
+    ) -> Result<DeliveryReport, Error> {
+        let mut report = DeliveryReport::default();
+        let mut backoff = Backoff {
+            last_progress_at: Instant::now(),
+            tries: 0,
+            retry_timeout: self.retry_timeout,
+            on_stall,
+        };
+        let mut pending = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
+        while let Some(indices) = pending.pop().filter(|indices| !indices.is_empty()) {
+            let result = self.send(bulk.request_body(body, &indices), &mut report.sent_bytes);
+            let (to_retry, reason, retry_after) = match result {
+                Ok(outcomes) if outcomes.len() == indices.len() => {
+                    let accepted_before = report.created + report.duplicates;
+                    let (to_retry, reason) = record_outcomes(&mut report, &indices, outcomes, backoff.tries)?;
+                    if report.created + report.duplicates > accepted_before {
+                        self.single_rejections.store(0, Ordering::Relaxed);
                     }
-                    if later.len() < which.len() {
-                        waits.got_on();
+                    if to_retry.len() < indices.len() {
+                        backoff.reset();
                     }
-                    (later, why, None)
+                    (to_retry, reason, None)
                 }
-                Ok(told) => {
-                    (which.clone(), format!("{} outcomes for {} documents", told.len(), which.len()), None)
-                }
-                // Too much at once, or one of them is no document at all: which one, halves tell.
+                Ok(outcomes) => (
+                    indices.clone(),
+                    format!("{} outcomes for {} documents", outcomes.len(), indices.len()),
+                    None,
+                ),
+                // The request is too large or has a malformed document. Bisect to find the cause.
                 Err(http_client::Error::Status { status: status @ (400 | 413), text, .. }) => {
-                    if let [at] = which[..] {
-                        if status == 400 && self.alone.fetch_add(1, Ordering::Relaxed) >= ALONE {
-                            return Err(Error::Nothing(text));
+                    if let [index] = indices[..] {
+                        if status == 400
+                            && self.single_rejections.fetch_add(1, Ordering::Relaxed) >= MAX_SINGLE_REJECTIONS
+                        {
+                            return Err(Error::RejectsAll(text));
                         }
-                        delivered.refused.push(Refused { at, why: format!("answered {status}: {text}") });
+                        report
+                            .rejected
+                            .push(Rejection { index, reason: format!("answered {status}: {text}") });
                     } else {
-                        let (first, second) = which.split_at(which.len() / 2);
-                        work.extend([second.to_vec(), first.to_vec()]);
+                        let (first, second) = indices.split_at(indices.len() / 2);
+                        pending.extend([second.to_vec(), first.to_vec()]);
                     }
                     continue;
                 }
-                // A slow server has less at a time.
-                Err(http_client::Error::Timeout) if which.len() > 1 => {
-                    waits.wait("no answer in time", None)?;
-                    let (first, second) = which.split_at(which.len() / 2);
-                    work.extend([second.to_vec(), first.to_vec()]);
+                // Send smaller requests to a slow server.
+                Err(http_client::Error::Timeout) if indices.len() > 1 => {
+                    backoff.wait("no answer in time", None)?;
+                    let (first, second) = indices.split_at(indices.len() / 2);
+                    pending.extend([second.to_vec(), first.to_vec()]);
                     continue;
                 }
                 Err(error)
                     if error.kind() == FaultKind::Unavailable
                         || matches!(error, http_client::Error::InvalidBody(_)) =>
                 {
-                    (which.clone(), error.to_string(), error.retry_after())
+                    (indices.clone(), error.to_string(), error.retry_after())
                 }
                 Err(error) => return Err(error.into()),
             };
-            if !later.is_empty() {
-                delivered.again += later.len() as u64;
-                waits.wait(&why, asked)?;
-                work.push(later);
+            if !to_retry.is_empty() {
+                report.retried += to_retry.len() as u64;
+                backoff.wait(&reason, retry_after)?;
+                pending.push(to_retry);
             }
         }
-        Ok(delivered)
+        Ok(report)
     }
 
     fn send(&self, body: Bytes, sent_bytes: &mut u64) -> http_client::Result<Vec<Outcome>> {
         let mut request = Request::new("POST", &self.url).header("content-type", "application/x-ndjson");
         let body = if self.gzip {
             request = request.header("content-encoding", "gzip");
-            let mut packed = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
-            packed.write_all(&body).and_then(|()| packed.finish()).map_err(http_client::Error::Local)?.into()
+            let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
+            encoder
+                .write_all(&body)
+                .and_then(|()| encoder.finish())
+                .map_err(http_client::Error::Local)?
+                .into()
         } else {
             body
         };
         *sent_bytes += body.len() as u64;
-        let answer = self.client.send(&request.body(body), Instant::now() + self.attempt)?;
-        let answer = answer.error_for_status()?.bytes(ANSWER_BYTES)?;
-        outcomes(&answer).map_err(|error| http_client::Error::InvalidBody(error.to_string()))
+        let response = self.client.send(&request.body(body), Instant::now() + self.request_timeout)?;
+        let response = response.error_for_status()?.bytes(MAX_RESPONSE_BYTES)?;
+        parse_outcomes(&response).map_err(|error| http_client::Error::InvalidBody(error.to_string()))
     }
 }
 
-/// Notes outcomes; which documents are to be sent again, and why.
-fn note(
-    delivered: &mut Delivered,
-    which: &[usize],
-    told: Vec<Outcome>,
+/// Adds outcomes to `report`. Returns the documents to retry and the reason for the last of them.
+fn record_outcomes(
+    report: &mut DeliveryReport,
+    indices: &[usize],
+    outcomes: Vec<Outcome>,
     tries: u32,
 ) -> Result<(Vec<usize>, String), Error> {
-    let (mut later, mut last) = (Vec::new(), String::new());
-    let is_alone = told.iter().all(|outcome| matches!(outcome, Outcome::Later(_)));
-    for (at, outcome) in which.iter().copied().zip(told) {
+    let (mut to_retry, mut last_reason) = (Vec::new(), String::new());
+    let all_retryable = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Retryable(_)));
+    for (index, outcome) in indices.iter().copied().zip(outcomes) {
         match outcome {
-            Outcome::Created => delivered.created += 1,
-            Outcome::Duplicate => delivered.duplicates += 1,
-            Outcome::Refused(why) => delivered.refused.push(Refused { at, why }),
-            Outcome::Failed(why) if is_alone && tries >= ERRORS => {
-                delivered.refused.push(Refused { at, why });
+            Outcome::Created => report.created += 1,
+            Outcome::Duplicate => report.duplicates += 1,
+            Outcome::Rejected(reason) => report.rejected.push(Rejection { index, reason }),
+            Outcome::ServerError(reason) if all_retryable && tries >= MAX_SERVER_ERROR_RETRIES => {
+                report.rejected.push(Rejection { index, reason });
             }
-            Outcome::Later(why) | Outcome::Failed(why) => {
-                later.push(at);
-                last = why;
+            Outcome::Retryable(reason) | Outcome::ServerError(reason) => {
+                to_retry.push(index);
+                last_reason = reason;
             }
-            Outcome::Forbidden(why) => return Err(Error::Forbidden(why)),
+            Outcome::Forbidden(reason) => return Err(Error::Forbidden(reason)),
         }
     }
-    Ok((later, last))
+    Ok((to_retry, last_reason))
 }
 
-/// Longer and longer pauses, as long as nothing gets on.
-struct Waits<F> {
-    since: Instant,
+/// Retry delays that grow until a request makes progress.
+struct Backoff<F> {
+    last_progress_at: Instant,
     tries: u32,
-    patience: Duration,
-    stalled: F,
+    retry_timeout: Duration,
+    on_stall: F,
 }
 
-impl<F: Fn(&str)> Waits<F> {
-    fn got_on(&mut self) {
-        (self.since, self.tries) = (Instant::now(), 0);
+impl<F: Fn(&str)> Backoff<F> {
+    fn reset(&mut self) {
+        (self.last_progress_at, self.tries) = (Instant::now(), 0);
     }
 
-    fn wait(&mut self, why: &str, asked: Option<Duration>) -> Result<(), Error> {
+    fn wait(&mut self, reason: &str, retry_after: Option<Duration>) -> Result<(), Error> {
         self.tries += 1;
-        let pause = asked.unwrap_or_else(|| process::backoff_delay(PAUSES.0, PAUSES.1, self.tries));
-        if self.since.elapsed() + pause > self.patience {
-            return Err(Error::GaveUp(self.since.elapsed().as_secs(), why.to_owned()));
+        let delay = retry_after
+            .unwrap_or_else(|| process::backoff_delay(BACKOFF_RANGE.0, BACKOFF_RANGE.1, self.tries));
+        if self.last_progress_at.elapsed() + delay > self.retry_timeout {
+            return Err(Error::RetryTimeout(self.last_progress_at.elapsed().as_secs(), reason.to_owned()));
         }
-        if self.tries == TOLD {
-            (self.stalled)(why);
+        if self.tries == RETRIES_BEFORE_WARNING {
+            (self.on_stall)(reason);
         }
-        thread::sleep(pause);
+        thread::sleep(delay);
         Ok(())
     }
 }

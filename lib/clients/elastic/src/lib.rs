@@ -1,16 +1,17 @@
-//! Documents for Elasticsearch and `OpenSearch`, each with its outcome.
+//! A bulk API client for Elasticsearch and `OpenSearch` that tracks the outcome of each document.
 //!
-//! A [`Bulk`] holds documents as the server wants them. [`Index::deliver`] sends it until the server has
-//! said of each what became of it: created, there already, or refused, and why. What a server cannot take
-//! now is sent again, and nothing else: whole requests after 429 or 503, single documents after the same,
-//! halves after 413. Documents have ids, so that whatever is sent twice is there once.
+//! A [`Bulk`] holds documents in the request format. [`Index::deliver`] sends it until every document has a
+//! final [`Outcome`]: created, duplicate, or rejected with a reason. Only the documents that failed
+//! transiently are retried: a whole request after 429 or 503, single documents after the same item statuses,
+//! and the two halves of a request after 413. Every document has an ID, so one that is sent twice is stored
+//! once.
 //!
 //! <https://www.elastic.co/docs/api/doc/elasticsearch/operation/operation-bulk>
 
-mod answer;
 mod bulk;
 mod deliver;
+mod response;
 
-pub use answer::{Outcome, outcomes};
 pub use bulk::{Bulk, Document};
-pub use deliver::{Delivered, Error, Index, Refused};
+pub use deliver::{DeliveryReport, Error, Index, Rejection};
+pub use response::{Outcome, parse_outcomes};

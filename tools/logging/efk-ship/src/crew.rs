@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use elastic::{Bulk, Delivered, Index};
+use elastic::{Bulk, DeliveryReport, Index};
 use process::StopSignal;
 
 /// Once the end was asked for, what is on its way may take so long.
@@ -15,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(7);
 const TICK: Duration = Duration::from_millis(100);
 
 /// A bulk whose documents all have their outcome, or an error.
-type Done = (Bulk, Result<Delivered, elastic::Error>);
+type Done = (Bulk, Result<DeliveryReport, elastic::Error>);
 
 /// Those who send.
 pub(crate) struct Crew {

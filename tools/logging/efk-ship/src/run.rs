@@ -5,7 +5,7 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use cli::{Batch, Context, Error, Rejects};
-use elastic::{Bulk, Index, Refused};
+use elastic::{Bulk, Index, Rejection};
 use http_client::Client;
 use ndjson::{Line, LineReader};
 use process::{Linger, StopSignal};
@@ -154,9 +154,9 @@ impl Run {
         let delivered = told.doing(SENDING)?;
         self.counts.created += delivered.created;
         self.counts.duplicates += delivered.duplicates;
-        self.counts.again += delivered.again;
+        self.counts.again += delivered.retried;
         self.counts.sent_bytes += delivered.sent_bytes;
-        for Refused { at, why } in delivered.refused {
+        for Rejection { index: at, reason: why } in delivered.rejected {
             let row = bulk.row(at);
             self.reject(RowError::whole_row(why).into_reject(
                 bulk.documents()[at].line,
