@@ -8,7 +8,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     match kubernetes::Config::parse(text, Path::new("/nowhere")) {
         Ok(config) => assert!(config.server().starts_with("http") && !config.host().is_empty()),
         Err(error) => {
-            let reasons = error.reasons();
+            let reasons = error.messages();
             assert!(!reasons.is_empty() && reasons.iter().all(|reason| reason.starts_with("line ")));
         }
     }

@@ -1,4 +1,4 @@
-//! Asking an API server.
+//! Requests to the API server: reads, writes, pagination, and retries after throttling.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -12,32 +12,32 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::{Config, Error, Events, Result, Version};
+use crate::{Config, Error, Result, Version, WatchStream};
 
-/// Far above any single object, or a page of a list.
-const BODY_BYTES: u64 = 64 << 20;
-/// Far above any refusal, and any list of health checks.
-const WORDS_BYTES: u64 = 256 << 10;
-/// So many objects a page.
-const PAGE: usize = 500;
-/// Far above any cluster: a list that never ends is none.
-const PAGES: usize = 1000;
-/// An overloaded server is asked again so often.
-const TRIES: usize = 4;
-/// The longest a server may send us away for; who asks for more gets no second try.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The size limit for a response, far above any single object or list page.
+const MAX_BODY_BYTES: u64 = 64 << 20;
+/// The size limit for an error response or a list of health checks.
+const MAX_STATUS_BYTES: u64 = 256 << 10;
+/// The number of objects requested per list page.
+const PAGE_SIZE: usize = 500;
+/// Ends a list that never finishes. Far above what any cluster needs.
+const MAX_PAGES: usize = 1000;
+/// The number of attempts for a request that the server throttles.
+const MAX_ATTEMPTS: usize = 4;
+/// A request is not retried if the server's `Retry-After` is longer than this.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// Makes calls to one API server; connections are kept between them.
+/// A client for one API server. It reuses connections between calls.
 #[derive(Clone, Debug)]
 pub struct Client {
     http: http_client::Client,
     server: String,
 }
 
-/// What a health endpoint such as `/readyz` says.
+/// The response of a health endpoint such as `/readyz`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
-    /// Whether it says yes.
+    /// Whether the endpoint reported success (status 200).
     pub ok: bool,
     /// The HTTP status.
     pub status: u16,
@@ -48,10 +48,10 @@ pub struct Health {
 }
 
 impl Health {
-    /// From the text of `?verbose`: a line `[+]NAME ok` or `[-]NAME failed: …` a check.
+    /// Parses `?verbose` output, which has one line per check: `[+]NAME ok` or `[-]NAME failed: …`.
     pub(crate) fn parse(status: u16, text: &str) -> Self {
-        let names = |mark: &str| {
-            let lines = text.lines().filter_map(|line| line.trim().strip_prefix(mark));
+        let names = |prefix: &str| {
+            let lines = text.lines().filter_map(|line| line.trim().strip_prefix(prefix));
             lines.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
         };
         Self { ok: status == 200, status, passed: names("[+]"), failed: names("[-]") }
@@ -59,7 +59,7 @@ impl Health {
 }
 
 impl Client {
-    /// A client of the server a kubeconfig names.
+    /// Creates a client for the server of a kubeconfig.
     ///
     /// # Errors
     /// Fails if the certificates or the key cannot be used.
@@ -68,67 +68,68 @@ impl Client {
         Ok(Self { http, server: config.url.clone() })
     }
 
-    /// The same client, whose calls end once the end is asked for.
+    /// Returns a client whose calls are aborted when a stop is requested.
     #[must_use]
     pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
         Self { http: self.http.with_stop(stop), server: self.server.clone() }
     }
 
-    /// Where it asks.
+    /// Returns the base URL of the requests.
     pub fn server(&self) -> &str {
         &self.server
     }
 
-    /// One object.
+    /// Gets one object.
     ///
     /// # Errors
-    /// Fails if there is none, the server says no, or does not answer by the deadline.
+    /// Fails if the object does not exist, or the server returns an error or does not respond by the
+    /// deadline.
     pub fn get<T: DeserializeOwned>(&self, path: &str, deadline: Instant) -> Result<T> {
-        Ok(self.call(&self.request("GET", path), deadline, true)?.json(BODY_BYTES)?)
+        Ok(self.send(&self.request("GET", path), deadline, true)?.json(MAX_BODY_BYTES)?)
     }
 
-    /// All objects of a list, page by page; `query` selects, such as
-    /// `fieldSelector=spec.nodeName%3Dcp1`, and may be empty.
+    /// Lists objects across all pages. `query` may be empty or hold selectors, such as
+    /// `fieldSelector=spec.nodeName%3Dcp1`.
     ///
     /// # Errors
-    /// Fails if the server says no, or is not done by the deadline.
+    /// Fails if the server returns an error or the list is not complete by the deadline.
     pub fn list<T: DeserializeOwned>(&self, path: &str, query: &str, deadline: Instant) -> Result<Vec<T>> {
-        let mut found = Vec::new();
-        let mut next = String::new();
-        for _ in 0..PAGES {
-            let more = if next.is_empty() {
+        let mut items = Vec::new();
+        let mut continue_token = String::new();
+        for _ in 0..MAX_PAGES {
+            let continue_param = if continue_token.is_empty() {
                 String::new()
             } else {
-                format!("&continue={}", percent_encode(&next, ""))
+                format!("&continue={}", percent_encode(&continue_token, ""))
             };
-            let and = if query.is_empty() { String::new() } else { format!("&{query}") };
-            let page: Page<T> = self.get(&format!("{path}?limit={PAGE}{and}{more}"), deadline)?;
-            found.extend(page.items.unwrap_or_default());
-            next = page.metadata.next.unwrap_or_default();
-            if next.is_empty() {
-                return Ok(found);
+            let selectors = if query.is_empty() { String::new() } else { format!("&{query}") };
+            let page: ListPage<T> =
+                self.get(&format!("{path}?limit={PAGE_SIZE}{selectors}{continue_param}"), deadline)?;
+            items.extend(page.items.unwrap_or_default());
+            continue_token = page.metadata.continue_token.unwrap_or_default();
+            if continue_token.is_empty() {
+                return Ok(items);
             }
         }
         Err(http_client::Error::InvalidBody("a list without end".to_owned()).into())
     }
 
-    /// Changes of the objects of a list from `version` on, a resource version; `query` selects as for
-    /// [`Client::list`].
+    /// Watches a list for changes after the resource version `version`. `query` is as for [`Client::list`].
     ///
     /// # Errors
-    /// As [`Client::get`]. A version that is too old is refused here, or by the first event.
+    /// As [`Client::get`]. An expired resource version fails either here or as the first event.
     pub fn watch<T: DeserializeOwned>(
         &self,
         path: &str,
         query: &str,
         version: &str,
         deadline: Instant,
-    ) -> Result<Events<T>> {
+    ) -> Result<WatchStream<T>> {
         let path = format!("{path}?watch=1&resourceVersion={}&{query}", percent_encode(version, ""));
-        Ok(Events::new(self.call(&self.request("GET", &path), deadline, true)?))
+        Ok(WatchStream::new(self.send(&self.request("GET", &path), deadline, true)?))
     }
 
-    /// Which version the server is.
+    /// Returns the server's version.
     ///
     /// # Errors
     /// As [`Client::get`].
@@ -136,90 +137,99 @@ impl Client {
         self.get("/version", deadline)
     }
 
-    /// The server's clock, to the second; `None` if it does not say.
+    /// Returns the server's time to the second, or `None` if the response has no `Date` header.
     ///
     /// # Errors
-    /// Fails if the server does not answer by the deadline.
-    pub fn date(&self, deadline: Instant) -> Result<Option<SystemTime>> {
+    /// Fails if the server does not respond by the deadline.
+    pub fn server_time(&self, deadline: Instant) -> Result<Option<SystemTime>> {
         Ok(self.http.send(&self.request("GET", "/version"), deadline)?.date())
     }
 
-    /// What a health endpoint says, such as `/readyz`; no is an answer too.
+    /// Queries a health endpoint such as `/readyz`. An unhealthy server is a result, not an error.
     ///
     /// # Errors
-    /// Fails if the server does not let us ask, or does not answer by the deadline.
+    /// Fails if the server denies the request or does not respond by the deadline.
     pub fn health(&self, path: &str, deadline: Instant) -> Result<Health> {
-        let answer = self.http.send(&self.request("GET", &format!("{path}?verbose")), deadline)?;
-        let status = answer.status();
+        let response = self.http.send(&self.request("GET", &format!("{path}?verbose")), deadline)?;
+        let status = response.status();
         if status != 200 && status != 500 {
-            return Err(refusal(answer));
+            return Err(api_error(response));
         }
-        Ok(Health::parse(status, &answer.text(WORDS_BYTES)?))
+        Ok(Health::parse(status, &response.text(MAX_STATUS_BYTES)?))
     }
 
-    /// Changes an object (a JSON merge patch, RFC 7396).
+    /// Applies a JSON merge patch (RFC 7396) to an object.
     ///
     /// # Errors
     /// As [`Client::get`].
-    pub fn patch<T: DeserializeOwned>(&self, path: &str, change: &Value, deadline: Instant) -> Result<T> {
+    pub fn patch<T: DeserializeOwned>(&self, path: &str, patch: &Value, deadline: Instant) -> Result<T> {
         let request = self.request("PATCH", path).header("content-type", "application/merge-patch+json");
-        Ok(self.call(&request.body(change.to_string()), deadline, true)?.json(BODY_BYTES)?)
+        Ok(self.send(&request.body(patch.to_string()), deadline, true)?.json(MAX_BODY_BYTES)?)
     }
 
-    /// Makes an object; 409 if one has its name.
+    /// Creates an object. The server responds with 409 if the name is taken.
     ///
     /// # Errors
     /// As [`Client::get`].
     pub fn create(&self, path: &str, object: &Value, deadline: Instant) -> Result<()> {
         let request = self.request("POST", path).header("content-type", "application/json");
-        self.call(&request.body(object.to_string()), deadline, true).map(drop)
+        self.send(&request.body(object.to_string()), deadline, true).map(drop)
     }
 
-    /// Asks a pod to go, if the disruption budgets allow it: an error whose
-    /// word is `budget` says not now.
+    /// Evicts a pod. If a disruption budget forbids that at the moment, the error's code is `budget`.
     ///
     /// # Errors
     /// As [`Client::get`].
-    pub fn evict(&self, pod: &crate::Pod, grace_s: Option<u32>, deadline: Instant) -> Result<()> {
+    pub fn evict(&self, pod: &crate::Pod, grace_period_secs: Option<u32>, deadline: Instant) -> Result<()> {
         let body = json!({
             "apiVersion": "policy/v1",
             "kind": "Eviction",
             "metadata": {"name": pod.metadata.name, "namespace": pod.metadata.namespace},
-            "deleteOptions": options(&pod.metadata.uid, grace_s),
+            "deleteOptions": delete_options(&pod.metadata.uid, grace_period_secs),
         });
         let path = format!("{}/eviction", pod.path());
         let request = self.request("POST", &path).header("content-type", "application/json");
-        self.call(&request.body(body.to_string()), deadline, false).map(drop)
+        self.send(&request.body(body.to_string()), deadline, false).map(drop)
     }
 
-    /// Deletes the object with this uid, and not its successor of the same name.
+    /// Deletes the object only if it has this UID, so that a replacement with the same name is safe.
     ///
     /// # Errors
-    /// As [`Client::get`]; 409 if the uid is another's.
-    pub fn delete(&self, path: &str, uid: &str, grace_s: Option<u32>, deadline: Instant) -> Result<()> {
+    /// As [`Client::get`]; 409 if the object has another UID.
+    pub fn delete(
+        &self,
+        path: &str,
+        uid: &str,
+        grace_period_secs: Option<u32>,
+        deadline: Instant,
+    ) -> Result<()> {
         let request = self.request("DELETE", path).header("content-type", "application/json");
-        self.call(&request.body(options(uid, grace_s).to_string()), deadline, true).map(drop)
+        self.send(&request.body(delete_options(uid, grace_period_secs).to_string()), deadline, true).map(drop)
     }
 
     fn request(&self, method: &str, path: &str) -> Request {
         Request::new(method, &format!("{}{path}", self.server)).header("accept", "application/json")
     }
 
-    /// A good answer. A server with too much to do (429) has done nothing: it is asked again.
-    fn call(&self, request: &Request, deadline: Instant, patient: bool) -> Result<Response> {
-        let mut tries = TRIES;
+    /// Sends a request and returns a successful response. A 429 is safe to retry, because the server has not
+    /// processed the request.
+    fn send(&self, request: &Request, deadline: Instant, retries_throttled: bool) -> Result<Response> {
+        let mut attempts_left = MAX_ATTEMPTS;
         loop {
-            let answer = self.http.send(request, deadline)?;
-            if (200..300).contains(&answer.status()) {
-                return Ok(answer);
+            let response = self.http.send(request, deadline)?;
+            if (200..300).contains(&response.status()) {
+                return Ok(response);
             }
-            tries -= 1;
-            match refusal(answer) {
-                Error::Refused { status: 429, retry_after: Some(wait), budget: false, .. }
-                    if patient && tries > 0 && wait <= PATIENCE && Instant::now() + wait < deadline =>
+            attempts_left -= 1;
+            match api_error(response) {
+                Error::Api { status: 429, retry_after: Some(wait), is_blocked_by_budget: false, .. }
+                    if retries_throttled
+                        && attempts_left > 0
+                        && wait <= MAX_RETRY_AFTER
+                        && Instant::now() + wait < deadline =>
                 {
                     thread::sleep(
-                        (wait + apart(wait)).min(deadline.saturating_duration_since(Instant::now())),
+                        (wait + jitter(wait)).min(deadline.saturating_duration_since(Instant::now())),
                     );
                 }
                 error => return Err(error),
@@ -228,72 +238,79 @@ impl Client {
     }
 }
 
-/// Up to a quarter of a wait: not all who were sent away come back at once.
-fn apart(wait: Duration) -> Duration {
-    // The keys of a RandomState are random: enough to keep clients apart.
+/// Returns a random delay of up to a quarter of `wait`, so that throttled clients do not all retry at once.
+fn jitter(wait: Duration) -> Duration {
+    // The random keys of a `RandomState` are good enough for jitter.
     let random = u32::try_from(RandomState::new().hash_one(wait) % 1_000).unwrap_or_default();
     wait / 4 * random / 1_000
 }
 
-/// What to delete: `uid` and no other.
-fn options(uid: &str, grace_s: Option<u32>) -> Value {
+/// Builds `DeleteOptions` with a precondition on the UID.
+fn delete_options(uid: &str, grace_period_secs: Option<u32>) -> Value {
     let mut options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
-    if let Some(seconds) = grace_s {
+    if let Some(seconds) = grace_period_secs {
         options["gracePeriodSeconds"] = seconds.into();
     }
     options
 }
 
-/// Why the server said no, in its own words.
-fn refusal(answer: Response) -> Error {
-    let (status, retry_after) = (answer.status(), answer.retry_after());
-    let body = answer.bytes(WORDS_BYTES).unwrap_or_default();
-    let said: Said = serde_json::from_slice(&body).unwrap_or_default();
-    let message = if said.message.is_empty() {
+/// Converts an error response to an [`Error`] that carries the server's reason and message.
+fn api_error(response: Response) -> Error {
+    let (status, retry_after) = (response.status(), response.retry_after());
+    let body = response.bytes(MAX_STATUS_BYTES).unwrap_or_default();
+    let api_status: Status = serde_json::from_slice(&body).unwrap_or_default();
+    let message = if api_status.message.is_empty() {
         String::from_utf8_lossy(&body).chars().take(200).collect()
     } else {
-        said.message
+        api_status.message
     };
     let message: String = message.split_whitespace().collect::<Vec<_>>().join(" ");
     let message = message.chars().filter(|c| !c.is_control()).take(1000).collect();
-    let budget = said.details.causes.iter().any(|cause| cause.reason == "DisruptionBudget");
-    let wait = said.details.retry_after_seconds.map(Duration::from_secs);
-    Error::Refused { status, reason: said.reason, message, budget, retry_after: retry_after.or(wait) }
+    let is_blocked_by_budget =
+        api_status.details.causes.iter().any(|cause| cause.reason == "DisruptionBudget");
+    let wait = api_status.details.retry_after_seconds.map(Duration::from_secs);
+    Error::Api {
+        status,
+        reason: api_status.reason,
+        message,
+        is_blocked_by_budget,
+        retry_after: retry_after.or(wait),
+    }
 }
 
 #[derive(Deserialize)]
-struct Page<T> {
+struct ListPage<T> {
     #[serde(default)]
-    metadata: PageMeta,
-    /// Go writes null for an empty list now and then.
+    metadata: ListMeta,
+    /// The Go server sometimes writes null for an empty list.
     items: Option<Vec<T>>,
 }
 
 #[derive(Default, Deserialize)]
-struct PageMeta {
+struct ListMeta {
     #[serde(rename = "continue")]
-    next: Option<String>,
+    continue_token: Option<String>,
 }
 
-/// A `Status`.
+/// The `Status` object of an error response.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Said {
+struct Status {
     message: String,
     reason: String,
-    details: Details,
+    details: StatusDetails,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Details {
+struct StatusDetails {
     retry_after_seconds: Option<u64>,
-    causes: Vec<Cause>,
+    causes: Vec<StatusCause>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Cause {
+struct StatusCause {
     reason: String,
 }
 
@@ -302,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checks_of_a_health_endpoint_are_told_apart_by_their_marks() {
+    fn parses_passed_and_failed_health_checks() {
         let text = "[+]ping ok\n[-]etcd failed: reason withheld\n[+]etcd-readiness ok\nreadyz check failed\n";
         let health = Health::parse(500, text);
         assert!(!health.ok);
@@ -311,18 +328,18 @@ mod tests {
     }
 
     #[test]
-    fn a_list_of_nothing_may_be_null_or_missing() {
+    fn accepts_null_or_missing_list_items() {
         for text in [r#"{"metadata": {}, "items": null}"#, "{}"] {
-            let page: Page<crate::Node> = serde_json::from_str(text).unwrap();
+            let page: ListPage<crate::Node> = serde_json::from_str(text).unwrap();
             assert!(page.items.unwrap_or_default().is_empty());
         }
     }
 
     #[test]
-    fn only_the_object_that_was_seen_is_deleted() {
-        let options = options("17", Some(0));
+    fn delete_options_have_a_uid_precondition() {
+        let options = delete_options("17", Some(0));
         assert_eq!(options["preconditions"]["uid"], "17");
         assert_eq!(options["gracePeriodSeconds"], 0);
-        assert!(super::options("17", None).get("gracePeriodSeconds").is_none());
+        assert!(super::delete_options("17", None).get("gracePeriodSeconds").is_none());
     }
 }

@@ -1,57 +1,57 @@
-//! What went wrong, and whether another try could help.
+//! Errors of the Kubernetes client, classified by whether a retry could help.
 
 use std::time::Duration;
 
 use fault::{Fault, FaultKind};
 use yaml::Problem;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a call has no answer, or not the one that was hoped for.
+/// An invalid kubeconfig or a failed API call.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The kubeconfig makes no sense; all that is wrong with it.
-    #[error("{}", told(.0))]
+    /// The kubeconfig is invalid. Holds every problem found.
+    #[error("{}", join_problems(.0))]
     Config(Vec<Problem>),
-    /// No answer, or from the wrong server.
+    /// A transport error: no response, or a server that could not be verified.
     #[error(transparent)]
     Http(#[from] http_client::Error),
     /// A file cannot be read.
     #[error(transparent)]
     File(#[from] files::Error),
-    /// The API server said no.
-    #[error("answered {status}{}", quoted(message))]
-    Refused {
+    /// The API server returned an error status.
+    #[error("answered {status}{}", message_suffix(message))]
+    Api {
         /// The HTTP status.
         status: u16,
-        /// Kubernetes' word for it, such as `NotFound`; empty if it gave none.
+        /// The `reason` of the `Status` object, such as `NotFound`; may be empty.
         reason: String,
-        /// Its words, on one line; may be empty.
+        /// The server's message, collapsed to one line; may be empty.
         message: String,
-        /// Whether a `PodDisruptionBudget` stands in the way.
-        budget: bool,
-        /// How long it asks to wait; `None` if it does not say.
+        /// Whether a `PodDisruptionBudget` blocks the eviction.
+        is_blocked_by_budget: bool,
+        /// The delay that the server requested before a retry, if any.
         retry_after: Option<Duration>,
     },
 }
 
-fn told(problems: &[Problem]) -> String {
+fn join_problems(problems: &[Problem]) -> String {
     problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
-fn quoted(text: &str) -> String {
+fn message_suffix(text: &str) -> String {
     if text.is_empty() { String::new() } else { format!(": {text}") }
 }
 
 impl Error {
-    /// The lower-case word records carry.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lower-case error code that output records carry.
+    pub fn code(&self) -> &'static str {
         match self {
             Self::Config(_) | Self::File(_) => "invalid",
             Self::Http(error) => error.code(),
-            Self::Refused { budget: true, .. } => "budget",
-            Self::Refused { status, .. } => match status {
+            Self::Api { is_blocked_by_budget: true, .. } => "budget",
+            Self::Api { status, .. } => match status {
                 401 => "unauthorized",
                 403 => "forbidden",
                 404 => "not-found",
@@ -63,22 +63,22 @@ impl Error {
         }
     }
 
-    /// All that is wrong, one reason each; a kubeconfig may have several.
-    pub fn reasons(&self) -> Vec<String> {
+    /// Returns one message per problem. Only an invalid kubeconfig can have several.
+    pub fn messages(&self) -> Vec<String> {
         match self {
             Self::Config(problems) => problems.iter().map(ToString::to_string).collect(),
             other => vec![other.to_string()],
         }
     }
 
-    /// Whether the object is not there.
+    /// Whether the object does not exist (404).
     pub fn is_not_found(&self) -> bool {
-        matches!(self, Self::Refused { status: 404, .. })
+        matches!(self, Self::Api { status: 404, .. })
     }
 
-    /// Whether the API server does not know us, or does not let us.
+    /// Whether authentication (401) or authorization (403) failed.
     pub fn is_denied(&self) -> bool {
-        matches!(self, Self::Refused { status: 401 | 403, .. })
+        matches!(self, Self::Api { status: 401 | 403, .. })
     }
 }
 
@@ -87,9 +87,9 @@ impl Fault for Error {
         match self {
             Self::Http(error) => error.kind(),
             Self::File(error) => error.kind(),
-            // Conflict: somebody was quicker. 410: a list took longer than its snapshot is kept.
-            Self::Refused { status: 408 | 409 | 410 | 429 | 500.., .. } => FaultKind::Unavailable,
-            Self::Config(_) | Self::Refused { .. } => FaultKind::Invalid,
+            // Retryable: 409 is a concurrent update, and 410 is a list whose snapshot has expired.
+            Self::Api { status: 408 | 409 | 410 | 429 | 500.., .. } => FaultKind::Unavailable,
+            Self::Config(_) | Self::Api { .. } => FaultKind::Invalid,
         }
     }
 }

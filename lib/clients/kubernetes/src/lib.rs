@@ -1,13 +1,12 @@
-//! Kubernetes: the few calls and objects commands need.
+//! A small blocking client for the Kubernetes API.
 //!
-//! A [`Config`] is what a kubeconfig says: where the API is, whom to believe
-//! there, who we are. A [`Client`] gets, lists, watches, creates, patches, evicts and deletes;
-//! each call ends at its deadline, and an [`Error`] already knows whether
-//! another try could help. The objects have the fields that are read, and no
-//! others.
+//! A [`Config`] holds the current context of a kubeconfig: server, CA and credentials. A [`Client`] gets,
+//! lists, watches, creates, patches, evicts and deletes objects. Every call ends by its deadline, and an
+//! [`Error`] tells whether a retry could help. The object types declare only the fields that the commands
+//! read.
 //!
-//! Not `kube-rs`: these are a dozen blocking calls, and `http` has the TLS,
-//! the deadlines and the judgement.
+//! `kube-rs` is not used because the commands need only a dozen blocking calls, and `http_client` already
+//! provides TLS, deadlines and error classification.
 //!
 //! ```
 //! let text = "current-context: lab\n\
@@ -31,11 +30,12 @@ pub use config::Config;
 pub use error::{Error, Result};
 pub use objects::{
     Condition, Container, ContainerState, ContainerStatus, DaemonSet, DaemonSetStatus, Deployment,
-    DeploymentSpec, DeploymentStatus, Endpoint, EndpointConditions, EndpointSlice, IpPool, IpPoolSpec, Lease,
-    LeaseSpec, Meta, Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, Owner, Pod, PodSpec, PodStatus,
-    PodTemplate, ReplicaSet, Selector, Service, ServiceSpec, Taint, Version, Volume,
+    DeploymentSpec, DeploymentStatus, Endpoint, EndpointConditions, EndpointSlice, IpPool, IpPoolSpec,
+    LabelSelector, Lease, LeaseSpec, Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, ObjectMeta,
+    OwnerReference, Pod, PodSpec, PodStatus, PodTemplate, ReplicaSet, Service, ServiceSpec, Taint, Version,
+    Volume,
 };
-pub use watch::{Event, Events};
+pub use watch::{WatchEvent, WatchStream};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

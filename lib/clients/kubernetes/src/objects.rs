@@ -1,4 +1,4 @@
-//! Objects of the API, with the fields that are read.
+//! Kubernetes API objects, reduced to the fields that the commands read.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,173 +6,173 @@ use std::time::SystemTime;
 
 use serde::Deserialize;
 
-/// An object that may be missing, or null, is its default.
-fn or_default<'de, D, T>(from: D) -> Result<T, D::Error>
+/// Deserializes null as the type's default value.
+fn null_as_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: serde::Deserializer<'de>,
     T: Default + Deserialize<'de>,
 {
-    Option::<T>::deserialize(from).map(Option::unwrap_or_default)
+    Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
-/// What every object has.
+/// The metadata that every object has.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Meta {
-    /// Its name.
+pub struct ObjectMeta {
+    /// The object's name.
     pub name: String,
-    /// Its namespace; empty if it has none.
+    /// The namespace; empty for a cluster-scoped object.
     pub namespace: String,
-    /// What tells it from its successor of the same name.
+    /// The unique ID, which distinguishes the object from a later one with the same name.
     pub uid: String,
-    /// Which of its versions this is.
+    /// The version of the object, which changes with every write.
     pub resource_version: String,
-    /// How often what it should be was changed; 0 for kinds that do not count.
+    /// The number of changes to the spec; 0 for kinds that do not count them.
     pub generation: u64,
-    /// Its labels.
-    #[serde(deserialize_with = "or_default")]
+    /// The object's labels.
+    #[serde(deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
-    /// Its annotations.
-    #[serde(deserialize_with = "or_default")]
+    /// The object's annotations.
+    #[serde(deserialize_with = "null_as_default")]
     pub annotations: BTreeMap<String, String>,
-    /// Who made it.
-    #[serde(deserialize_with = "or_default")]
-    pub owner_references: Vec<Owner>,
-    /// When it was asked to go, RFC 3339; `None` if nobody did.
+    /// The objects that own this one.
+    #[serde(deserialize_with = "null_as_default")]
+    pub owner_references: Vec<OwnerReference>,
+    /// The RFC 3339 deletion time; `None` unless deletion has been requested.
     pub deletion_timestamp: Option<String>,
 }
 
-impl Meta {
-    /// Whoever makes it again when it goes; `None` if nobody does.
-    pub fn controller(&self) -> Option<&Owner> {
+impl ObjectMeta {
+    /// Returns the owner that recreates the object after its deletion, if there is one.
+    pub fn controller(&self) -> Option<&OwnerReference> {
         self.owner_references.iter().find(|owner| owner.controller)
     }
 }
 
-/// Who made an object.
+/// A reference to the owner of an object.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Owner {
-    /// The kind, such as `DaemonSet`.
+pub struct OwnerReference {
+    /// The owner's kind, such as `DaemonSet`.
     pub kind: String,
-    /// The name.
+    /// The owner's name.
     pub name: String,
-    /// Whether it makes the object again when it goes.
+    /// Whether the owner is the controller, which recreates the object after its deletion.
     pub controller: bool,
 }
 
-/// A machine of the cluster.
+/// A cluster node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// Its name, its uid.
-    pub metadata: Meta,
-    /// What it should be.
+    /// The node's metadata.
+    pub metadata: ObjectMeta,
+    /// The desired state.
     pub spec: NodeSpec,
-    /// What it is.
+    /// The observed state.
     pub status: NodeStatus,
 }
 
-/// What a node should be.
+/// The desired state of a node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeSpec {
-    /// Whether it takes no new pods (`kubectl cordon`).
+    /// Whether the node is cordoned, and so accepts no new pods.
     pub unschedulable: bool,
-    /// The networks its pods' addresses come from, as text.
-    #[serde(rename = "podCIDRs", deserialize_with = "or_default")]
+    /// The CIDRs from which the node's pods get their addresses.
+    #[serde(rename = "podCIDRs", deserialize_with = "null_as_default")]
     pub pod_cidrs: Vec<String>,
-    /// What keeps pods away.
-    #[serde(deserialize_with = "or_default")]
+    /// The node's taints.
+    #[serde(deserialize_with = "null_as_default")]
     pub taints: Vec<Taint>,
 }
 
-/// What keeps pods away from a node.
+/// A node taint, which repels pods that do not tolerate it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Taint {
-    /// Its key, such as `node-role.kubernetes.io/control-plane`.
+    /// The taint's key, such as `node-role.kubernetes.io/control-plane`.
     pub key: String,
-    /// What it does: `NoSchedule`, `PreferNoSchedule`, `NoExecute`.
+    /// The effect: `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
     pub effect: String,
 }
 
-/// What a node is.
+/// The observed state of a node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeStatus {
-    /// `Ready`, and whatever presses it.
-    #[serde(deserialize_with = "or_default")]
+    /// The `Ready` condition and the pressure conditions.
+    #[serde(deserialize_with = "null_as_default")]
     pub conditions: Vec<Condition>,
-    /// Where it is reached.
-    #[serde(deserialize_with = "or_default")]
+    /// The node's addresses.
+    #[serde(deserialize_with = "null_as_default")]
     pub addresses: Vec<NodeAddress>,
-    /// What it runs.
+    /// The versions of the node's software.
     pub node_info: NodeInfo,
 }
 
-/// One thing that holds of an object, or does not.
+/// A status condition of an object.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Condition {
-    /// What it is about.
+    /// The condition's type, such as `Ready`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// `True`, `False`, or `Unknown` once nobody reports any more.
+    /// `True`, `False`, or `Unknown` once status reports have stopped.
     pub status: String,
-    /// A word for why.
+    /// A machine-readable reason for the status.
     pub reason: String,
-    /// A sentence for why.
+    /// A human-readable explanation of the status.
     pub message: String,
 }
 
-/// Where a node is reached.
+/// An address of a node.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct NodeAddress {
-    /// `InternalIP`, `Hostname`, …
+    /// The address type, such as `InternalIP` or `Hostname`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The address.
+    /// The IP address or host name.
     pub address: String,
 }
 
-/// What a node runs.
+/// The versions of a node's software.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeInfo {
-    /// Such as `v1.36.3`; empty until the kubelet has reported.
+    /// The kubelet version, such as `v1.36.3`; empty until the kubelet has reported.
     pub kubelet_version: String,
 }
 
 impl Node {
-    /// Its path in the API.
+    /// Returns the API path of the node with this name.
     pub fn path(name: &str) -> String {
         format!("/api/v1/nodes/{name}")
     }
 
-    /// The condition `Ready`; `None` until the kubelet has reported.
-    pub fn ready(&self) -> Option<&Condition> {
+    /// Returns the `Ready` condition; `None` until the kubelet has reported.
+    pub fn ready_condition(&self) -> Option<&Condition> {
         self.status.conditions.iter().find(|condition| condition.kind == "Ready")
     }
 
-    /// Whether it is ready.
+    /// Whether the `Ready` condition is `True`.
     pub fn is_ready(&self) -> bool {
-        self.ready().is_some_and(|ready| ready.status == "True")
+        self.ready_condition().is_some_and(|ready| ready.status == "True")
     }
 
-    /// Whether nobody has heard of its kubelet for a while.
-    pub fn is_silent(&self) -> bool {
-        self.ready().is_none_or(|ready| ready.status == "Unknown")
+    /// Whether the kubelet has stopped reporting or never has: `Ready` is `Unknown` or missing.
+    pub fn is_unreachable(&self) -> bool {
+        self.ready_condition().is_none_or(|ready| ready.status == "Unknown")
     }
 
-    /// Where the other nodes reach it.
+    /// Returns the `InternalIP` addresses, at which other nodes reach this one.
     pub fn internal_ips(&self) -> impl Iterator<Item = IpAddr> {
         let internal = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
         internal.filter_map(|address| address.address.parse().ok())
     }
 
-    /// Whether it is labelled as a control plane.
+    /// Whether the node has the control plane role label.
     pub fn is_control_plane(&self) -> bool {
         self.metadata.labels.contains_key("node-role.kubernetes.io/control-plane")
     }
@@ -182,112 +182,112 @@ impl Node {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Pod {
-    /// Its name, its namespace, its owners.
-    pub metadata: Meta,
-    /// What it should be.
+    /// The pod's metadata.
+    pub metadata: ObjectMeta,
+    /// The desired state.
     pub spec: PodSpec,
-    /// What it is.
+    /// The observed state.
     pub status: PodStatus,
 }
 
-/// What a pod should be.
+/// The desired state of a pod.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodSpec {
-    /// The node it runs on; empty if none yet.
+    /// The pod's node; empty until the pod is scheduled.
     pub node_name: String,
-    /// What it keeps files in.
-    #[serde(deserialize_with = "or_default")]
+    /// The pod's volumes.
+    #[serde(deserialize_with = "null_as_default")]
     pub volumes: Vec<Volume>,
-    /// What runs in it before all else, or beside it from the start.
-    #[serde(deserialize_with = "or_default")]
+    /// The init containers, including sidecars.
+    #[serde(deserialize_with = "null_as_default")]
     pub init_containers: Vec<Container>,
-    /// What runs in it.
-    #[serde(deserialize_with = "or_default")]
+    /// The application containers.
+    #[serde(deserialize_with = "null_as_default")]
     pub containers: Vec<Container>,
 }
 
-/// One program of a pod.
+/// A container in a pod spec.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Container {
-    /// Its name.
+    /// The container's name.
     pub name: String,
-    /// Its image, as somebody wrote it.
+    /// The image reference as written in the spec.
     pub image: String,
 }
 
-/// Where a pod keeps files.
+/// A volume of a pod.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Volume {
-    /// Files of the node that go when the pod does; `None` for other volumes.
+    /// Set for an `emptyDir` volume, whose data is deleted with the pod.
     pub empty_dir: Option<serde_json::Value>,
 }
 
-/// What a pod is.
+/// The observed state of a pod.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {
     /// `Pending`, `Running`, `Succeeded`, `Failed`, `Unknown`.
     pub phase: String,
-    /// How its containers are.
-    #[serde(deserialize_with = "or_default")]
+    /// The status of each application container.
+    #[serde(deserialize_with = "null_as_default")]
     pub container_statuses: Vec<ContainerStatus>,
-    /// How those are that run before them.
-    #[serde(deserialize_with = "or_default")]
+    /// The status of each init container.
+    #[serde(deserialize_with = "null_as_default")]
     pub init_container_statuses: Vec<ContainerStatus>,
-    /// How far it is, such as whether a node was found for it.
-    #[serde(deserialize_with = "or_default")]
+    /// The pod's conditions, such as `PodScheduled`.
+    #[serde(deserialize_with = "null_as_default")]
     pub conditions: Vec<Condition>,
 }
 
-/// How a container is.
+/// The observed state of a container.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ContainerStatus {
-    /// Its name.
+    /// The container's name.
     pub name: String,
-    /// Whether it serves.
+    /// Whether the container is ready to serve.
     pub ready: bool,
-    /// The image that runs, as the container runtime calls it; empty before.
+    /// The container runtime's ID of the running image; empty before the container starts.
     #[serde(rename = "imageID")]
     pub image_id: String,
-    /// What it does.
-    #[serde(deserialize_with = "or_default")]
+    /// The container's current state.
+    #[serde(deserialize_with = "null_as_default")]
     pub state: ContainerState,
 }
 
-/// What a container does.
+/// The state of a container. Only `waiting` is read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ContainerState {
-    /// Why it does not run yet, or again; `reason` is a word such as `CrashLoopBackOff`.
+    /// Set while the container waits to start or restart, with a `reason` such as `CrashLoopBackOff`.
     pub waiting: Option<Condition>,
 }
 
 impl Pod {
-    /// Its path in the API.
+    /// Returns the pod's API path.
     pub fn path(&self) -> String {
         format!("/api/v1/namespaces/{}/pods/{}", self.metadata.namespace, self.metadata.name)
     }
 
-    /// Its namespace and name.
-    pub fn name(&self) -> String {
+    /// Returns `NAMESPACE/NAME`.
+    pub fn namespaced_name(&self) -> String {
         format!("{}/{}", self.metadata.namespace, self.metadata.name)
     }
 
-    /// Whether it shows a pod the kubelet runs from a file.
+    /// Whether this is the mirror of a static pod, which the kubelet runs from a file.
     pub fn is_mirror(&self) -> bool {
         self.metadata.annotations.contains_key("kubernetes.io/config.mirror")
     }
 
-    /// Whether a `DaemonSet` wants it on this very node.
-    pub fn is_of_daemon_set(&self) -> bool {
+    /// Whether the pod's controller is a `DaemonSet`.
+    pub fn is_daemon_set_pod(&self) -> bool {
         self.metadata.controller().is_some_and(|owner| owner.kind == "DaemonSet")
     }
 
-    /// Whether it has run to its end.
+    /// Whether the pod has terminated: its phase is `Succeeded` or `Failed`.
     pub fn is_finished(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
     }
@@ -297,69 +297,69 @@ impl Pod {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Deployment {
-    /// Its name.
-    pub metadata: Meta,
-    /// What it should be.
+    /// The deployment's metadata.
+    pub metadata: ObjectMeta,
+    /// The desired state.
     pub spec: DeploymentSpec,
-    /// What it is.
+    /// The observed state.
     pub status: DeploymentStatus,
 }
 
-/// What a deployment should be.
+/// The desired state of a deployment.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct DeploymentSpec {
-    /// So many pods; 1 if it does not say.
+    /// The desired number of pods; `None` means 1.
     pub replicas: Option<u32>,
-    /// Which pods may be its own.
-    pub selector: Selector,
-    /// Whether changes wait until somebody lets them go on.
+    /// Selects the deployment's pods.
+    pub selector: LabelSelector,
+    /// Whether rollouts are paused.
     pub paused: bool,
-    /// What its pods are.
+    /// The template of the deployment's pods.
     pub template: PodTemplate,
 }
 
-/// What picks objects by their labels.
+/// A label selector. Its `matchExpressions` are not read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Selector {
-    /// They have these; there may be more conditions.
-    #[serde(deserialize_with = "or_default")]
+pub struct LabelSelector {
+    /// The labels that a selected object must have.
+    #[serde(deserialize_with = "null_as_default")]
     pub match_labels: BTreeMap<String, String>,
 }
 
-/// A set of equal pods; a deployment has one for each state of its template.
+/// A set of identical pods. A deployment has one for each revision of its template.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct ReplicaSet {
-    /// Its name, its owner.
-    pub metadata: Meta,
+    /// The replica set's metadata.
+    pub metadata: ObjectMeta,
 }
 
-/// What the pods of something are.
+/// The template from which a controller creates pods.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct PodTemplate {
-    /// What each should be.
+    /// The spec of each pod.
     pub spec: PodSpec,
 }
 
-/// What a deployment is.
+/// The observed state of a deployment.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DeploymentStatus {
-    /// The newest generation its controller knows.
+    /// The newest generation that the controller has seen.
     pub observed_generation: u64,
-    /// So many pods there are, old ones too.
+    /// The number of pods, including those of old revisions.
     pub replicas: u32,
-    /// So many are as they should be.
+    /// The number of pods that have the current template.
     pub updated_replicas: u32,
-    /// So many pods are ready.
+    /// The number of ready pods.
     pub ready_replicas: u32,
-    /// So many have been ready for long enough.
+    /// The number of pods that have been ready for at least `minReadySeconds`.
     pub available_replicas: u32,
-    /// `Progressing`, `Available`, …
-    #[serde(deserialize_with = "or_default")]
+    /// The conditions, such as `Progressing` and `Available`.
+    #[serde(deserialize_with = "null_as_default")]
     pub conditions: Vec<Condition>,
 }
 
@@ -367,21 +367,21 @@ pub struct DeploymentStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct DaemonSet {
-    /// Its name.
-    pub metadata: Meta,
-    /// Its specification, with the template of its pods.
+    /// The daemon set's metadata.
+    pub metadata: ObjectMeta,
+    /// The unparsed spec, which includes the pod template.
     pub spec: serde_json::Value,
-    /// What it is.
+    /// The observed state.
     pub status: DaemonSetStatus,
 }
 
-/// What a daemon set is.
+/// The observed state of a daemon set.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DaemonSetStatus {
-    /// On so many nodes it should run.
+    /// The number of nodes that should run the pod.
     pub desired_number_scheduled: u32,
-    /// On so many it is ready.
+    /// The number of nodes on which the pod is ready.
     pub number_ready: u32,
 }
 
@@ -389,29 +389,29 @@ pub struct DaemonSetStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Service {
-    /// Its name.
-    pub metadata: Meta,
-    /// What it should be.
+    /// The service's metadata.
+    pub metadata: ObjectMeta,
+    /// The desired state.
     pub spec: ServiceSpec,
 }
 
-/// What a service should be.
+/// The desired state of a service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ServiceSpec {
-    /// Its addresses, as text; `None` stands for a service without one.
-    #[serde(rename = "clusterIPs", deserialize_with = "or_default")]
+    /// The cluster IP addresses; the string `None` for a headless service.
+    #[serde(rename = "clusterIPs", deserialize_with = "null_as_default")]
     pub cluster_ips: Vec<String>,
 }
 
-/// Some of the addresses behind a service.
+/// A subset of the endpoints of a service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointSlice {
-    /// Its name.
-    pub metadata: Meta,
-    /// The addresses.
-    #[serde(deserialize_with = "or_default")]
+    /// The slice's metadata.
+    pub metadata: ObjectMeta,
+    /// The endpoints in this slice.
+    #[serde(deserialize_with = "null_as_default")]
     pub endpoints: Vec<Endpoint>,
 }
 
@@ -419,87 +419,87 @@ pub struct EndpointSlice {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Endpoint {
-    /// Its addresses; they mean the same pod.
-    #[serde(deserialize_with = "or_default")]
+    /// The addresses, which all belong to the same pod.
+    #[serde(deserialize_with = "null_as_default")]
     pub addresses: Vec<String>,
-    /// Whether it serves.
-    #[serde(deserialize_with = "or_default")]
+    /// The endpoint's readiness.
+    #[serde(deserialize_with = "null_as_default")]
     pub conditions: EndpointConditions,
 }
 
-/// Whether an endpoint serves.
+/// The readiness of an endpoint.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct EndpointConditions {
-    /// Whether it is ready; what is not known counts as ready (the API's own rule).
+    /// Whether the endpoint is ready. The API specifies that `None` counts as ready.
     pub ready: Option<bool>,
 }
 
 impl EndpointSlice {
-    /// How many endpoints are ready.
-    pub fn ready(&self) -> usize {
+    /// Returns the number of ready endpoints.
+    pub fn ready_count(&self) -> usize {
         self.endpoints.iter().filter(|endpoint| endpoint.conditions.ready.unwrap_or(true)).count()
     }
 }
 
-/// How a kubelet says that it is alive.
+/// A lease, which a kubelet renews as its heartbeat.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Lease {
-    /// The node's name.
-    pub metadata: Meta,
-    /// When it said so last.
+    /// The metadata. A node's lease has the node's name.
+    pub metadata: ObjectMeta,
+    /// The last renewal and the duration.
     pub spec: LeaseSpec,
 }
 
-/// When somebody said last that he is alive.
+/// The last renewal and the duration of a lease.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LeaseSpec {
-    /// By his own clock, RFC 3339.
+    /// The RFC 3339 time of the last renewal, by the holder's clock.
     pub renew_time: Option<String>,
-    /// How long that holds, seconds; a kubelet renews it four times as often.
+    /// The time for which a renewal is valid. A kubelet renews four times per duration.
     pub lease_duration_seconds: Option<u32>,
 }
 
 impl Lease {
-    /// When it was renewed, by the clock of whoever did.
-    pub fn renewed(&self) -> Option<SystemTime> {
+    /// Returns the time of the last renewal, by the holder's clock.
+    pub fn renewed_at(&self) -> Option<SystemTime> {
         values::time::parse_system_time(self.spec.renew_time.as_deref()?)
     }
 }
 
-/// Calico's pool of addresses.
+/// A Calico IP pool.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct IpPool {
-    /// Its name.
-    pub metadata: Meta,
-    /// What it holds.
+    /// The pool's metadata.
+    pub metadata: ObjectMeta,
+    /// The pool's settings.
     pub spec: IpPoolSpec,
 }
 
-/// What a pool holds.
+/// The settings of a Calico IP pool.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct IpPoolSpec {
-    /// The network, as text.
+    /// The pool's network in CIDR notation.
     pub cidr: String,
-    /// Whether no new address is taken from it.
+    /// Whether Calico has stopped allocating addresses from the pool.
     pub disabled: bool,
-    /// The prefix length of the blocks that nodes take.
+    /// The prefix length of the blocks that are assigned to nodes.
     pub block_size: Option<u8>,
-    /// `Always`, `CrossSubnet` or `Never`.
+    /// The IP-in-IP encapsulation mode: `Always`, `CrossSubnet` or `Never`.
     pub ipip_mode: Option<String>,
-    /// `Always`, `CrossSubnet` or `Never`.
+    /// The VXLAN encapsulation mode: `Always`, `CrossSubnet` or `Never`.
     pub vxlan_mode: Option<String>,
 }
 
-/// Which version a server is.
+/// The API server's version, as returned by `/version`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Version {
-    /// Such as `v1.36.3`.
+    /// The release, such as `v1.36.3`.
     pub git_version: String,
 }
 
@@ -509,16 +509,16 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_node_nobody_has_heard_of_is_silent_and_one_that_complains_is_not() {
+    fn distinguishes_unreachable_from_not_ready_nodes() {
         let node = |ready: &str| -> Node {
             serde_json::from_value(json!({"metadata": {"name": "w1", "labels": null}, "spec": {"taints": null},
                 "status": {"conditions": [{"type": "Ready", "status": ready}],
                 "addresses": [{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": "10.77.0.31"}]}}))
             .unwrap()
         };
-        assert!(node("True").is_ready() && !node("True").is_silent());
-        assert!(!node("False").is_ready() && !node("False").is_silent());
-        assert!(node("Unknown").is_silent() && Node::default().is_silent());
+        assert!(node("True").is_ready() && !node("True").is_unreachable());
+        assert!(!node("False").is_ready() && !node("False").is_unreachable());
+        assert!(node("Unknown").is_unreachable() && Node::default().is_unreachable());
         assert_eq!(
             node("True").internal_ips().collect::<Vec<_>>(),
             ["10.77.0.31".parse::<IpAddr>().unwrap()]
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn pods_that_stay_are_told_from_those_that_go() {
+    fn recognizes_daemon_set_and_mirror_pods() {
         let pod = |owner: &str, annotation: &str| -> Pod {
             serde_json::from_value(
                 json!({"metadata": {"name": "p", "namespace": "n", "annotations": {annotation: "x"},
@@ -534,27 +534,27 @@ mod tests {
             )
             .unwrap()
         };
-        assert!(pod("DaemonSet", "a").is_of_daemon_set() && !pod("ReplicaSet", "a").is_of_daemon_set());
+        assert!(pod("DaemonSet", "a").is_daemon_set_pod() && !pod("ReplicaSet", "a").is_daemon_set_pod());
         assert!(pod("Node", "kubernetes.io/config.mirror").is_mirror());
         assert_eq!(pod("ReplicaSet", "a").path(), "/api/v1/namespaces/n/pods/p");
     }
 
     #[test]
-    fn an_endpoint_that_does_not_say_is_ready() {
+    fn an_endpoint_without_conditions_is_ready() {
         let slice: EndpointSlice = serde_json::from_value(json!({"endpoints": [
             {"addresses": ["a"]}, {"addresses": ["b"], "conditions": {"ready": false}},
             {"addresses": ["c"], "conditions": {"ready": true}}]}))
         .unwrap();
-        assert_eq!(slice.ready(), 2);
-        let none: EndpointSlice = serde_json::from_value(json!({"endpoints": null})).unwrap();
-        assert_eq!(none.ready(), 0);
+        assert_eq!(slice.ready_count(), 2);
+        let empty: EndpointSlice = serde_json::from_value(json!({"endpoints": null})).unwrap();
+        assert_eq!(empty.ready_count(), 0);
     }
 
     #[test]
-    fn a_lease_knows_when_it_was_renewed_to_the_microsecond() {
+    fn parses_a_lease_renewal_time_with_microseconds() {
         let lease: Lease =
             serde_json::from_value(json!({"spec": {"renewTime": "1970-01-01T00:00:01.500000Z"}})).unwrap();
-        assert_eq!(lease.renewed(), Some(SystemTime::UNIX_EPOCH + std::time::Duration::from_millis(1500)));
-        assert_eq!(Lease::default().renewed(), None);
+        assert_eq!(lease.renewed_at(), Some(SystemTime::UNIX_EPOCH + std::time::Duration::from_millis(1500)));
+        assert_eq!(Lease::default().renewed_at(), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Changes of objects, as they happen.
+//! Decodes the event stream of a watch request.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,89 +12,96 @@ use serde_json::Value;
 
 use crate::{Error, Result};
 
-/// Far above any object, which etcd keeps below 2 MiB.
-const EVENT_BYTES: usize = 16 << 20;
+/// The size limit for one event, far above any object, which etcd keeps below 2 MiB.
+const MAX_EVENT_BYTES: usize = 16 << 20;
 
-/// What became of an object.
+/// A change to a watched object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Event<T> {
-    /// It is so now.
-    Is(T),
-    /// It is gone.
-    Gone,
+pub enum WatchEvent<T> {
+    /// The object was added or modified. Holds its new state.
+    Applied(T),
+    /// The object was deleted.
+    Deleted,
 }
 
-/// Changes of objects until the server ends them, as it does after some minutes; made by
-/// [`Client::watch`](crate::Client::watch).
+/// An iterator over the events of [`Client::watch`](crate::Client::watch). It ends when the server closes the
+/// watch, which happens after some minutes.
 #[derive(Debug)]
-pub struct Events<T> {
+pub struct WatchStream<T> {
     lines: LineReader<http_client::BodyReader>,
-    ready: VecDeque<Result<Event<T>>>,
-    of: PhantomData<T>,
+    pending: VecDeque<Result<WatchEvent<T>>>,
+    object_type: PhantomData<T>,
 }
 
-/// What a watch writes, one a line.
+/// One line of a watch response.
 #[derive(Deserialize)]
-struct Told {
+struct RawEvent {
     #[serde(rename = "type")]
     kind: String,
     #[serde(default)]
     object: Value,
 }
 
-impl<T: DeserializeOwned> Events<T> {
-    pub(crate) fn new(answer: Response) -> Self {
-        Self { lines: LineReader::new(answer.reader(), EVENT_BYTES), ready: VecDeque::new(), of: PhantomData }
+impl<T: DeserializeOwned> WatchStream<T> {
+    pub(crate) fn new(response: Response) -> Self {
+        Self {
+            lines: LineReader::new(response.reader(), MAX_EVENT_BYTES),
+            pending: VecDeque::new(),
+            object_type: PhantomData,
+        }
     }
 
-    /// Reads until an event has come; false at the end.
+    /// Reads more of the response and queues the complete events. Returns false at the end of the stream.
     fn fill(&mut self) -> Result<bool> {
-        let more = self.lines.fill().map_err(broken)?;
+        let has_more = self.lines.fill().map_err(unwrap_read_error)?;
         while let Some(line) = self.lines.next_line() {
-            self.ready.extend(event(line.bytes).transpose());
+            self.pending.extend(parse_event(line.bytes).transpose());
         }
-        Ok(more)
+        Ok(has_more)
     }
 }
 
-impl<T: DeserializeOwned> Iterator for Events<T> {
-    type Item = Result<Event<T>>;
+impl<T: DeserializeOwned> Iterator for WatchStream<T> {
+    type Item = Result<WatchEvent<T>>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(event) = self.ready.pop_front() {
+            if let Some(event) = self.pending.pop_front() {
                 return Some(event);
             }
             match self.fill() {
                 Ok(true) => {}
-                Ok(false) => return self.ready.pop_front(),
+                Ok(false) => return self.pending.pop_front(),
                 Err(error) => return Some(Err(error)),
             }
         }
     }
 }
 
-/// What a line tells; none if nothing happened to an object.
-fn event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<Event<T>>> {
-    let garbled = |error: serde_json::Error| Error::from(http_client::Error::InvalidBody(error.to_string()));
-    let told: Told = serde_json::from_slice(line).map_err(garbled)?;
-    match told.kind.as_str() {
-        "ADDED" | "MODIFIED" => Ok(Some(Event::Is(serde_json::from_value(told.object).map_err(garbled)?))),
-        "DELETED" => Ok(Some(Event::Gone)),
-        // Such as 410: the server has forgotten what came after that version.
-        "ERROR" => Err(Error::Refused {
-            status: told.object["code"].as_u64().and_then(|code| u16::try_from(code).ok()).unwrap_or(500),
-            reason: told.object["reason"].as_str().unwrap_or_default().to_owned(),
-            message: told.object["message"].as_str().unwrap_or_default().to_owned(),
-            budget: false,
+/// Parses one line. Returns `None` for an event that changes no object, such as a bookmark.
+fn parse_event<T: DeserializeOwned>(line: &[u8]) -> Result<Option<WatchEvent<T>>> {
+    let malformed =
+        |error: serde_json::Error| Error::from(http_client::Error::InvalidBody(error.to_string()));
+    let raw: RawEvent = serde_json::from_slice(line).map_err(malformed)?;
+    match raw.kind.as_str() {
+        "ADDED" | "MODIFIED" => {
+            Ok(Some(WatchEvent::Applied(serde_json::from_value(raw.object).map_err(malformed)?)))
+        }
+        "DELETED" => Ok(Some(WatchEvent::Deleted)),
+        // For example 410: the requested resource version has expired.
+        "ERROR" => Err(Error::Api {
+            status: raw.object["code"].as_u64().and_then(|code| u16::try_from(code).ok()).unwrap_or(500),
+            reason: raw.object["reason"].as_str().unwrap_or_default().to_owned(),
+            message: raw.object["message"].as_str().unwrap_or_default().to_owned(),
+            is_blocked_by_budget: false,
             retry_after: None,
         }),
         _ => Ok(None),
     }
 }
 
-/// A reader wraps what went wrong in an error of the system.
-fn broken(error: io::Error) -> Error {
+/// Recovers the HTTP error that the response reader wrapped in an I/O error.
+fn unwrap_read_error(error: io::Error) -> Error {
     match error.downcast::<http_client::Error>() {
         Ok(error) => error.into(),
         Err(error) => http_client::Error::Connection { code: "broken", text: error.to_string() }.into(),
@@ -106,24 +113,24 @@ mod tests {
     use super::*;
     use fault::{Fault, FaultKind};
 
-    fn told(line: &str) -> Result<Option<Event<crate::Node>>> {
-        event(line.as_bytes())
+    fn parse(line: &str) -> Result<Option<WatchEvent<crate::Node>>> {
+        parse_event(line.as_bytes())
     }
 
     #[test]
-    fn changes_are_told_from_marks_and_from_what_is_gone() {
-        let is = told(r#"{"type": "MODIFIED", "object": {"metadata": {"name": "w1"}}}"#).unwrap();
-        assert!(matches!(is, Some(Event::Is(node)) if node.metadata.name == "w1"));
-        assert!(matches!(told(r#"{"type": "DELETED", "object": {}}"#), Ok(Some(Event::Gone))));
-        assert!(matches!(told(r#"{"type": "BOOKMARK", "object": {}}"#), Ok(None)));
+    fn parses_modified_deleted_and_bookmark_events() {
+        let modified = parse(r#"{"type": "MODIFIED", "object": {"metadata": {"name": "w1"}}}"#).unwrap();
+        assert!(matches!(modified, Some(WatchEvent::Applied(node)) if node.metadata.name == "w1"));
+        assert!(matches!(parse(r#"{"type": "DELETED", "object": {}}"#), Ok(Some(WatchEvent::Deleted))));
+        assert!(matches!(parse(r#"{"type": "BOOKMARK", "object": {}}"#), Ok(None)));
     }
 
     #[test]
-    fn a_version_that_the_server_has_forgotten_is_worth_another_question() {
+    fn an_expired_resource_version_is_retryable() {
         let line = r#"{"type": "ERROR", "object": {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version: 1 (9)"}}"#;
-        let error = told(line).unwrap_err();
-        assert_eq!((error.kind(), error.word()), (FaultKind::Unavailable, "status"));
+        let error = parse(line).unwrap_err();
+        assert_eq!((error.kind(), error.code()), (FaultKind::Unavailable, "status"));
         assert!(error.to_string().contains("too old"), "{error}");
-        assert!(told("{\"type").is_err());
+        assert!(parse("{\"type").is_err());
     }
 }

@@ -196,7 +196,7 @@ fn ask(
 ) -> cli::Result<Vec<Asked>> {
     let mut clients = vec![own.clone()];
     for (_, url) in &servers[1..] {
-        clients.push(Client::new(&config.at(url)).doing("reading the kubeconfig")?);
+        clients.push(Client::new(&config.with_server(url)).doing("reading the kubeconfig")?);
     }
     Ok(thread::scope(|scope| {
         let running: Vec<_> = clients
@@ -224,7 +224,7 @@ impl Asked {
         if self.failure.is_none() {
             // The connection stands: what comes back took one round trip.
             let (start, at) = (Instant::now(), SystemTime::now());
-            let date = self.client.date(deadline).ok().flatten();
+            let date = self.client.server_time(deadline).ok().flatten();
             self.server.date = date.map(|date| (date, at + start.elapsed() / 2));
             self.server.health = self.client.health("/readyz", deadline).map_err(|error| Untold::of(&error));
         }
@@ -259,9 +259,9 @@ fn reader(config: &Config, own: &Client, asked: &[Asked]) -> cli::Result<Client>
             Error::unavailable(doing, format!("{}; no control plane answers", plain(worst)))
         }
     };
-    Err(match config.expires().filter(|end| *end < SystemTime::now()) {
+    Err(match config.cert_expires_at().filter(|end| *end < SystemTime::now()) {
         Some(end) => error.hint(format!("the kubeconfig's certificate expired at {}", cli::rfc3339(end))),
-        None if worst.word() == "certificate" => {
+        None if worst.code() == "certificate" => {
             error.hint("the kubeconfig's certificate-authority did not sign it")
         }
         None => error,

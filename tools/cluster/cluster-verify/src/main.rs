@@ -206,7 +206,7 @@ impl Job {
         }
         let path = self.kubeconfig.as_deref().unwrap_or(Path::new("/etc/kubernetes/admin.conf"));
         let config = kubernetes::Config::load(path)
-            .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
+            .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.messages()))?;
         Seen::of(&config, platform, areas, deadline)
     }
 }

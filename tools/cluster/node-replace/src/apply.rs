@@ -52,7 +52,7 @@ pub(crate) fn plan(job: &Job, reach: &Reach, journal: Option<Journal>, out: &mut
             change(format!("node/{name}"), Action::Update)?;
         }
         for pod in guard::leaving(&look.pods) {
-            change(format!("pod/{}", pod.name()), Action::Delete)?;
+            change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
         }
     }
     if let Some(member) = member_there(&look, &journal) {
@@ -331,7 +331,7 @@ impl Work<'_> {
 
     fn drain(&mut self, journal: &Journal) -> Outcome {
         let Some(node) = node_now(self.reach, journal, self.soon())? else { return Ok(Ok(())) };
-        let give_up = self.job.force && node.is_silent();
+        let give_up = self.job.force && node.is_unreachable();
         let mut told: Vec<String> = Vec::new();
         let mut blocked = String::new();
         loop {
@@ -355,21 +355,21 @@ impl Work<'_> {
                     Ok(asked) => {
                         if asked && !told.contains(&pod.metadata.uid) {
                             told.push(pod.metadata.uid.clone());
-                            self.tell(format!("pod/{}", pod.name()), Action::Delete)?;
+                            self.tell(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
                         }
                     }
                     Err(error) if error.kind() == FaultKind::Unavailable => {
-                        let why = format!("{}: {error}", pod.name());
+                        let why = format!("{}: {error}", pod.namespaced_name());
                         if blocked != why {
                             cli::note(format!("{doing}: {why}"));
                             blocked = why;
                         }
                     }
-                    Err(error) => return Err(error).doing(format!("evicting {}", pod.name())),
+                    Err(error) => return Err(error).doing(format!("evicting {}", pod.namespaced_name())),
                 }
             }
             if Instant::now() + PAUSE >= self.deadline {
-                let names: Vec<_> = left.iter().take(5).map(|pod| pod.name()).collect();
+                let names: Vec<_> = left.iter().take(5).map(|pod| pod.namespaced_name()).collect();
                 let why = format!("time limit reached with {} pods left: {}", left.len(), names.join(", "));
                 let why = if blocked.is_empty() { why } else { format!("{why} ({blocked})") };
                 return Err(Error::unavailable(doing, why));
@@ -395,7 +395,7 @@ impl Work<'_> {
         match asked {
             Ok(()) => Ok(true),
             // Gone, or another one of its name: the next look will tell.
-            Err(error) if error.is_not_found() || error.word() == "conflict" => Ok(false),
+            Err(error) if error.is_not_found() || error.code() == "conflict" => Ok(false),
             Err(error) => Err(error),
         }
     }
@@ -443,7 +443,7 @@ impl Work<'_> {
         match self.reach.api.delete(&Node::path(&journal.node), uid, None, self.soon()) {
             Ok(()) => self.tell(format!("node/{}", journal.node), Action::Delete)?,
             Err(error) if error.is_not_found() => {}
-            Err(error) if error.word() == "conflict" => {
+            Err(error) if error.code() == "conflict" => {
                 cli::warn(format!("another node named {} has joined since: not removed", journal.node));
             }
             Err(error) => return Err(error).doing(format!("deleting node {}", journal.node)),

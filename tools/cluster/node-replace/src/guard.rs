@@ -30,7 +30,7 @@ pub(crate) fn other_target(why: String) -> Refusal {
 
 /// Pods that must go: those of daemon sets would come back, static pods are the kubelet's own.
 pub(crate) fn leaving(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
-    pods.iter().filter(|pod| !pod.is_mirror() && !pod.is_of_daemon_set())
+    pods.iter().filter(|pod| !pod.is_mirror() && !pod.is_daemon_set_pod())
 }
 
 /// The member of etcd on a host, by its peer URL: its address, or the URL that was named.
@@ -136,12 +136,12 @@ pub(crate) fn allows(
         return Ok(());
     }
     let names = |pods: &[&Pod]| {
-        let shown: Vec<_> = pods.iter().take(5).map(|pod| pod.name()).collect();
+        let shown: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
         let more = if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
         format!("{}{more}", shown.join(", "))
     };
     let leaving: Vec<_> = leaving(&look.pods).collect();
-    if node.is_silent() && !leaving.is_empty() {
+    if node.is_unreachable() && !leaving.is_empty() {
         return Err(Refusal {
             hint: Some("make sure its machine is off, then use --force"),
             ..guard(format!(

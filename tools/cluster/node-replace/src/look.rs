@@ -68,7 +68,7 @@ impl<'a> Reach<'a> {
     pub(crate) fn new(job: &Job, platform: &'a Platform, host: &'a Host) -> cli::Result<Self> {
         let path = &job.kubeconfig;
         let config = kubernetes::Config::load(path)
-            .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.reasons()))?;
+            .map_err(|error| Error::invalid_all(format!("reading {}", path.display()), error.messages()))?;
         let api = kubernetes::Client::new(&config).doing("reading the kubeconfig")?;
         let pair = job.cert.as_deref().zip(job.key.as_deref());
         let tls = Tls::from_files(job.ca.as_deref(), pair).doing("reading certificates")?;
@@ -94,7 +94,7 @@ impl<'a> Reach<'a> {
     pub(crate) fn cluster(&self, deadline: Instant) -> cli::Result<String> {
         #[derive(serde::Deserialize)]
         struct Namespace {
-            metadata: kubernetes::Meta,
+            metadata: kubernetes::ObjectMeta,
         }
         match self.api.get::<Namespace>("/api/v1/namespaces/kube-system", deadline) {
             Ok(namespace) => Ok(namespace.metadata.uid),

@@ -49,11 +49,11 @@ impl Store {
             let path = format!("{}?dryRun=All&fieldValidation=Strict", folder(&name(document)));
             match self.client.create(&path, document, self.soon()) {
                 // One is there by that name; who gets so far is of the right form.
-                Ok(()) | Err(kubernetes::Error::Refused { status: 409, .. }) => {}
-                Err(kubernetes::Error::Refused { status: 400 | 422, message, .. }) => {
+                Ok(()) | Err(kubernetes::Error::Api { status: 409, .. }) => {}
+                Err(kubernetes::Error::Api { status: 400 | 422, message, .. }) => {
                     wrong.push(format!("{}: {message}", name(document)));
                 }
-                Err(kubernetes::Error::Refused { status: 404, reason, .. }) if reason.is_empty() => {
+                Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
                     return Err(Error::invalid(self.asking(), "Argo CD is not installed in this cluster"));
                 }
                 refused => refused.doing(self.asking())?,
@@ -87,7 +87,7 @@ impl Store {
             // A concurrent change must not be overwritten.
             change["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
             match self.client.patch::<Value>(&path(name), &change, self.soon()) {
-                Err(kubernetes::Error::Refused { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
+                Err(kubernetes::Error::Api { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
                 patched => return patched.map(|_| Some(live)).doing(format!("writing {name}")),

@@ -1,7 +1,7 @@
 //! An application of Argo CD, with the fields that are read.
 
 use delivery_records::{App, BadResource};
-use kubernetes::Meta;
+use kubernetes::ObjectMeta;
 use serde::Deserialize;
 use serde_json::Value;
 use values::time;
@@ -15,7 +15,7 @@ pub(crate) const REFRESH: &str = "argocd.argoproj.io/refresh";
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Application {
-    pub(crate) metadata: Meta,
+    pub(crate) metadata: ObjectMeta,
     spec: Spec,
     /// What somebody has asked for and is not done yet.
     pub(crate) operation: Option<Value>,

@@ -6,7 +6,7 @@ use cli::{Context, Error, Look, Result};
 use fault::FaultKind;
 use http_client::{BodyReader, Request, percent_encode};
 use http_options::Site;
-use kubernetes::{Client, Event, Events};
+use kubernetes::{Client, WatchEvent, WatchStream};
 use ndjson::LineReader;
 use serde::Deserialize;
 use serde_json::json;
@@ -37,7 +37,7 @@ pub(crate) struct Name {
 /// Changes of an application as they come.
 pub(crate) enum Changes {
     Server(Box<LineReader<BodyReader>>),
-    Cluster(Box<Events<Application>>),
+    Cluster(Box<WatchStream<Application>>),
 }
 
 /// A line of the server's stream.
@@ -75,7 +75,7 @@ impl Place {
                 let path = format!("{}/{}", name.path(), percent_encode(&name.name, ""));
                 let doing = format!("asking {}", client.server());
                 match client.get(&path, soon(look.deadline)) {
-                    Err(kubernetes::Error::Refused { status: 404, reason, .. }) if reason.is_empty() => {
+                    Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
                         Err(Error::invalid(doing, "Argo CD is not installed in this cluster"))
                     }
                     Err(error) if error.is_not_found() => Ok(None),
@@ -165,8 +165,8 @@ impl Iterator for Changes {
     fn next(&mut self) -> Option<Application> {
         match self {
             Self::Cluster(events) => match events.next()?.ok()? {
-                Event::Is(app) => Some(app),
-                Event::Gone => None,
+                WatchEvent::Applied(app) => Some(app),
+                WatchEvent::Deleted => None,
             },
             Self::Server(lines) => loop {
                 if let Some(line) = lines.next_line() {

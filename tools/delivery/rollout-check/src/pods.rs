@@ -93,7 +93,7 @@ impl Seen {
             let condition = pod.status.conditions.iter().find(no_node).map(|it| &it.message);
             let mut waiting = statuses(pod).filter_map(|it| it.state.waiting.as_ref()).map(|it| &it.message);
             let why = condition.or_else(|| waiting.find(|message| !message.is_empty()))?;
-            Some(format!("{}: {why}", pod.name()))
+            Some(format!("{}: {why}", pod.namespaced_name()))
         });
         pods.or_else(|| self.workload.as_ref()?.refused.clone())
     }
@@ -111,7 +111,7 @@ impl Seen {
             for status in statuses(pod).filter(|it| containers.contains(&it.name)) {
                 let running = Running::parse(&status.image_id);
                 found.push(RunningImage {
-                    target: pod.name(),
+                    target: pod.namespaced_name(),
                     container: status.name.clone(),
                     ready: status.ready,
                     pass: running.as_ref().map_or(Ok(false), |running| family.has(running))?,
@@ -166,7 +166,7 @@ fn stuck(pods: &[Pod]) -> Option<String> {
     pods.iter().find_map(|pod| {
         let mut waiting = statuses(pod).filter_map(|it| Some((&it.name, it.state.waiting.as_ref()?)));
         let (name, why) = waiting.find(|(_, why)| STUCK.contains(&why.reason.as_str()))?;
-        Some(format!("{name} of {}: {}: {}", pod.name(), why.reason, why.message))
+        Some(format!("{name} of {}: {}: {}", pod.namespaced_name(), why.reason, why.message))
     })
 }
 

@@ -3,7 +3,9 @@
 use std::time::Instant;
 
 use http_client::percent_encode;
-use kubernetes::{Client, Condition, Container, Meta, Pod, PodSpec, PodTemplate, ReplicaSet, Selector};
+use kubernetes::{
+    Client, Condition, Container, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplate, ReplicaSet,
+};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -49,7 +51,7 @@ impl Maker {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Object {
-    metadata: Meta,
+    metadata: ObjectMeta,
     spec: Spec,
     status: Status,
 }
@@ -58,7 +60,7 @@ struct Object {
 #[serde(default, rename_all = "camelCase")]
 struct Spec {
     replicas: Option<u32>,
-    selector: Selector,
+    selector: LabelSelector,
     paused: bool,
     template: PodTemplate,
     pod_management_policy: String,
@@ -104,7 +106,7 @@ struct Status {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct ControllerRevision {
-    metadata: Meta,
+    metadata: ObjectMeta,
     revision: u64,
 }
 
@@ -184,7 +186,7 @@ impl Workload {
         let labels = object.spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
         let query = format!("labelSelector={}", percent_encode(&labels.collect::<Vec<_>>().join(","), ""));
         let part = percent_encode(namespace, "");
-        let is_own = |of: &Meta| {
+        let is_own = |of: &ObjectMeta| {
             let owner = of.controller();
             owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(maker.word()))
         };

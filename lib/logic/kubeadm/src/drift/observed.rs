@@ -181,7 +181,7 @@ fn kubelet(site: &Site, desired: &Desired) -> Result<Vec<(Source, Settings)>> {
 /// Reads the cluster's objects from the node's own API server, which answers without the balancers.
 fn api(site: &Site, server: SocketAddr, node: &str) -> kubernetes::Result<Vec<(Source, Settings)>> {
     let config = kubernetes::Config::load(&site.path(ADMIN_CONF))?;
-    let client = kubernetes::Client::new(&config.at(&format!("https://{server}")))?;
+    let client = kubernetes::Client::new(&config.with_server(&format!("https://{server}")))?;
     let deadline = Instant::now() + API_TIMEOUT;
     let get = |path: &str| match client.get::<Value>(path, deadline) {
         Err(error) if error.is_not_found() => Ok(Value::Null),

@@ -64,7 +64,7 @@ pub(super) fn judge(platform: &Platform, seen: &Seen) -> Vec<Finding> {
     let endpoints = match &seen.dns_endpoints {
         Err(untold) => ENDPOINTS.unknown(TARGET, &untold.why),
         Ok(slices) => {
-            let ready = slices.iter().map(kubernetes::EndpointSlice::ready).sum::<usize>();
+            let ready = slices.iter().map(kubernetes::EndpointSlice::ready_count).sum::<usize>();
             ENDPOINTS.pass_if(TARGET, ready > 0).with_current(format!("{ready} ready"))
         }
     };

@@ -57,7 +57,7 @@ pub(super) fn judge(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
 
 fn health(node: &Node) -> Vec<Finding> {
     let name = &node.metadata.name;
-    let ready = match node.ready() {
+    let ready = match node.ready_condition() {
         Some(ready) if ready.status == "True" => READY.finding(name, Status::Pass).with_current("ready"),
         Some(ready) => {
             READY.finding(name, Status::Fail).with_current(format!("{}: {}", ready.reason, ready.message))

@@ -55,7 +55,7 @@ fn of_server(server: &Server, most: Duration) -> Finding {
 fn of_node(node: &Node, leases: &[Lease], now: SystemTime, most: Duration) -> Finding {
     let name = &node.metadata.name;
     let lease = leases.iter().find(|lease| lease.metadata.name == *name);
-    let Some((lease, renewed)) = lease.and_then(|lease| Some((lease, lease.renewed()?))) else {
+    let Some((lease, renewed)) = lease.and_then(|lease| Some((lease, lease.renewed_at()?))) else {
         return NODE.unknown(name, "it has no lease");
     };
     if !node.is_ready() {
