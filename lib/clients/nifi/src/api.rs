@@ -1,4 +1,4 @@
-//! A running NiFi, by its REST API.
+//! A client for the NiFi REST API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,175 +9,177 @@ use http_client::{Client, Request};
 use process::StopSignal;
 use serde_json::{Value, json};
 
-use crate::check::list;
+use crate::check::array_items;
 use crate::entity::{ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity, parse_items};
 use crate::{Error, Result, Version};
 
-/// The longest answer: a large flow has some megabytes.
-const ANSWER_BYTES: u64 = 256 << 20;
-/// How long we wait between two questions about work that goes on.
-const PAUSE: Duration = Duration::from_millis(200);
+/// The size limit for a response. A large flow has a few megabytes.
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+/// The delay between polls of an unfinished operation.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A running NiFi.
+/// A REST client for one NiFi server. All its requests share one deadline.
 #[derive(Debug)]
 pub struct Api {
     http: Client,
-    base: String,
+    base_url: String,
     deadline: Instant,
 }
 
-/// What components run.
+/// The requested state change for the components of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Run {
-    /// All that are valid.
+pub enum RunAction {
+    /// Starts or enables all valid components.
     Start,
-    /// None.
+    /// Stops or disables all components.
     Stop,
 }
 
 /// A parameter context.
 #[derive(Clone, Debug)]
 pub struct ParameterContext {
-    /// Its identifier.
+    /// The context's UUID.
     pub id: String,
-    /// Its description.
+    /// The context's description.
     pub description: String,
-    /// Its parameters, by name.
+    /// The parameters by name.
     pub parameters: BTreeMap<String, Value>,
-    /// The process groups that are bound to it.
-    groups: Vec<Value>,
+    /// The process groups that are bound to the context.
+    bound_groups: Vec<Value>,
 }
 
 impl ParameterContext {
     /// Returns the names of the bound groups, without `group` and the bound groups below it.
-    pub fn users_outside(&self, group: Option<&str>) -> Vec<&str> {
-        let is_inside = |one: &Value| {
-            let ancestors = std::iter::successors(Some(one), |child| {
-                self.groups.iter().find(|it| it["id"] == child["component"]["parentGroupId"])
+    pub fn bound_groups_outside(&self, group: Option<&str>) -> Vec<&str> {
+        let is_inside = |bound: &Value| {
+            let ancestors = std::iter::successors(Some(bound), |child| {
+                self.bound_groups.iter().find(|parent| parent["id"] == child["component"]["parentGroupId"])
             });
-            let mut ancestors = ancestors.take(self.groups.len());
+            let mut ancestors = ancestors.take(self.bound_groups.len());
             group.is_some_and(|id| {
-                ancestors.any(|one| one["id"] == id || one["component"]["parentGroupId"] == id)
+                ancestors.any(|ancestor| ancestor["id"] == id || ancestor["component"]["parentGroupId"] == id)
             })
         };
-        let outside = self.groups.iter().filter(|one| !is_inside(one));
-        outside.map(|one| one["component"]["name"].as_str().unwrap_or_default()).collect()
+        let outside = self.bound_groups.iter().filter(|bound| !is_inside(bound));
+        outside.map(|bound| bound["component"]["name"].as_str().unwrap_or_default()).collect()
     }
 }
 
 impl Api {
-    /// The API below a URL such as `https://nifi.lan:8443`.
+    /// Creates a client for a server URL such as `https://nifi.lan:8443`.
     pub fn new(http: Client, url: &str, deadline: Instant) -> Self {
-        Self { http, base: format!("{}/nifi-api", url.trim_end_matches('/')), deadline }
+        Self { http, base_url: format!("{}/nifi-api", url.trim_end_matches('/')), deadline }
     }
 
-    /// The same server with less time: so much of what is left is kept back, but at most half.
+    /// Returns a client whose deadline is earlier by `reserve`, but by at most half of the remaining time.
     #[must_use]
-    pub fn keeping_back(&self, time: Duration) -> Self {
+    pub fn with_time_reserved(&self, reserve: Duration) -> Self {
         let now = Instant::now();
-        let left = self.deadline.saturating_duration_since(now);
-        let deadline = now + left.saturating_sub(time).max(left / 2);
-        Self { http: self.http.clone(), base: self.base.clone(), deadline }
+        let remaining = self.deadline.saturating_duration_since(now);
+        let deadline = now + remaining.saturating_sub(reserve).max(remaining / 2);
+        Self { http: self.http.clone(), base_url: self.base_url.clone(), deadline }
     }
 
-    /// The same server with at most so much time.
+    /// Returns a client whose deadline is at most `timeout` from now.
     #[must_use]
-    pub fn within(&self, time: Duration) -> Self {
-        let deadline = self.deadline.min(Instant::now() + time);
-        Self { http: self.http.clone(), base: self.base.clone(), deadline }
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        let deadline = self.deadline.min(Instant::now() + timeout);
+        Self { http: self.http.clone(), base_url: self.base_url.clone(), deadline }
     }
 
-    /// The same server, which is asked nothing more once the end is asked for.
+    /// Returns a client that sends no more requests once a stop is requested.
     #[must_use]
     pub fn stopped_by(&self, stop: &Arc<StopSignal>) -> Self {
-        Self { http: self.http.with_stop(stop), base: self.base.clone(), deadline: self.deadline }
+        Self { http: self.http.with_stop(stop), base_url: self.base_url.clone(), deadline: self.deadline }
     }
 
-    /// Asks for something.
+    /// Sends a GET request for a path below `/nifi-api`.
     ///
     /// # Errors
-    /// Fails if there is no good answer by the deadline.
+    /// Fails unless a successful response arrives by the deadline.
     pub fn get(&self, path: &str) -> Result<Value> {
         self.send("GET", path, None)
     }
 
     fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
-        let mut request = Request::new(method, &format!("{}{path}", self.base));
+        let mut request = Request::new(method, &format!("{}{path}", self.base_url));
         if let Some(body) = body {
             request = request.header("content-type", "application/json").body(body.to_string());
         }
         let response = match self.http.send(&request, self.deadline)?.error_for_status() {
-            // A conflict: what is asked for does not go with what is there.
-            Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Refused(text)),
+            // 409: the request conflicts with the current state of the flow.
+            Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Rejected(text)),
             response => response?,
         };
-        let bytes = response.bytes(ANSWER_BYTES)?;
+        let bytes = response.bytes(MAX_RESPONSE_BYTES)?;
         if bytes.is_empty() {
             return Ok(Value::Null);
         }
-        serde_json::from_slice(&bytes).map_err(|error| Error::Strange(format!("{path}: {error}")))
+        serde_json::from_slice(&bytes).map_err(|error| Error::Unexpected(format!("{path}: {error}")))
     }
 
-    /// Asks until an answer is what it should be.
-    fn until<T>(&self, what: &str, mut ask: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    /// Calls `poll` until it returns a value, or fails with `timeout_message` at the deadline.
+    fn poll_until<T>(&self, timeout_message: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
         loop {
-            if let Some(answer) = ask()? {
-                return Ok(answer);
+            if let Some(value) = poll()? {
+                return Ok(value);
             }
-            if Instant::now() + PAUSE > self.deadline {
-                return Err(Error::Deadline(what.to_owned()));
+            if Instant::now() + POLL_INTERVAL > self.deadline {
+                return Err(Error::Deadline(timeout_message.to_owned()));
             }
-            sleep(PAUSE);
+            sleep(POLL_INTERVAL);
         }
     }
 
-    /// A task the server works on by itself: asked for, waited for, and put away.
-    fn task(&self, path: &str, body: &Value, seen_at: &str) -> Result<()> {
-        let begun = self.send("POST", path, Some(body))?;
-        let id = text(&begun["request"]["requestId"])?;
-        let seen_at = format!("{seen_at}/{id}");
-        let done = self.until("the change is still running", || {
-            let request = self.get(&seen_at)?["request"].take();
+    /// Submits an asynchronous request, polls it below `status_path` until it completes, and deletes it.
+    fn run_async_request(&self, path: &str, body: &Value, status_path: &str) -> Result<()> {
+        let submitted = self.send("POST", path, Some(body))?;
+        let id = required_string(&submitted["request"]["requestId"])?;
+        let request_path = format!("{status_path}/{id}");
+        let completed = self.poll_until("the change is still running", || {
+            let request = self.get(&request_path)?["request"].take();
             Ok((request["complete"] == true).then_some(request))
         });
-        // Whatever came of it, the server forgets it now; it would do so later by itself.
-        let _ = self.send("DELETE", &seen_at, None);
-        match done?["failureReason"].as_str() {
-            Some(why) => Err(Error::Refused(why.to_owned())),
+        // Delete the request whatever its outcome. If that fails, the server expires it later.
+        let _ = self.send("DELETE", &request_path, None);
+        match completed?["failureReason"].as_str() {
+            Some(reason) => Err(Error::Rejected(reason.to_owned())),
             None => Ok(()),
         }
     }
 
-    /// Which NiFi it is.
+    /// Returns the server's NiFi version.
     ///
     /// # Errors
-    /// As [`Api::get`], and if it has no version we know.
+    /// As [`Api::get`], and if the version is not supported.
     pub fn version(&self) -> Result<Version> {
         let about = self.get("/flow/about")?;
-        let version = text(&about["about"]["version"])?;
-        version.parse().map_err(|why| Error::Strange(format!("its version is {version}: {why}")))
+        let version = required_string(&about["about"]["version"])?;
+        version.parse().map_err(|error| Error::Unexpected(format!("its version is {version}: {error}")))
     }
 
-    /// The group of this name within another, or in the outermost one; `None` if there is none.
+    /// Looks up a process group by name in `parent`, or in the root group. Returns the parent's ID, and the
+    /// group's ID if the group exists.
     ///
     /// # Errors
-    /// As [`Api::get`], and if two have the name.
-    pub fn find(&self, within: Option<&str>, name: &str) -> Result<(String, Option<String>)> {
-        let within = match within {
+    /// As [`Api::get`], and if several groups have the name.
+    pub fn find_group(&self, parent: Option<&str>, name: &str) -> Result<(String, Option<String>)> {
+        let parent = match parent {
             Some(id) => id.to_owned(),
-            None => text(&self.get("/flow/process-groups/root")?["processGroupFlow"]["id"])?,
+            None => required_string(&self.get("/flow/process-groups/root")?["processGroupFlow"]["id"])?,
         };
-        let groups = self.get(&format!("/process-groups/{within}/process-groups"))?;
-        let named: Vec<_> =
-            list(&groups["processGroups"]).filter(|group| group["component"]["name"] == name).collect();
-        match named[..] {
-            [] => Ok((within, None)),
-            [group] => Ok((within, Some(text(&group["id"])?))),
-            _ => Err(Error::Strange(format!("{} groups are named {name}", named.len()))),
+        let groups = self.get(&format!("/process-groups/{parent}/process-groups"))?;
+        let matching: Vec<_> = array_items(&groups["processGroups"])
+            .filter(|group| group["component"]["name"] == name)
+            .collect();
+        match matching[..] {
+            [] => Ok((parent, None)),
+            [group] => Ok((parent, Some(required_string(&group["id"])?))),
+            _ => Err(Error::Unexpected(format!("{} groups are named {name}", matching.len()))),
         }
     }
 
-    /// The flow in a group, as it is now: a `RegisteredFlowSnapshot`.
+    /// Downloads the current flow of a group as a `RegisteredFlowSnapshot`.
     ///
     /// # Errors
     /// As [`Api::get`].
@@ -185,34 +187,34 @@ impl Api {
         self.get(&format!("/process-groups/{group}/download?includeReferencedServices=false"))
     }
 
-    /// Makes a new group of a snapshot, at a free place to the right of the others.
+    /// Imports a snapshot as a new group, placed to the right of the existing ones, and returns its ID.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn create(&self, within: &str, name: &str, snapshot: &Value) -> Result<String> {
-        let there = self.get(&format!("/process-groups/{within}/process-groups"))?;
-        let x = list(&there["processGroups"]).filter_map(|group| group["position"]["x"].as_f64());
-        let x = x.fold(None, |most: Option<f64>, x| Some(most.map_or(x, |most| most.max(x))));
+    pub fn create_group(&self, parent: &str, name: &str, snapshot: &Value) -> Result<String> {
+        let siblings = self.get(&format!("/process-groups/{parent}/process-groups"))?;
+        let x = array_items(&siblings["processGroups"]).filter_map(|group| group["position"]["x"].as_f64());
+        let x = x.fold(None, |max: Option<f64>, x| Some(max.map_or(x, |max| max.max(x))));
         let body = json!({
-            "groupId": within,
+            "groupId": parent,
             "groupName": name,
             "positionDTO": {"x": x.map_or(0.0, |x| x + 440.0), "y": 0.0},
             "revisionDTO": {"version": 0},
             "flowSnapshot": snapshot,
         });
-        text(
-            &self.send("POST", &format!("/process-groups/{within}/process-groups/import"), Some(&body))?["id"],
+        required_string(
+            &self.send("POST", &format!("/process-groups/{parent}/process-groups/import"), Some(&body))?["id"],
         )
     }
 
-    /// Puts a snapshot in place of what is in a group. What both have keeps its
-    /// state and its queue, and runs on if it ran.
+    /// Replaces the contents of a group with a snapshot. Components that exist in both keep their state and
+    /// queues, and keep running.
     ///
     /// # Errors
-    /// As [`Api::get`]; refused if a queue that goes holds something.
-    pub fn replace(&self, group: &str, snapshot: &Value) -> Result<()> {
+    /// As [`Api::get`]. The server rejects the removal of a queue that is not empty.
+    pub fn replace_group(&self, group: &str, snapshot: &Value) -> Result<()> {
         let body = json!({"processGroupRevision": self.revision(group)?, "versionedFlowSnapshot": snapshot});
-        self.task(
+        self.run_async_request(
             &format!("/process-groups/{group}/replace-requests"),
             &body,
             "/process-groups/replace-requests",
@@ -223,54 +225,55 @@ impl Api {
         Ok(self.get(&format!("/process-groups/{group}"))?["revision"].take())
     }
 
-    /// Deletes a group with all in it.
+    /// Deletes a group and its contents.
     ///
     /// # Errors
-    /// As [`Api::get`]; refused if something runs or a queue holds something.
-    pub fn delete(&self, group: &str) -> Result<()> {
+    /// As [`Api::get`]. The server rejects the request while a component runs or a queue is not empty.
+    pub fn delete_group(&self, group: &str) -> Result<()> {
         let revision = self.revision(group)?;
         self.send("DELETE", &format!("/process-groups/{group}?version={}", revision["version"]), None)?;
         Ok(())
     }
 
-    /// Starts or stops all processors of a group and waits until none is on its way.
+    /// Starts or stops all processors of a group. After a stop, waits until no thread is active.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn run(&self, group: &str, run: Run) -> Result<()> {
-        let state = if run == Run::Start { "RUNNING" } else { "STOPPED" };
+    pub fn schedule_processors(&self, group: &str, action: RunAction) -> Result<()> {
+        let state = if action == RunAction::Start { "RUNNING" } else { "STOPPED" };
         let body = json!({"id": group, "state": state});
         self.send("PUT", &format!("/flow/process-groups/{group}"), Some(&body))?;
-        if run == Run::Start {
+        if action == RunAction::Start {
             return Ok(());
         }
-        self.until("processors are still at work", || {
+        self.poll_until("processors are still at work", || {
             let processors = self.processor_statuses(group)?;
             Ok(processors.iter().all(|processor| processor.active_threads() == Some(0)).then_some(()))
         })
     }
 
-    /// Runs one processor once, or starts or stops it: `RUN_ONCE`, `RUNNING`, `STOPPED`.
+    /// Sets the run status of one processor: `RUN_ONCE`, `RUNNING` or `STOPPED`.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn run_one(&self, processor: &ProcessorEntity, state: &str) -> Result<()> {
+    pub fn set_run_status(&self, processor: &ProcessorEntity, state: &str) -> Result<()> {
         let id = &processor.id;
-        let now = self.get(&format!("/processors/{id}"))?;
-        let body = json!({"revision": now["revision"], "state": state});
+        let current = self.get(&format!("/processors/{id}"))?;
+        let body = json!({"revision": current["revision"], "state": state});
         self.send("PUT", &format!("/processors/{id}/run-status"), Some(&body))?;
         Ok(())
     }
 
-    /// Enables or disables all services of a group; those that are invalid stay as they are.
+    /// Enables or disables all controller services of a group and waits for the change. Invalid services keep
+    /// their state.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn services_run(&self, group: &str, run: Run) -> Result<()> {
-        let state = if run == Run::Start { "ENABLED" } else { "DISABLED" };
+    pub fn activate_services(&self, group: &str, action: RunAction) -> Result<()> {
+        let state = if action == RunAction::Start { "ENABLED" } else { "DISABLED" };
         let body = json!({"id": group, "state": state});
         self.send("PUT", &format!("/flow/process-groups/{group}/controller-services"), Some(&body))?;
-        self.until("services are still changing", || {
+        self.poll_until("services are still changing", || {
             let is_settled = |service: &ControllerServiceEntity| {
                 service.component.as_ref().is_some_and(|component| {
                     component.state == state || (!component.state.ends_with("ING") && component.is_invalid())
@@ -280,23 +283,24 @@ impl Api {
         })
     }
 
-    /// The processors of a group and all within it.
+    /// Returns the processors of a group and its descendants.
     ///
     /// # Errors
     /// As [`Api::get`].
     pub fn processors(&self, group: &str) -> Result<Vec<Value>> {
-        let all = self.get(&format!("/process-groups/{group}/processors?includeDescendantGroups=true"))?;
-        Ok(list(&all["processors"]).cloned().collect())
+        let response =
+            self.get(&format!("/process-groups/{group}/processors?includeDescendantGroups=true"))?;
+        Ok(array_items(&response["processors"]).cloned().collect())
     }
 
-    /// The services of a group and all within it.
+    /// Returns the controller services of a group and its descendants.
     ///
     /// # Errors
     /// As [`Api::get`].
     pub fn services(&self, group: &str) -> Result<Vec<Value>> {
         let query = "includeAncestorGroups=false&includeDescendantGroups=true";
-        let all = self.get(&format!("/flow/process-groups/{group}/controller-services?{query}"))?;
-        Ok(list(&all["controllerServices"]).cloned().collect())
+        let response = self.get(&format!("/flow/process-groups/{group}/controller-services?{query}"))?;
+        Ok(array_items(&response["controllerServices"]).cloned().collect())
     }
 
     /// Returns the status of the processors of a group and its descendants.
@@ -315,20 +319,20 @@ impl Api {
         parse_items(&format!("/flow/process-groups/{group}/controller-services"), self.services(group)?)
     }
 
-    /// The queues of a group and all within it: their status as NiFi tells it.
+    /// Returns the queue status of the connections of a group and its descendants.
     ///
     /// # Errors
     /// As [`Api::get`].
     pub fn queues(&self, group: &str) -> Result<Vec<ConnectionStatusSnapshot>> {
         fn collect(status: &Value, queues: &mut Vec<Value>) {
-            let of = |name: &str| list(&status[name]).cloned().collect::<Vec<_>>();
+            let entries = |name: &str| array_items(&status[name]).cloned().collect::<Vec<_>>();
             queues.extend(
-                of("connectionStatusSnapshots")
+                entries("connectionStatusSnapshots")
                     .into_iter()
-                    .map(|mut one| one["connectionStatusSnapshot"].take()),
+                    .map(|mut entry| entry["connectionStatusSnapshot"].take()),
             );
-            for inner in of("processGroupStatusSnapshots") {
-                collect(&inner["processGroupStatusSnapshot"], queues);
+            for child in entries("processGroupStatusSnapshots") {
+                collect(&child["processGroupStatusSnapshot"], queues);
             }
         }
         let path = format!("/flow/process-groups/{group}/status?recursive=true");
@@ -338,8 +342,8 @@ impl Api {
         parse_items(&path, queues)
     }
 
-    /// What components of a group and all within it complained about in the last minutes, the
-    /// newest last; with a number, only what came after the complaint `id` of that number.
+    /// Returns the recent bulletins of a group and its descendants, newest last. With `after`, returns only
+    /// the bulletins that follow the one with that ID.
     ///
     /// # Errors
     /// As [`Api::get`].
@@ -347,16 +351,17 @@ impl Api {
         let mut groups: BTreeSet<_> = self
             .processors(group)?
             .iter()
-            .filter_map(|one| one["component"]["parentGroupId"].as_str().map(str::to_owned))
+            .filter_map(|processor| processor["component"]["parentGroupId"].as_str().map(str::to_owned))
             .collect();
         groups.insert(group.to_owned());
-        // Asked by group, the board leaves out the groups within.
+        // Filter here, because the server's group filter leaves out descendant groups.
         let after = after.map_or(String::new(), |id| format!("?after={id}"));
         let board = self.get(&format!("/flow/bulletin-board{after}"))?;
-        let ours = |one: &&Value| one["groupId"].as_str().is_some_and(|group| groups.contains(group));
-        Ok(list(&board["bulletinBoard"]["bulletins"])
-            .filter(ours)
-            .map(|one| one["bulletin"].clone())
+        let is_in_groups =
+            |entry: &&Value| entry["groupId"].as_str().is_some_and(|group| groups.contains(group));
+        Ok(array_items(&board["bulletinBoard"]["bulletins"])
+            .filter(is_in_groups)
+            .map(|entry| entry["bulletin"].clone())
             .collect())
     }
 
@@ -365,58 +370,64 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn parameter_context(&self, name: &str) -> Result<Option<ParameterContext>> {
-        let all = self.get("/flow/parameter-contexts")?;
-        let mut named = list(&all["parameterContexts"]).filter(|one| one["component"]["name"] == name);
-        let Some(one) = named.next() else { return Ok(None) };
-        let component = &one["component"];
-        let parameters = list(&component["parameters"]).map(|one| one["parameter"].clone());
-        let parameters = parameters.filter_map(|one| Some((one["name"].as_str()?.to_owned(), one)));
+        let response = self.get("/flow/parameter-contexts")?;
+        let mut matching = array_items(&response["parameterContexts"])
+            .filter(|context| context["component"]["name"] == name);
+        let Some(context) = matching.next() else { return Ok(None) };
+        let component = &context["component"];
+        let parameters = array_items(&component["parameters"]).map(|entry| entry["parameter"].clone());
+        let parameters =
+            parameters.filter_map(|parameter| Some((parameter["name"].as_str()?.to_owned(), parameter)));
         Ok(Some(ParameterContext {
-            id: text(&one["id"])?,
+            id: required_string(&context["id"])?,
             description: component["description"].as_str().unwrap_or_default().to_owned(),
             parameters: parameters.collect(),
-            groups: list(&component["boundProcessGroups"]).cloned().collect(),
+            bound_groups: array_items(&component["boundProcessGroups"]).cloned().collect(),
         }))
     }
 
-    /// Sets parameters; those that are not named stay as they are. What uses them is started anew.
+    /// Sets the given parameters and leaves the others unchanged. NiFi restarts the components that use them.
     ///
     /// # Errors
     /// As [`Api::get`].
     pub fn set_parameters(&self, context: &str, parameters: &[Value]) -> Result<()> {
-        let now = self.get(&format!("/parameter-contexts/{context}"))?;
-        let parameters: Vec<_> = parameters.iter().map(|one| json!({"parameter": one})).collect();
+        let current = self.get(&format!("/parameter-contexts/{context}"))?;
+        let parameters: Vec<_> = parameters.iter().map(|parameter| json!({"parameter": parameter})).collect();
         let body = json!({
             "id": context,
-            "revision": now["revision"],
-            "component": {"id": context, "name": now["component"]["name"], "parameters": parameters},
+            "revision": current["revision"],
+            "component": {"id": context, "name": current["component"]["name"], "parameters": parameters},
         });
         let path = format!("/parameter-contexts/{context}/update-requests");
-        self.task(&path, &body, &path)
+        self.run_async_request(&path, &body, &path)
     }
 
     /// Deletes a parameter context.
     ///
     /// # Errors
-    /// As [`Api::get`]; refused if a group still uses it.
-    pub fn delete_parameters(&self, context: &str) -> Result<()> {
-        let now = self.get(&format!("/parameter-contexts/{context}"))?;
-        let version = &now["revision"]["version"];
+    /// As [`Api::get`]. The server rejects the request while a group uses the context.
+    pub fn delete_parameter_context(&self, context: &str) -> Result<()> {
+        let current = self.get(&format!("/parameter-contexts/{context}"))?;
+        let version = &current["revision"]["version"];
         self.send("DELETE", &format!("/parameter-contexts/{context}?version={version}"), None)?;
         Ok(())
     }
 
-    /// Waits until `is_so` says yes.
+    /// Polls until `condition` returns true.
     ///
     /// # Errors
-    /// As `is_so`, and if the deadline comes first.
-    pub fn wait(&self, what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result<()> {
-        self.until(what, || Ok(is_so()?.then_some(())))
+    /// Fails if `condition` fails, or with `timeout_message` at the deadline.
+    pub fn wait_until(
+        &self,
+        timeout_message: &str,
+        mut condition: impl FnMut() -> Result<bool>,
+    ) -> Result<()> {
+        self.poll_until(timeout_message, || Ok(condition()?.then_some(())))
     }
 }
 
-fn text(value: &Value) -> Result<String> {
-    value.as_str().map(str::to_owned).ok_or_else(|| Error::Strange("an answer without text".into()))
+fn required_string(value: &Value) -> Result<String> {
+    value.as_str().map(str::to_owned).ok_or_else(|| Error::Unexpected("an answer without text".into()))
 }
 
 #[cfg(test)]
@@ -424,13 +435,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_is_kept_back_for_what_comes_after_the_work() {
+    fn reserving_time_and_timeouts_shorten_the_deadline() {
         let client = Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, "http://a", Instant::now() + Duration::from_mins(5));
-        let kept = |time| api.deadline - api.keeping_back(time).deadline;
-        assert_eq!(kept(Duration::from_secs(10)), Duration::from_secs(10));
-        assert!(kept(Duration::from_hours(1)) <= Duration::from_secs(150));
-        assert!(api.within(Duration::from_secs(9)).deadline <= Instant::now() + Duration::from_secs(9));
-        assert_eq!(api.within(Duration::from_hours(1)).deadline, api.deadline);
+        let reserved = |time| api.deadline - api.with_time_reserved(time).deadline;
+        assert_eq!(reserved(Duration::from_secs(10)), Duration::from_secs(10));
+        assert!(reserved(Duration::from_hours(1)) <= Duration::from_secs(150));
+        assert!(api.with_timeout(Duration::from_secs(9)).deadline <= Instant::now() + Duration::from_secs(9));
+        assert_eq!(api.with_timeout(Duration::from_hours(1)).deadline, api.deadline);
     }
 }

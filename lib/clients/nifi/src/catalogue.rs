@@ -1,8 +1,8 @@
-//! What the extensions of a NiFi are, as its archives tell.
+//! Reads the extension manifests of a NiFi release.
 //!
-//! Each archive (NAR) has `META-INF/docs/extension-manifest.xml`. We read it from
-//! the archives themselves, from a folder of them such as `lib` of a NiFi, from the
-//! zip of all manifests a release comes with, or as it is.
+//! Each archive (NAR) contains `META-INF/docs/extension-manifest.xml`. The input can be an archive, a
+//! directory of archives such as NiFi's `lib`, the zip of all manifests that comes with a release, or a
+//! single manifest.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,46 +13,46 @@ use roxmltree::{Document, Node, ParsingOptions};
 
 use crate::{Error, Result};
 
-/// The longest manifest; that of the standard processors has 1.2 MB.
-const MANIFEST_BYTES: u64 = 16 << 20;
-/// So much text is read in all.
-const ALL_BYTES: u64 = 256 << 20;
-/// A zip has no more entries.
-const ENTRIES: usize = 100_000;
+/// The size limit for one manifest. That of the standard processors has 1.2 MB.
+const MAX_MANIFEST_BYTES: u64 = 16 << 20;
+/// The size limit for all manifests together.
+const MAX_TOTAL_BYTES: u64 = 256 << 20;
+const MAX_ZIP_ENTRIES: usize = 100_000;
 
 /// An extension: one class in one archive.
 #[derive(Clone, Debug, Default)]
 pub struct Extension {
-    /// The archive and its version.
-    pub archive: (String, String),
-    /// Its properties, by name.
+    /// The archive's artifact ID and version.
+    pub bundle: (String, String),
+    /// The property descriptors by name.
     pub properties: BTreeMap<String, Property>,
-    /// Its relationships.
+    /// The names of the fixed relationships.
     pub relationships: Vec<String>,
-    /// Whether it takes properties of its user's own.
-    pub takes_own: bool,
-    /// Whether those are relationships as well.
-    pub own_relationships: bool,
+    /// Whether the extension accepts dynamic (user-defined) properties.
+    pub has_dynamic_properties: bool,
+    /// Whether each dynamic property also defines a relationship.
+    pub has_dynamic_relationships: bool,
 }
 
-/// A property of an extension.
+/// The descriptor of an extension's property.
 #[derive(Clone, Debug, Default)]
 pub struct Property {
-    /// The values it may have; none for any.
-    pub allowed: Vec<String>,
-    /// Its value if nobody gives one.
+    /// The allowable values; empty if any value is allowed.
+    pub allowable_values: Vec<String>,
+    /// The default value, if there is one.
     pub default: Option<String>,
-    /// Whether it needs one.
+    /// Whether the property must have a value.
     pub required: bool,
-    /// Whether nobody may read it.
+    /// Whether the value is a secret, which NiFi does not reveal.
     pub sensitive: bool,
-    /// Whether it names a service.
-    pub service: bool,
-    /// It matters only if these have one of these values; none for any.
-    pub depends: Vec<(String, Vec<String>)>,
+    /// Whether the value identifies a controller service.
+    pub identifies_service: bool,
+    /// The property applies only if each of these properties has one of the listed values. An empty list
+    /// matches any value.
+    pub dependencies: Vec<(String, Vec<String>)>,
 }
 
-/// Extensions by class.
+/// The extensions of a NiFi release, by class name.
 #[derive(Clone, Debug, Default)]
 pub struct Catalogue {
     extensions: BTreeMap<String, Vec<Extension>>,
@@ -60,134 +60,138 @@ pub struct Catalogue {
 }
 
 impl Catalogue {
-    /// Reads a manifest, an archive, a zip of manifests, or a folder of any of them.
+    /// Reads a manifest, an archive, a zip of manifests, or a directory of `.nar` and `.xml` files.
     ///
     /// # Errors
-    /// Fails if it cannot be read, or nothing in it is a manifest.
+    /// Fails if the path cannot be read or contains no manifest.
     pub fn read(path: &Path) -> Result<Self> {
-        let mut all = Self::default();
+        let mut catalogue = Self::default();
         if path.is_dir() {
-            let folder = std::fs::read_dir(path).map_err(|error| Error::File(path.to_owned(), error))?;
-            let mut files: Vec<_> = folder.flatten().map(|entry| entry.path()).collect();
-            files.retain(|file| file.extension().is_some_and(|ending| ending == "nar" || ending == "xml"));
+            let entries = std::fs::read_dir(path).map_err(|error| Error::File(path.to_owned(), error))?;
+            let mut files: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+            files.retain(|file| file.extension().is_some_and(|suffix| suffix == "nar" || suffix == "xml"));
             files.sort();
             for file in &files {
-                all.file(file).map_err(|error| match error {
-                    Error::Manifest(why) => Error::Manifest(format!("{}: {why}", file.display())),
+                catalogue.add_file(file).map_err(|error| match error {
+                    Error::Manifest(message) => Error::Manifest(format!("{}: {message}", file.display())),
                     error => error,
                 })?;
             }
         } else {
-            all.file(path)?;
+            catalogue.add_file(path)?;
         }
-        if all.extensions.is_empty() {
+        if catalogue.extensions.is_empty() {
             return Err(Error::Manifest("no extension-manifest.xml is in it".into()));
         }
-        Ok(all)
+        Ok(catalogue)
     }
 
-    /// The extensions with this class, one an archive.
+    /// Returns the extensions with this class name, one per archive.
     pub fn get(&self, class: &str) -> &[Extension] {
         self.extensions.get(class).map_or(&[], Vec::as_slice)
     }
 
-    fn file(&mut self, path: &Path) -> Result<()> {
-        let wrong = |error| Error::File(path.to_owned(), error);
-        let mut file = File::open(path).map_err(wrong)?;
-        let mut head = [0; 4];
-        let length = file.read(&mut head).map_err(wrong)?;
-        file.rewind().map_err(wrong)?;
-        if length == 4 && head == *b"PK\x03\x04" {
-            self.archive(file)
+    fn add_file(&mut self, path: &Path) -> Result<()> {
+        let file_error = |error| Error::File(path.to_owned(), error);
+        let mut file = File::open(path).map_err(file_error)?;
+        let mut magic = [0; 4];
+        let length = file.read(&mut magic).map_err(file_error)?;
+        file.rewind().map_err(file_error)?;
+        if length == 4 && magic == *b"PK\x03\x04" {
+            self.add_archive(file)
         } else {
-            let text = self.text(file)?;
-            self.manifest(&text)
+            let text = self.read_limited(file)?;
+            self.add_manifest(&text)
         }
     }
 
-    /// Reads the manifests of a zip; archives in it are none of them.
-    fn archive(&mut self, zip: impl Read + Seek) -> Result<()> {
-        let broken = |error: zip::result::ZipError| Error::Manifest(error.to_string());
-        let mut zip = zip::ZipArchive::new(zip).map_err(broken)?;
-        if zip.len() > ENTRIES {
-            return Err(Error::Manifest(format!("more than {ENTRIES} files")));
+    /// Adds the manifests in a zip file. Nested archives are not opened.
+    fn add_archive(&mut self, zip: impl Read + Seek) -> Result<()> {
+        let zip_error = |error: zip::result::ZipError| Error::Manifest(error.to_string());
+        let mut zip = zip::ZipArchive::new(zip).map_err(zip_error)?;
+        if zip.len() > MAX_ZIP_ENTRIES {
+            return Err(Error::Manifest(format!("more than {MAX_ZIP_ENTRIES} files")));
         }
         for index in 0..zip.len() {
-            let file = zip.by_index(index).map_err(broken)?;
-            if file.name().map_err(broken)?.ends_with("extension-manifest.xml") {
-                let text = self.text(file)?;
-                self.manifest(&text)?;
+            let file = zip.by_index(index).map_err(zip_error)?;
+            if file.name().map_err(zip_error)?.ends_with("extension-manifest.xml") {
+                let text = self.read_limited(file)?;
+                self.add_manifest(&text)?;
             }
         }
         Ok(())
     }
 
-    fn text(&mut self, from: impl Read) -> Result<String> {
+    fn read_limited(&mut self, reader: impl Read) -> Result<String> {
         let mut text = String::new();
-        from.take(MANIFEST_BYTES + 1)
+        reader
+            .take(MAX_MANIFEST_BYTES + 1)
             .read_to_string(&mut text)
             .map_err(|error| Error::Manifest(error.to_string()))?;
         self.read_bytes += text.len() as u64;
-        if text.len() as u64 > MANIFEST_BYTES || self.read_bytes > ALL_BYTES {
+        if text.len() as u64 > MAX_MANIFEST_BYTES || self.read_bytes > MAX_TOTAL_BYTES {
             return Err(Error::Manifest("too long for a manifest".into()));
         }
         Ok(text)
     }
 
-    /// Reads a manifest. There are no entities in one: a DTD is refused.
-    fn manifest(&mut self, text: &str) -> Result<()> {
+    /// Adds the extensions of a manifest. Rejects a DTD, since real manifests define no entities.
+    fn add_manifest(&mut self, text: &str) -> Result<()> {
         let options =
             ParsingOptions { allow_dtd: false, nodes_limit: 4_000_000, ..ParsingOptions::default() };
         let document = Document::parse_with_options(text, options)
             .map_err(|error| Error::Manifest(error.to_string()))?;
         let root = document.root_element();
-        let archive =
-            (said(root, "artifactId").unwrap_or_default(), said(root, "version").unwrap_or_default());
-        for node in children(root, "extensions", "extension") {
-            if let Some(class) = said(node, "name") {
-                self.extensions.entry(class).or_default().push(extension(node, archive.clone()));
+        let bundle = (
+            child_text(root, "artifactId").unwrap_or_default(),
+            child_text(root, "version").unwrap_or_default(),
+        );
+        for node in list_items(root, "extensions", "extension") {
+            if let Some(class) = child_text(node, "name") {
+                self.extensions.entry(class).or_default().push(parse_extension(node, bundle.clone()));
             }
         }
         Ok(())
     }
 }
 
-/// Reads what a fuzzer makes up: whatever it is, nothing but an error comes of it.
+/// The fuzzing entry point: arbitrary bytes may cause an error but never a panic.
 #[doc(hidden)]
 pub fn fuzz(bytes: &[u8]) {
-    let _ = Catalogue::default().archive(Cursor::new(bytes));
+    let _ = Catalogue::default().add_archive(Cursor::new(bytes));
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = Catalogue::default().manifest(text);
+        let _ = Catalogue::default().add_manifest(text);
     }
 }
 
-fn extension(node: Node, archive: (String, String)) -> Extension {
-    let properties = children(node, "properties", "property")
-        .filter_map(|property| Some((said(property, "name")?, self::property(property))));
+fn parse_extension(node: Node, bundle: (String, String)) -> Extension {
+    let properties = list_items(node, "properties", "property")
+        .filter_map(|property| Some((child_text(property, "name")?, self::parse_property(property))));
     Extension {
-        archive,
+        bundle,
         properties: properties.collect(),
-        relationships: children(node, "relationships", "relationship")
-            .filter_map(|relationship| said(relationship, "name"))
+        relationships: list_items(node, "relationships", "relationship")
+            .filter_map(|relationship| child_text(relationship, "name"))
             .collect(),
-        takes_own: children(node, "dynamicProperties", "dynamicProperty").next().is_some(),
-        own_relationships: child(node, "dynamicRelationship").is_some(),
+        has_dynamic_properties: list_items(node, "dynamicProperties", "dynamicProperty").next().is_some(),
+        has_dynamic_relationships: child(node, "dynamicRelationship").is_some(),
     }
 }
 
-fn property(node: Node) -> Property {
+fn parse_property(node: Node) -> Property {
     Property {
-        allowed: children(node, "allowableValues", "allowableValue")
-            .filter_map(|value| said(value, "value"))
+        allowable_values: list_items(node, "allowableValues", "allowableValue")
+            .filter_map(|value| child_text(value, "value"))
             .collect(),
-        default: said(node, "defaultValue"),
-        required: said(node, "required").as_deref() == Some("true"),
-        sensitive: said(node, "sensitive").as_deref() == Some("true"),
-        service: child(node, "controllerServiceDefinition").is_some(),
-        depends: children(node, "dependencies", "dependency")
-            .filter_map(|on| {
-                let values = children(on, "dependentValues", "dependentValue").filter_map(|v| v.text());
-                Some((said(on, "propertyName")?, values.map(str::to_owned).collect()))
+        default: child_text(node, "defaultValue"),
+        required: child_text(node, "required").as_deref() == Some("true"),
+        sensitive: child_text(node, "sensitive").as_deref() == Some("true"),
+        identifies_service: child(node, "controllerServiceDefinition").is_some(),
+        dependencies: list_items(node, "dependencies", "dependency")
+            .filter_map(|dependency| {
+                let values =
+                    list_items(dependency, "dependentValues", "dependentValue").filter_map(|v| v.text());
+                Some((child_text(dependency, "propertyName")?, values.map(str::to_owned).collect()))
             })
             .collect(),
     }
@@ -197,7 +201,7 @@ fn child<'a, 'b>(node: Node<'a, 'b>, name: &str) -> Option<Node<'a, 'b>> {
     node.children().find(|child| child.has_tag_name(name))
 }
 
-fn children<'a, 'b: 'a>(
+fn list_items<'a, 'b: 'a>(
     node: Node<'a, 'b>,
     list: &str,
     name: &'static str,
@@ -206,7 +210,7 @@ fn children<'a, 'b: 'a>(
     list.into_iter().flat_map(|list| list.children()).filter(move |child| child.has_tag_name(name))
 }
 
-fn said(node: Node, name: &str) -> Option<String> {
+fn child_text(node: Node, name: &str) -> Option<String> {
     child(node, name)?.text().map(str::to_owned)
 }
 
@@ -225,7 +229,7 @@ mod tests {
         <relationships><relationship><name>success</name></relationship></relationships></extension></extensions></extensionManifest>";
 
     #[test]
-    fn an_archive_a_zip_of_manifests_and_a_folder_say_the_same() {
+    fn reads_an_archive_directly_or_from_a_directory() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.nar");
         let mut zip = zip::ZipWriter::new(File::create(&path).unwrap());
@@ -235,17 +239,17 @@ mod tests {
         zip.finish().unwrap();
         for path in [path.as_path(), dir.path()] {
             let catalogue = Catalogue::read(path).unwrap();
-            let [it] = catalogue.get("x.Y") else { panic!("{catalogue:?}") };
-            assert_eq!(it.archive, ("a-nar".into(), "2.3.0".into()));
-            assert_eq!(it.properties["Mode"].allowed, ["one", "two"]);
-            assert!(it.properties["Mode"].required && !it.takes_own);
-            assert_eq!(it.properties["More"].depends, [("Mode".into(), vec!["two".into()])]);
-            assert_eq!(it.relationships, ["success"]);
+            let [extension] = catalogue.get("x.Y") else { panic!("{catalogue:?}") };
+            assert_eq!(extension.bundle, ("a-nar".into(), "2.3.0".into()));
+            assert_eq!(extension.properties["Mode"].allowable_values, ["one", "two"]);
+            assert!(extension.properties["Mode"].required && !extension.has_dynamic_properties);
+            assert_eq!(extension.properties["More"].dependencies, [("Mode".into(), vec!["two".into()])]);
+            assert_eq!(extension.relationships, ["success"]);
         }
     }
 
     #[test]
-    fn a_manifest_has_no_entities_and_what_is_none_is_an_error() {
+    fn rejects_dtds_and_invalid_manifests() {
         let dtd = "<!DOCTYPE e [<!ENTITY a \"b\">]><extensionManifest>&a;</extensionManifest>";
         for text in [dtd, "", "<a", "<a/>", "PK\u{3}\u{4}", "{}"] {
             let file = tempfile::NamedTempFile::new().unwrap();

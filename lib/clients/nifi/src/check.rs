@@ -1,4 +1,4 @@
-//! Whether a flow is one its extensions can take.
+//! Validates a flow snapshot against a catalogue of extensions.
 
 use std::collections::BTreeSet;
 
@@ -6,190 +6,215 @@ use serde_json::Value;
 
 use crate::catalogue::{Catalogue, Extension, Property};
 
-/// Something a NiFi with these extensions would refuse.
+/// A problem that a NiFi with the catalogue's extensions would reject.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Flaw {
-    /// The component, with the groups it is in: `shop/a-orders/read`.
+pub struct Violation {
+    /// The component's path through its groups, such as `shop/a-orders/read`.
     pub component: String,
-    /// What is wrong, as a word.
+    /// The name of the failed check, such as `no-such-type`.
     pub check: &'static str,
-    /// What the flow says; `None` if nothing.
-    pub current: Option<String>,
-    /// What would do; `None` if there is no single thing.
-    pub want: Option<String>,
-    /// The same as a sentence.
-    pub why: String,
+    /// The value in the flow, if there is one.
+    pub actual: Option<String>,
+    /// The acceptable values, if they can be listed.
+    pub expected: Option<String>,
+    /// A description of the problem.
+    pub message: String,
 }
 
-/// All that is wrong with a snapshot, in its order, and how many components it has.
-pub fn check(snapshot: &Value, catalogue: &Catalogue) -> (Vec<Flaw>, usize) {
+/// Validates a snapshot. Returns the violations in snapshot order, and the number of components checked.
+pub fn check(snapshot: &Value, catalogue: &Catalogue) -> (Vec<Violation>, usize) {
     let mut services = BTreeSet::new();
-    each_group(&snapshot["flowContents"], "", &mut |_, group| {
-        services
-            .extend(list(&group["controllerServices"]).filter_map(|service| service["identifier"].as_str()));
+    visit_groups(&snapshot["flowContents"], "", &mut |_, group| {
+        services.extend(
+            array_items(&group["controllerServices"]).filter_map(|service| service["identifier"].as_str()),
+        );
     });
     let contexts = snapshot["parameterContexts"].as_object();
     let parameters = contexts.into_iter().flat_map(|contexts| contexts.values());
-    let parameters = parameters.flat_map(|context| list(&context["parameters"]));
+    let parameters = parameters.flat_map(|context| array_items(&context["parameters"]));
     let parameters = parameters.filter_map(|parameter| parameter["name"].as_str()).collect();
-    let mut judge = Judge { catalogue, services, parameters, flaws: vec![], components: 0 };
-    each_group(&snapshot["flowContents"], "", &mut |path, group| judge.group(path, group));
-    (judge.flaws, judge.components)
+    let mut validator = Validator { catalogue, services, parameters, violations: vec![], component_count: 0 };
+    visit_groups(&snapshot["flowContents"], "", &mut |path, group| validator.check_group(path, group));
+    (validator.violations, validator.component_count)
 }
 
-pub(crate) fn list(value: &Value) -> impl Iterator<Item = &Value> {
+/// Iterates over a JSON array. Yields nothing for any other value.
+pub(crate) fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// Visits a group and all within it, each with its path.
-pub(crate) fn each_group<'a>(group: &'a Value, above: &str, visit: &mut impl FnMut(&str, &'a Value)) {
-    let path = format!("{above}{}", group["name"].as_str().unwrap_or("?"));
+/// Visits a group and its descendants, each with its path.
+pub(crate) fn visit_groups<'a>(group: &'a Value, prefix: &str, visit: &mut impl FnMut(&str, &'a Value)) {
+    let path = format!("{prefix}{}", group["name"].as_str().unwrap_or("?"));
     visit(&path, group);
-    for inner in list(&group["processGroups"]) {
-        each_group(inner, &format!("{path}/"), visit);
+    for child in array_items(&group["processGroups"]) {
+        visit_groups(child, &format!("{path}/"), visit);
     }
 }
 
-struct Judge<'a> {
+struct Validator<'a> {
     catalogue: &'a Catalogue,
     services: BTreeSet<&'a str>,
     parameters: BTreeSet<&'a str>,
-    flaws: Vec<Flaw>,
-    components: usize,
+    violations: Vec<Violation>,
+    component_count: usize,
 }
 
-impl Judge<'_> {
-    fn say(
+impl Validator<'_> {
+    fn report(
         &mut self,
-        at: &str,
+        path: &str,
         check: &'static str,
-        current: Option<&str>,
-        want: Option<String>,
-        why: String,
+        actual: Option<&str>,
+        expected: Option<String>,
+        message: String,
     ) {
-        let (component, current) = (at.to_owned(), current.map(str::to_owned));
-        self.flaws.push(Flaw { component, check, current, want, why });
+        let (component, actual) = (path.to_owned(), actual.map(str::to_owned));
+        self.violations.push(Violation { component, check, actual, expected, message });
     }
 
-    fn group(&mut self, path: &str, group: &Value) {
-        for service in list(&group["controllerServices"]) {
-            self.component(&format!("{path}/{}", service["name"].as_str().unwrap_or("?")), service);
+    fn check_group(&mut self, path: &str, group: &Value) {
+        for service in array_items(&group["controllerServices"]) {
+            self.check_component(&format!("{path}/{}", service["name"].as_str().unwrap_or("?")), service);
         }
-        let mut known = BTreeSet::new();
-        for processor in list(&group["processors"]) {
-            let at = format!("{path}/{}", processor["name"].as_str().unwrap_or("?"));
-            known.extend(processor["identifier"].as_str());
-            if let Some(extension) = self.component(&at, processor) {
-                self.relationships(&at, processor, &extension, group);
+        let mut component_ids = BTreeSet::new();
+        for processor in array_items(&group["processors"]) {
+            let processor_path = format!("{path}/{}", processor["name"].as_str().unwrap_or("?"));
+            component_ids.extend(processor["identifier"].as_str());
+            if let Some(extension) = self.check_component(&processor_path, processor) {
+                self.check_relationships(&processor_path, processor, &extension, group);
             }
         }
         for kind in ["funnels", "inputPorts", "outputPorts"] {
-            known.extend(list(&group[kind]).filter_map(|one| one["identifier"].as_str()));
+            component_ids
+                .extend(array_items(&group[kind]).filter_map(|component| component["identifier"].as_str()));
         }
-        for connection in list(&group["connections"]) {
+        for connection in array_items(&group["connections"]) {
             for end in ["source", "destination"] {
                 let id = connection[end]["id"].as_str().unwrap_or_default();
-                let elsewhere = connection[end]["groupId"] != group["identifier"];
-                if !elsewhere && !known.contains(id) {
-                    let why = format!("a queue's {end} is not a component of the group");
-                    self.say(path, "no-such-component", Some(id), None, why);
+                let is_in_other_group = connection[end]["groupId"] != group["identifier"];
+                if !is_in_other_group && !component_ids.contains(id) {
+                    let message = format!("a queue's {end} is not a component of the group");
+                    self.report(path, "no-such-component", Some(id), None, message);
                 }
             }
         }
     }
 
-    /// Judges type, archive and properties; gives what it is, if that is known.
-    fn component(&mut self, at: &str, it: &Value) -> Option<Extension> {
-        self.components += 1;
-        let class = it["type"].as_str().unwrap_or_default();
-        let there = self.catalogue.get(class);
-        let bundle = |name: &str| it["bundle"][name].as_str().unwrap_or_default();
+    /// Validates a component's type, bundle and properties. Returns its extension if the catalogue has it.
+    fn check_component(&mut self, path: &str, component: &Value) -> Option<Extension> {
+        self.component_count += 1;
+        let class = component["type"].as_str().unwrap_or_default();
+        let candidates = self.catalogue.get(class);
+        let bundle = |name: &str| component["bundle"][name].as_str().unwrap_or_default();
         let (archive, version) = (bundle("artifact"), bundle("version"));
-        let Some(extension) = there.iter().find(|one| one.archive.0 == archive && one.archive.1 == version)
+        let Some(extension) = candidates
+            .iter()
+            .find(|candidate| candidate.bundle.0 == archive && candidate.bundle.1 == version)
         else {
-            let wanted = format!("{class} of {archive} {version}");
-            let have = there.iter().map(|one| format!("{} {}", one.archive.0, one.archive.1));
-            let have = have.collect::<Vec<_>>().join(", ");
-            if have.is_empty() {
-                self.say(at, "no-such-type", Some(&wanted), None, "no archive has this type".into());
+            let requested = format!("{class} of {archive} {version}");
+            let available =
+                candidates.iter().map(|candidate| format!("{} {}", candidate.bundle.0, candidate.bundle.1));
+            let available = available.collect::<Vec<_>>().join(", ");
+            if available.is_empty() {
+                self.report(path, "no-such-type", Some(&requested), None, "no archive has this type".into());
             } else {
-                let why = "the type exists, but in another archive or version".into();
-                self.say(at, "no-such-version", Some(&wanted), Some(have), why);
+                let message = "the type exists, but in another archive or version".into();
+                self.report(path, "no-such-version", Some(&requested), Some(available), message);
             }
             return None;
         };
         let extension = extension.clone();
-        let value = |name: &str| it["properties"][name].as_str();
-        for (name, text) in it["properties"].as_object().into_iter().flatten() {
+        let value = |name: &str| component["properties"][name].as_str();
+        for (name, text) in component["properties"].as_object().into_iter().flatten() {
             let Some(text) = text.as_str() else { continue };
-            self.references(at, name, text);
+            self.check_parameter_references(path, name, text);
             match extension.properties.get(name) {
-                Some(property) => self.value(at, name, text, property),
-                None if extension.takes_own => {}
+                Some(property) => self.check_value(path, name, text, property),
+                None if extension.has_dynamic_properties => {}
                 None => {
-                    let why = "the type has no such property and allows no custom ones".to_owned();
-                    self.say(at, "no-such-property", Some(name), None, why);
+                    let message = "the type has no such property and allows no custom ones".to_owned();
+                    self.report(path, "no-such-property", Some(name), None, message);
                 }
             }
         }
         for (name, property) in &extension.properties {
-            let asked = property.depends.iter().all(|(on, values)| {
-                let default = extension.properties.get(on).and_then(|on| on.default.as_deref());
-                let there = value(on).or(default);
-                there.is_some_and(|there| values.is_empty() || values.iter().any(|value| value == there))
+            let applies = property.dependencies.iter().all(|(dependency, values)| {
+                let default =
+                    extension.properties.get(dependency).and_then(|descriptor| descriptor.default.as_deref());
+                let effective = value(dependency).or(default);
+                effective.is_some_and(|effective| {
+                    values.is_empty() || values.iter().any(|value| value == effective)
+                })
             });
-            if property.required && asked && property.default.is_none() && value(name).is_none() {
-                self.say(at, "missing-property", None, Some(name.clone()), format!("`{name}` needs a value"));
+            if property.required && applies && property.default.is_none() && value(name).is_none() {
+                self.report(
+                    path,
+                    "missing-property",
+                    None,
+                    Some(name.clone()),
+                    format!("`{name}` needs a value"),
+                );
             }
         }
         Some(extension)
     }
 
-    fn value(&mut self, at: &str, name: &str, text: &str, property: &Property) {
+    fn check_value(&mut self, path: &str, name: &str, text: &str, property: &Property) {
         let is_parameter = text.starts_with("#{") && text.ends_with('}');
         if property.sensitive && !is_parameter {
-            let why = format!("`{name}` is a secret: use a parameter here");
-            self.say(at, "secret-in-flow", None, Some("#{…}".into()), why);
-        } else if property.service && !self.services.contains(text) && !is_parameter {
-            let why = format!("`{name}` refers to a service that the flow does not have");
-            self.say(at, "no-such-service", Some(text), None, why);
-        } else if !property.allowed.is_empty()
+            let message = format!("`{name}` is a secret: use a parameter here");
+            self.report(path, "secret-in-flow", None, Some("#{…}".into()), message);
+        } else if property.identifies_service && !self.services.contains(text) && !is_parameter {
+            let message = format!("`{name}` refers to a service that the flow does not have");
+            self.report(path, "no-such-service", Some(text), None, message);
+        } else if !property.allowable_values.is_empty()
             && !is_parameter
-            && !property.allowed.iter().any(|it| it == text)
+            && !property.allowable_values.iter().any(|allowed| allowed == text)
         {
-            let want = Some(property.allowed.join(", "));
-            self.say(at, "no-such-value", Some(text), want, format!("`{name}` does not accept this value"));
+            let expected = Some(property.allowable_values.join(", "));
+            self.report(
+                path,
+                "no-such-value",
+                Some(text),
+                expected,
+                format!("`{name}` does not accept this value"),
+            );
         }
     }
 
-    /// Judges the parameters a value names.
-    fn references(&mut self, at: &str, name: &str, text: &str) {
+    /// Checks that every parameter that a value references exists.
+    fn check_parameter_references(&mut self, path: &str, name: &str, text: &str) {
         for (start, _) in text.match_indices("#{") {
             let Some(parameter) = text[start + 2..].split('}').next() else { continue };
             if !self.parameters.contains(parameter) {
-                let why = format!("`{name}` refers to a parameter that the flow does not have");
-                self.say(at, "no-such-parameter", Some(parameter), None, why);
+                let message = format!("`{name}` refers to a parameter that the flow does not have");
+                self.report(path, "no-such-parameter", Some(parameter), None, message);
             }
         }
     }
 
-    fn relationships(&mut self, at: &str, it: &Value, extension: &Extension, group: &Value) {
-        let mut there: BTreeSet<&str> = extension.relationships.iter().map(String::as_str).collect();
-        if extension.own_relationships {
-            let names = it["properties"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
-            there.extend(names.filter(|name| !extension.properties.contains_key(*name)));
+    fn check_relationships(&mut self, path: &str, processor: &Value, extension: &Extension, group: &Value) {
+        let mut defined: BTreeSet<&str> = extension.relationships.iter().map(String::as_str).collect();
+        if extension.has_dynamic_relationships {
+            let names =
+                processor["properties"].as_object().into_iter().flatten().map(|(name, _)| name.as_str());
+            defined.extend(names.filter(|name| !extension.properties.contains_key(*name)));
         }
-        let leaving = list(&group["connections"]).filter(|queue| queue["source"]["id"] == it["identifier"]);
-        let led = leaving.flat_map(|queue| list(&queue["selectedRelationships"]));
-        let led: BTreeSet<_> =
-            led.chain(list(&it["autoTerminatedRelationships"])).filter_map(Value::as_str).collect();
-        for name in there.difference(&led) {
-            let why = format!("`{name}` is neither connected nor terminated");
-            self.say(at, "loose-relationship", Some(name), None, why);
+        let outgoing = array_items(&group["connections"])
+            .filter(|queue| queue["source"]["id"] == processor["identifier"]);
+        let connected = outgoing.flat_map(|queue| array_items(&queue["selectedRelationships"]));
+        let handled: BTreeSet<_> = connected
+            .chain(array_items(&processor["autoTerminatedRelationships"]))
+            .filter_map(Value::as_str)
+            .collect();
+        for name in defined.difference(&handled) {
+            let message = format!("`{name}` is neither connected nor terminated");
+            self.report(path, "loose-relationship", Some(name), None, message);
         }
-        for name in led.difference(&there) {
-            let why = format!("the type has no relationship `{name}`");
-            self.say(at, "no-such-relationship", Some(name), None, why);
+        for name in handled.difference(&defined) {
+            let message = format!("the type has no relationship `{name}`");
+            self.report(path, "no-such-relationship", Some(name), None, message);
         }
     }
 }

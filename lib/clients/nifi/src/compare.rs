@@ -1,32 +1,33 @@
-//! What a flow says, so that two of them can be compared.
+//! Flattens a flow into named settings, so that two flows can be compared.
 //!
-//! Identifiers, positions, and whether something runs are left out, and so is a
-//! property that has the value it has by itself: what NiFi gives back has all of them.
+//! Identifiers, positions, run states and properties that have their default value are left out. NiFi
+//! includes all of these in a downloaded flow.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::check::{each_group, list};
+use crate::check::{array_items, visit_groups};
 use crate::merge::is_rendered;
 
-/// The values properties have by themselves, by type and name.
+/// The default values of properties, by component class and property name.
 #[derive(Clone, Debug, Default)]
-pub struct Defaults(BTreeMap<(String, String), Value>);
+pub struct PropertyDefaults(BTreeMap<(String, String), Value>);
 
-impl Defaults {
-    /// As a running NiFi tells them of its processors and services.
-    pub fn of(processors: &[Value], services: &[Value]) -> Self {
-        let mut all = BTreeMap::new();
-        for one in processors.iter().chain(services) {
-            let it = &one["component"];
-            let class = it["type"].as_str().unwrap_or_default();
-            let descriptors = it["config"]["descriptors"].as_object().or(it["descriptors"].as_object());
+impl PropertyDefaults {
+    /// Collects the defaults from the descriptors of a server's processors and controller services.
+    pub fn from_components(processors: &[Value], services: &[Value]) -> Self {
+        let mut defaults = BTreeMap::new();
+        for entity in processors.iter().chain(services) {
+            let component = &entity["component"];
+            let class = component["type"].as_str().unwrap_or_default();
+            let descriptors =
+                component["config"]["descriptors"].as_object().or(component["descriptors"].as_object());
             for (name, descriptor) in descriptors.into_iter().flatten() {
-                all.insert((class.to_owned(), name.clone()), descriptor["defaultValue"].clone());
+                defaults.insert((class.to_owned(), name.clone()), descriptor["defaultValue"].clone());
             }
         }
-        Self(all)
+        Self(defaults)
     }
 
     /// Whether a property has a value other than its default.
@@ -35,8 +36,8 @@ impl Defaults {
     }
 }
 
-/// Of a processor, beside its type and properties.
-const PROCESSOR: [&str; 11] = [
+/// The processor fields that are compared, in addition to type and properties.
+const PROCESSOR_FIELDS: [&str; 11] = [
     "schedulingStrategy",
     "schedulingPeriod",
     "executionNode",
@@ -50,8 +51,8 @@ const PROCESSOR: [&str; 11] = [
     "yieldDuration",
 ];
 
-/// Of a queue, beside its ends.
-const QUEUE: [&str; 6] = [
+/// The connection fields that are compared, in addition to source and destination.
+const CONNECTION_FIELDS: [&str; 6] = [
     "selectedRelationships",
     "backPressureObjectThreshold",
     "backPressureDataSizeThreshold",
@@ -60,61 +61,70 @@ const QUEUE: [&str; 6] = [
     "loadBalanceStrategy",
 ];
 
-/// Stands for a group itself in the names of [`lines`].
-pub const GROUP: &str = "(group)";
+/// Takes the place of the component name in the [`flatten_settings`] keys of a group's own settings.
+pub const GROUP_KEY: &str = "(group)";
 
-/// All a snapshot says, each under the name of who it is about:
-/// `a-orders/Read orders.Table Name`.
-pub fn lines(snapshot: &Value, defaults: &Defaults) -> BTreeMap<String, String> {
+/// Returns all settings of a snapshot, keyed by component path and setting name, such as `a-orders/Read
+/// orders.Table Name`.
+pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeMap<String, String> {
     let mut services = BTreeMap::new();
-    each_group(&snapshot["flowContents"], "", &mut |_, group| {
-        for service in list(&group["controllerServices"]) {
+    visit_groups(&snapshot["flowContents"], "", &mut |_, group| {
+        for service in array_items(&group["controllerServices"]) {
             services.insert(service["identifier"].as_str(), service["name"].as_str().unwrap_or("?"));
         }
     });
-    let mut all = BTreeMap::new();
-    let outermost = snapshot["flowContents"]["name"].as_str().unwrap_or("?").len();
-    each_group(&snapshot["flowContents"], "", &mut |path, group| {
-        let at = path[outermost..].trim_start_matches('/');
-        let at = if at.is_empty() { String::new() } else { format!("{at}/") };
-        // The outermost group's comment is left to users.
-        for field in ["parameterContextName", "comments"].into_iter().take(if at.is_empty() { 1 } else { 2 })
+    let mut settings = BTreeMap::new();
+    let root_name_len = snapshot["flowContents"]["name"].as_str().unwrap_or("?").len();
+    visit_groups(&snapshot["flowContents"], "", &mut |path, group| {
+        let prefix = path[root_name_len..].trim_start_matches('/');
+        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        // The root group's comment belongs to users, so it is not compared.
+        for field in
+            ["parameterContextName", "comments"].into_iter().take(if prefix.is_empty() { 1 } else { 2 })
         {
-            all.extend(group[field].as_str().map(|text| (format!("{at}{GROUP}.{field}"), text.to_owned())));
-        }
-        let name = |it: &Value| it["name"].as_str().unwrap_or("?").to_owned();
-        for it in list(&group["processors"]).chain(list(&group["controllerServices"])) {
-            let at = format!("{at}{}", name(it));
-            let class = it["type"].as_str().unwrap_or_default();
-            all.insert(format!("{at}.type"), class.to_owned());
-            for (name, value) in it["properties"].as_object().into_iter().flatten() {
-                if defaults.is_overridden(class, name, value) {
-                    let value =
-                        services.get(&value.as_str()).map_or_else(|| said(value), |it| (*it).to_owned());
-                    all.insert(format!("{at}.{name}"), value);
-                }
-            }
-            all.extend(
-                PROCESSOR
-                    .iter()
-                    .filter(|field| !it[**field].is_null())
-                    .map(|field| (format!("{at}.{field}"), said(&it[*field]))),
+            settings.extend(
+                group[field].as_str().map(|text| (format!("{prefix}{GROUP_KEY}.{field}"), text.to_owned())),
             );
         }
-        for queue in list(&group["connections"]) {
+        let name = |component: &Value| component["name"].as_str().unwrap_or("?").to_owned();
+        for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
+            let component_path = format!("{prefix}{}", name(component));
+            let class = component["type"].as_str().unwrap_or_default();
+            settings.insert(format!("{component_path}.type"), class.to_owned());
+            for (name, value) in component["properties"].as_object().into_iter().flatten() {
+                if defaults.is_overridden(class, name, value) {
+                    let value = services
+                        .get(&value.as_str())
+                        .map_or_else(|| format_value(value), |service| (*service).to_owned());
+                    settings.insert(format!("{component_path}.{name}"), value);
+                }
+            }
+            settings.extend(
+                PROCESSOR_FIELDS
+                    .iter()
+                    .filter(|field| !component[**field].is_null())
+                    .map(|field| (format!("{component_path}.{field}"), format_value(&component[*field]))),
+            );
+        }
+        for queue in array_items(&group["connections"]) {
             let origin = if is_rendered(queue) { "" } else { " (manual)" };
-            let at = format!("{at}{} > {}{origin}", name(&queue["source"]), name(&queue["destination"]));
-            all.extend(QUEUE.iter().map(|field| (format!("{at}.{field}"), said(&queue[*field]))));
+            let connection_path =
+                format!("{prefix}{} > {}{origin}", name(&queue["source"]), name(&queue["destination"]));
+            settings.extend(
+                CONNECTION_FIELDS
+                    .iter()
+                    .map(|field| (format!("{connection_path}.{field}"), format_value(&queue[*field]))),
+            );
         }
     });
-    all
+    settings
 }
 
-fn said(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Array(items) => {
-            let mut items: Vec<_> = items.iter().map(said).collect();
+            let mut items: Vec<_> = items.iter().map(format_value).collect();
             items.sort();
             items.join(", ")
         }
@@ -129,10 +139,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_states_identifiers_and_defaults_are_no_difference() {
-        let flow = |id: &str, x: i32, more: Value| {
+    fn ignores_positions_states_identifiers_and_defaults() {
+        let flow = |id: &str, x: i32, extra: Value| {
             let mut properties = json!({"Writer": format!("s{id}")});
-            properties.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+            properties.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());
             json!({"flowContents": {"name": "shop", "identifier": id, "position": {"x": x},
                 "controllerServices": [{"identifier": format!("s{id}"), "name": "JSON", "type": "J", "properties": {}}],
                 "processors": [{"identifier": format!("p{id}"), "name": "Read", "type": "R", "properties": properties,
@@ -140,11 +150,11 @@ mod tests {
         };
         let live =
             json!([{"component": {"type": "R", "config": {"descriptors": {"Size": {"defaultValue": "0"}}}}}]);
-        let defaults = Defaults::of(live.as_array().unwrap(), &[]);
-        let ours = lines(&flow("1", 0, json!({})), &defaults);
-        assert_eq!(ours, lines(&flow("2", 9, json!({"Size": "0", "Other": null})), &defaults));
-        assert_eq!(ours["Read.Writer"], "JSON");
-        assert_eq!(ours["Read.retriedRelationships"], "a, b");
-        assert_ne!(ours, lines(&flow("1", 0, json!({"Size": "1"})), &defaults));
+        let defaults = PropertyDefaults::from_components(live.as_array().unwrap(), &[]);
+        let settings = flatten_settings(&flow("1", 0, json!({})), &defaults);
+        assert_eq!(settings, flatten_settings(&flow("2", 9, json!({"Size": "0", "Other": null})), &defaults));
+        assert_eq!(settings["Read.Writer"], "JSON");
+        assert_eq!(settings["Read.retriedRelationships"], "a, b");
+        assert_ne!(settings, flatten_settings(&flow("1", 0, json!({"Size": "1"})), &defaults));
     }
 }

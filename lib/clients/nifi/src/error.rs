@@ -1,36 +1,36 @@
-//! What can go wrong with a NiFi.
+//! Errors from reading manifests and from calling the NiFi API.
 
 use std::path::PathBuf;
 
 use fault::{Fault, FaultKind};
 
-/// Why there is no answer.
+/// A failure to read a manifest or to complete an API call.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A file could not be read.
     #[error("{}: {_1}", _0.display())]
     File(PathBuf, std::io::Error),
-    /// A manifest is none.
+    /// A manifest is invalid or missing.
     #[error("{0}")]
     Manifest(String),
-    /// The server refused, or did not answer.
+    /// The server returned an error status, or did not respond.
     #[error(transparent)]
     Http(#[from] http_client::Error),
-    /// It answers, but with something else than expected.
+    /// The response has unexpected content, such as invalid JSON or an unsupported version.
     #[error("{0}")]
-    Strange(String),
+    Unexpected(String),
     /// The response for this path lacks a required field, or has one of another type.
     #[error("unexpected response to GET {0}: {1}")]
     MalformedResponse(String, String),
-    /// It said no, and would again.
+    /// The server rejected the change. A retry would not help.
     #[error("{0}")]
-    Refused(String),
-    /// What was asked for was not done in time.
+    Rejected(String),
+    /// An operation did not complete by the deadline.
     #[error("deadline: {0}")]
     Deadline(String),
 }
 
-/// What most functions here give.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Fault for Error {

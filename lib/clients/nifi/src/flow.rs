@@ -1,11 +1,11 @@
-//! A flow being made: groups of processors, joined by queues.
+//! Builds a flow: process groups with processors, controller services and connections.
 
 use serde_json::{Map, Value, json};
 
-use crate::kind::{Kind, Release};
-use crate::name::uuid;
+use crate::component_type::{ComponentType, Release};
+use crate::identifier::uuid;
 
-/// A version of NiFi, such as 2.3.0: archives are named with all of it.
+/// A NiFi version such as 2.3.0. Bundle coordinates need the full text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
     text: String,
@@ -38,71 +38,71 @@ impl std::fmt::Display for Version {
     }
 }
 
-/// When a processor works.
+/// The scheduling strategy of a processor.
 #[derive(Clone, Debug)]
 pub enum Schedule {
-    /// Whenever there is something to do.
+    /// Runs whenever there is work.
     Always,
-    /// Every so often, milliseconds.
+    /// Runs at this interval in milliseconds.
     Every(u64),
-    /// By a cron line of six fields, the first of them seconds.
+    /// Runs on a cron expression of six fields, starting with seconds.
     Cron(String),
 }
 
-/// A processor to be.
+/// The definition of a processor to add to a [`ProcessGroup`].
 #[derive(Clone, Debug)]
 pub struct Processor<'a> {
-    /// Its kind.
-    pub kind: &'static Kind,
-    /// Its name on the canvas; no two in a group share one.
+    /// The processor's type.
+    pub kind: &'static ComponentType,
+    /// The name on the canvas, which must be unique within the group.
     pub name: &'a str,
-    /// Where it stands: pixels to the right, and down.
-    pub at: (i32, i32),
-    /// Properties of its kind, by the names people see.
+    /// The x and y position on the canvas, in pixels.
+    pub position: (i32, i32),
+    /// The properties that the type defines, by display name.
     pub properties: Vec<(&'static str, String)>,
-    /// Properties of its own.
-    pub own: Vec<(String, String)>,
-    /// Relationships that end here.
-    pub ends: &'a [&'a str],
-    /// Relationships a file takes only after it was tried again for a while.
+    /// The dynamic (user-defined) properties.
+    pub dynamic_properties: Vec<(String, String)>,
+    /// The auto-terminated relationships.
+    pub auto_terminated: &'a [&'a str],
+    /// The relationships to which a flow file is routed only after its retries are exhausted.
     pub retried: &'a [&'a str],
-    /// When it works.
+    /// The scheduling strategy.
     pub schedule: Schedule,
-    /// Whether only one node of a cluster does it.
-    pub primary: bool,
+    /// Whether the processor runs only on the cluster's primary node.
+    pub primary_node_only: bool,
 }
 
-/// One end of a queue.
+/// A component that can be the source or destination of a connection.
 #[derive(Clone, Debug)]
-pub struct Node {
+pub struct Connectable {
     id: String,
     name: String,
     kind: &'static str,
 }
 
-/// A parameter of the whole flow.
+/// A parameter in the flow's parameter context.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parameter {
-    /// Its name: letters, digits, `.`, `_`, `-` and blanks.
+    /// The name: letters, digits, `.`, `_`, `-` and spaces.
     pub name: String,
-    /// Its value; `None` if somebody else sets it, as for every secret.
+    /// The value; `None` if it is set separately, as every secret is.
     pub value: Option<String>,
-    /// Whether nobody may read it.
+    /// Whether the value is a secret, which NiFi does not reveal.
     pub sensitive: bool,
-    /// What it is for.
+    /// The description shown in the UI.
     pub description: String,
 }
 
-/// A process group to be.
+/// A builder for a process group.
 #[derive(Clone, Debug)]
-pub struct Group {
+pub struct ProcessGroup {
     version: Version,
-    context: String,
+    parameter_context: String,
     path: String,
     id: String,
     name: String,
     comments: String,
-    at: (i32, i32),
+    position: (i32, i32),
     groups: Vec<Value>,
     processors: Vec<Value>,
     connections: Vec<Value>,
@@ -110,30 +110,44 @@ pub struct Group {
     services: Vec<Value>,
 }
 
-/// How much a queue holds before who fills it has to wait.
-const QUEUE: (u32, &str) = (10_000, "1 GB");
+/// The back pressure thresholds of a connection: object count and data size.
+const BACK_PRESSURE_THRESHOLDS: (u32, &str) = (10_000, "1 GB");
 
-impl Group {
-    /// The outermost group of a flow; its parameters have its name.
+impl ProcessGroup {
+    /// Creates the root group of a flow. The flow's parameter context gets the same name.
     pub fn new(version: &Version, name: &str, comments: &str) -> Self {
-        Self::at(version, name, name.to_owned(), name, comments, (0, 0))
+        Self::with_path(version, name, name.to_owned(), name, comments, (0, 0))
     }
 
-    /// A group to be put into this one, at a place of its own.
+    /// Creates a child group at a canvas position. Add it with [`Self::add_group`] when it is complete.
     #[must_use]
-    pub fn inner(&self, name: &str, comments: &str, at: (i32, i32)) -> Self {
-        Self::at(&self.version, &self.context, format!("{}/{name}", self.path), name, comments, at)
+    pub fn new_child(&self, name: &str, comments: &str, position: (i32, i32)) -> Self {
+        Self::with_path(
+            &self.version,
+            &self.parameter_context,
+            format!("{}/{name}", self.path),
+            name,
+            comments,
+            position,
+        )
     }
 
-    fn at(v: &Version, context: &str, path: String, name: &str, comments: &str, at: (i32, i32)) -> Self {
+    fn with_path(
+        version: &Version,
+        context: &str,
+        path: String,
+        name: &str,
+        comments: &str,
+        position: (i32, i32),
+    ) -> Self {
         Self {
-            version: v.clone(),
-            context: context.to_owned(),
+            version: version.clone(),
+            parameter_context: context.to_owned(),
             id: uuid(&path),
             path,
             name: name.to_owned(),
             comments: comments.to_owned(),
-            at,
+            position,
             groups: vec![],
             processors: vec![],
             connections: vec![],
@@ -142,83 +156,94 @@ impl Group {
         }
     }
 
-    /// Puts a finished group into this one.
-    pub fn put(&mut self, group: Self) {
-        self.groups.push(group.finish());
+    /// Adds a completed child group.
+    pub fn add_group(&mut self, group: Self) {
+        self.groups.push(group.into_json());
     }
 
-    /// Adds a service; its identifier is what properties name it by.
-    pub fn service(&mut self, kind: &Kind, name: &str, properties: Vec<(&'static str, String)>) -> String {
-        let (head, id) = self.component("CONTROLLER_SERVICE", kind, name, properties, vec![]);
-        let apis = kind.serves.map(|(class, archive)| json!({"type": class, "bundle": self.bundle(archive)}));
-        let rest = json!({
+    /// Adds a controller service and returns the identifier by which properties refer to it.
+    pub fn add_service(
+        &mut self,
+        kind: &ComponentType,
+        name: &str,
+        properties: Vec<(&'static str, String)>,
+    ) -> String {
+        let (common, id) = self.common_fields("CONTROLLER_SERVICE", kind, name, properties, vec![]);
+        let apis =
+            kind.service_api.map(|(class, archive)| json!({"type": class, "bundle": self.bundle(archive)}));
+        let specific = json!({
             "controllerServiceApis": apis.into_iter().collect::<Vec<_>>(),
             "scheduledState": "ENABLED",
             "bulletinLevel": "WARN",
         });
-        self.services.push(joined(head, rest));
+        self.services.push(merge_objects(common, specific));
         id
     }
 
     /// Adds a processor.
-    pub fn processor(&mut self, it: Processor) -> Node {
-        let (head, id) = self.component("PROCESSOR", it.kind, it.name, it.properties, it.own);
-        // One that has times of its own need not rest after it found nothing. While it rests, NiFi
-        // passes over it without a word, also if somebody wants it to run once.
-        let (strategy, period, rest) = match it.schedule {
+    pub fn add_processor(&mut self, processor: Processor) -> Connectable {
+        let (common, id) = self.common_fields(
+            "PROCESSOR",
+            processor.kind,
+            processor.name,
+            processor.properties,
+            processor.dynamic_properties,
+        );
+        // A scheduled processor need not yield after finding no work. While a processor yields, NiFi silently
+        // skips it, even for a run-once request.
+        let (strategy, period, yield_duration) = match processor.schedule {
             Schedule::Always => ("TIMER_DRIVEN", "0 sec".to_owned(), "1 sec"),
             Schedule::Every(ms) => ("TIMER_DRIVEN", format!("{ms} millis"), "0 sec"),
-            Schedule::Cron(line) => ("CRON_DRIVEN", line, "0 sec"),
+            Schedule::Cron(expression) => ("CRON_DRIVEN", expression, "0 sec"),
         };
-        let more = json!({
-            "position": position(it.at),
+        let specific = json!({
+            "position": position_json(processor.position),
             "style": {},
             "schedulingPeriod": period,
             "schedulingStrategy": strategy,
-            "executionNode": if it.primary { "PRIMARY" } else { "ALL" },
+            "executionNode": if processor.primary_node_only { "PRIMARY" } else { "ALL" },
             "penaltyDuration": "30 sec",
-            "yieldDuration": rest,
+            "yieldDuration": yield_duration,
             "bulletinLevel": "WARN",
             "runDurationMillis": 0,
             "concurrentlySchedulableTaskCount": 1,
-            "autoTerminatedRelationships": it.ends,
+            "autoTerminatedRelationships": processor.auto_terminated,
             "scheduledState": "ENABLED",
             "retryCount": 10,
-            "retriedRelationships": it.retried,
+            "retriedRelationships": processor.retried,
             "backoffMechanism": "PENALIZE_FLOWFILE",
             "maxBackoffPeriod": "10 mins",
         });
-        self.processors.push(joined(head, more));
-        Node { id, name: it.name.to_owned(), kind: "PROCESSOR" }
+        self.processors.push(merge_objects(common, specific));
+        Connectable { id, name: processor.name.to_owned(), kind: "PROCESSOR" }
     }
 
-    /// Adds a funnel: a place where files wait for somebody.
-    pub fn funnel(&mut self, name: &str, at: (i32, i32)) -> Node {
+    /// Adds a funnel, in front of which flow files queue until a user handles them.
+    pub fn add_funnel(&mut self, name: &str, position: (i32, i32)) -> Connectable {
         let id = uuid(&format!("{}/{name}", self.path));
         self.funnels.push(json!({
             "identifier": id,
-            "position": position(at),
+            "position": position_json(position),
             "componentType": "FUNNEL",
             "groupIdentifier": self.id,
         }));
-        Node { id, name: "Funnel".to_owned(), kind: "FUNNEL" }
+        Connectable { id, name: "Funnel".to_owned(), kind: "FUNNEL" }
     }
 
-    /// Joins two components by a queue.
-    pub fn connect(&mut self, from: &Node, relationships: &[&str], to: &Node) {
-        let end =
-            |node: &Node| json!({"id": node.id, "type": node.kind, "groupId": self.id, "name": node.name});
+    /// Adds a connection for the given relationships of `from`.
+    pub fn connect(&mut self, from: &Connectable, relationships: &[&str], to: &Connectable) {
+        let endpoint = |node: &Connectable| json!({"id": node.id, "type": node.kind, "groupId": self.id, "name": node.name});
         let path = format!("{}/{}>{}", self.path, from.id, to.id);
         self.connections.push(json!({
             "identifier": uuid(&path),
             "name": "",
-            "source": end(from),
-            "destination": end(to),
+            "source": endpoint(from),
+            "destination": endpoint(to),
             "labelIndex": 0,
             "zIndex": 0,
             "selectedRelationships": relationships,
-            "backPressureObjectThreshold": QUEUE.0,
-            "backPressureDataSizeThreshold": QUEUE.1,
+            "backPressureObjectThreshold": BACK_PRESSURE_THRESHOLDS.0,
+            "backPressureDataSizeThreshold": BACK_PRESSURE_THRESHOLDS.1,
             "flowFileExpiration": "0 sec",
             "prioritizers": [],
             "bends": [],
@@ -234,40 +259,40 @@ impl Group {
         json!({"group": "org.apache.nifi", "artifact": archive, "version": self.version.text})
     }
 
-    /// What processors and services have in common, and the identifier.
-    fn component(
+    /// Returns the fields that processors and controller services share, and the component's identifier.
+    fn common_fields(
         &self,
         type_: &str,
-        kind: &Kind,
+        kind: &ComponentType,
         name: &str,
         properties: Vec<(&'static str, String)>,
-        own: Vec<(String, String)>,
+        dynamic_properties: Vec<(String, String)>,
     ) -> (Value, String) {
         let id = uuid(&format!("{}/{name}", self.path));
-        let named = properties
+        let pairs = properties
             .into_iter()
-            .map(|(name, value)| (kind.property(name, self.version.release).to_owned(), value))
-            .chain(own);
-        let properties: Map<_, _> = named.map(|(name, value)| (name, Value::from(value))).collect();
-        let head = json!({
+            .map(|(name, value)| (kind.property_name(name, self.version.release).to_owned(), value))
+            .chain(dynamic_properties);
+        let properties: Map<_, _> = pairs.map(|(name, value)| (name, Value::from(value))).collect();
+        let fields = json!({
             "identifier": id,
             "name": name,
             "type": kind.class,
-            "bundle": self.bundle(kind.archive),
+            "bundle": self.bundle(kind.artifact),
             "properties": properties,
             "propertyDescriptors": {},
             "componentType": type_,
             "groupIdentifier": self.id,
         });
-        (head, id)
+        (fields, id)
     }
 
-    fn finish(self) -> Value {
+    fn into_json(self) -> Value {
         json!({
             "identifier": self.id,
             "name": self.name,
             "comments": self.comments,
-            "position": position(self.at),
+            "position": position_json(self.position),
             "processGroups": self.groups,
             "remoteProcessGroups": [],
             "processors": self.processors,
@@ -277,10 +302,10 @@ impl Group {
             "labels": [],
             "funnels": self.funnels,
             "controllerServices": self.services,
-            "parameterContextName": self.context,
+            "parameterContextName": self.parameter_context,
             "defaultFlowFileExpiration": "0 sec",
-            "defaultBackPressureObjectThreshold": QUEUE.0,
-            "defaultBackPressureDataSizeThreshold": QUEUE.1,
+            "defaultBackPressureObjectThreshold": BACK_PRESSURE_THRESHOLDS.0,
+            "defaultBackPressureDataSizeThreshold": BACK_PRESSURE_THRESHOLDS.1,
             "scheduledState": "ENABLED",
             "executionEngine": "INHERITED",
             "maxConcurrentTasks": 1,
@@ -291,7 +316,7 @@ impl Group {
         })
     }
 
-    /// The whole as NiFi reads it: a `RegisteredFlowSnapshot`.
+    /// Serializes the flow and its parameter context as a `RegisteredFlowSnapshot`.
     pub fn snapshot(self, parameters: &[Parameter]) -> Value {
         let parameters: Vec<_> = parameters
             .iter()
@@ -308,7 +333,7 @@ impl Group {
                 value
             })
             .collect();
-        let context = self.context.clone();
+        let context = self.parameter_context.clone();
         let contexts = json!({context.clone(): {
             "name": context,
             "parameters": parameters,
@@ -317,7 +342,7 @@ impl Group {
             "componentType": "PARAMETER_CONTEXT",
         }});
         json!({
-            "flowContents": self.finish(),
+            "flowContents": self.into_json(),
             "externalControllerServices": {},
             "parameterContexts": contexts,
             "flowEncodingVersion": "1.0",
@@ -327,15 +352,15 @@ impl Group {
     }
 }
 
-fn position((x, y): (i32, i32)) -> Value {
+fn position_json((x, y): (i32, i32)) -> Value {
     json!({"x": f64::from(x), "y": f64::from(y)})
 }
 
-fn joined(mut head: Value, rest: Value) -> Value {
-    if let (Value::Object(head), Value::Object(rest)) = (&mut head, rest) {
-        head.extend(rest);
+fn merge_objects(mut base: Value, extra: Value) -> Value {
+    if let (Value::Object(base), Value::Object(extra)) = (&mut base, extra) {
+        base.extend(extra);
     }
-    head
+    base
 }
 
 #[cfg(test)]
@@ -343,7 +368,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_has_three_numbers_and_is_of_nifi_2() {
+    fn accepts_only_three_part_versions_from_nifi_2_on() {
         assert_eq!("2.11.0".parse::<Version>().unwrap().release, Release(2, 11));
         for bad in ["", "2", "2.3", "2.3.0.1", "2.3.x", "1.28.1", "+2.3.0", "2.3.0-SNAPSHOT"] {
             assert!(bad.parse::<Version>().is_err(), "{bad}");

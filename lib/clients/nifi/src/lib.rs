@@ -1,52 +1,53 @@
-//! Apache NiFi: flows as it reads them, what its extensions take, its REST API.
+//! Builds, validates and deploys Apache NiFi flows.
 //!
-//! A flow is made of [`Group`]s, whose components are of a [`Kind`](kind::Kind);
-//! [`Group::snapshot`] gives what NiFi calls a `RegisteredFlowSnapshot`. All
-//! identifiers are made of names, so the same flow is the same bytes. A
-//! [`Catalogue`] tells what a release's extensions take, [`check`] whether a flow is
-//! one for them, [`Api`] is a server.
+//! A flow is a tree of [`ProcessGroup`]s whose components each have a
+//! [`ComponentType`](component_type::ComponentType). [`ProcessGroup::snapshot`] serializes the flow as a
+//! `RegisteredFlowSnapshot`. All identifiers are derived from names, so the same flow always gives the same
+//! bytes.
+//!
+//! A [`Catalogue`] describes the extensions of a NiFi release, and [`check`] validates a flow against it.
+//! [`Api`] is a client for a server's REST API.
 //!
 //! ```
-//! use nifi::{Group, Processor, Schedule, kind};
-//! let mut flow = Group::new(&"2.3.0".parse().unwrap(), "shop", "");
+//! use nifi::{ProcessGroup, Processor, Schedule, component_type};
+//! let mut flow = ProcessGroup::new(&"2.3.0".parse().unwrap(), "shop", "");
 //! let split = Processor {
-//!     kind: &kind::SPLIT_LINES, name: "Split", at: (0, 0), own: vec![],
+//!     kind: &component_type::SPLIT_TEXT, name: "Split", position: (0, 0), dynamic_properties: vec![],
 //!     properties: vec![("Line Split Count", "1".into())],
-//!     ends: &["splits", "original", "failure"], retried: &[],
-//!     schedule: Schedule::Always, primary: false,
+//!     auto_terminated: &["splits", "original", "failure"], retried: &[],
+//!     schedule: Schedule::Always, primary_node_only: false,
 //! };
-//! flow.processor(split);
+//! flow.add_processor(split);
 //! let snapshot = flow.snapshot(&[]);
 //! assert_eq!(snapshot["flowContents"]["processors"][0]["name"], "Split");
 //! ```
 //!
-//! # Text
-//! Wherever a property stands, `#{name}` is a parameter and `${…}` an expression.
-//! [`is_plain`] tells whether a text is neither. NiFi has signs to escape both, but
-//! 2.3 gives some of them back as they were written: so a text that is not plain
-//! may stand in no property but as [`regex`].
+//! # Text in properties
+//! In any property value, NiFi reads `#{name}` as a parameter and `${…}` as an expression. [`is_literal`]
+//! tells whether text contains neither. NiFi has escapes for both, but 2.3 leaves some of them in the value.
+//! Text that is not literal may therefore appear in a property only through [`escape_regex`].
 
 mod api;
 mod catalogue;
 mod check;
 mod compare;
+pub mod component_type;
 mod entity;
 mod error;
+mod escape;
 mod flow;
-pub mod kind;
+mod identifier;
 mod merge;
-mod name;
-mod text;
 
-pub use api::{Api, ParameterContext, Run};
+pub use api::{Api, ParameterContext, RunAction};
 #[doc(hidden)]
 pub use catalogue::fuzz;
 pub use catalogue::{Catalogue, Extension, Property};
-pub use check::{Flaw, check};
-pub use compare::{Defaults, GROUP, lines};
+pub use check::{Violation, check};
+pub use compare::{GROUP_KEY, PropertyDefaults, flatten_settings};
 pub use entity::{Component, ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity};
 pub use error::{Error, Result};
-pub use flow::{Group, Node, Parameter, Processor, Schedule, Version};
+pub use escape::{escape_regex, is_literal};
+pub use flow::{Connectable, Parameter, ProcessGroup, Processor, Schedule, Version};
+pub use identifier::uuid;
 pub use merge::{KeepsProperty, added_components, merge, rendered_part};
-pub use name::uuid;
-pub use text::{is_plain, regex};

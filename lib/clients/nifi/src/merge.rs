@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::check::{each_group, list};
+use crate::check::{array_items, visit_groups};
 
-const LISTS: [&str; 9] = [
+const COMPONENT_LISTS: [&str; 9] = [
     "processGroups",
     "processors",
     "controllerServices",
@@ -59,11 +59,11 @@ pub(crate) fn is_rendered(component: &Value) -> bool {
 /// rendered components stay, since they change what the flow does.
 pub fn rendered_part(snapshot: &Value) -> Value {
     fn strip(group: &mut Value) {
-        for name in LISTS {
+        for name in COMPONENT_LISTS {
             let Some(components) = group.get_mut(name).and_then(Value::as_array_mut) else { continue };
-            components.retain(|one| {
-                is_rendered(one)
-                    || ["source", "destination"].iter().any(|end| is_rendered_id(&one[*end]["id"]))
+            components.retain(|component| {
+                is_rendered(component)
+                    || ["source", "destination"].iter().any(|end| is_rendered_id(&component[*end]["id"]))
             });
             if name == "processGroups" {
                 components.iter_mut().for_each(strip);
@@ -78,37 +78,43 @@ pub fn rendered_part(snapshot: &Value) -> Value {
 /// Names the components that users have added to a group and the groups within it.
 pub fn added_components(group: &Value) -> Vec<String> {
     let mut names = Vec::new();
-    each_group(group, "", &mut |path, group| {
-        for one in LISTS.iter().flat_map(|name| list(&group[*name])).filter(|one| !is_rendered(one)) {
+    visit_groups(group, "", &mut |path, group| {
+        for component in COMPONENT_LISTS
+            .iter()
+            .flat_map(|name| array_items(&group[*name]))
+            .filter(|component| !is_rendered(component))
+        {
             let texts =
-                ["name", "label", "componentType"].into_iter().filter_map(|field| one[field].as_str());
+                ["name", "label", "componentType"].into_iter().filter_map(|field| component[field].as_str());
             names.extend(texts.filter(|text| !text.is_empty()).take(1).map(|name| format!("{path}/{name}")));
         }
     });
     names
 }
 
-/// Returns the snapshot that replaces `live`: `wanted`, with what users have added and set.
+/// Returns the snapshot that replaces `live`: `desired`, plus the components and settings that users have
+/// added.
 ///
 /// A connection that a user has drawn into a rendered component, or from one that is removed, is dropped.
 ///
 /// # Errors
 /// Names the users' components that would be deleted with a group, or that use a service that is removed.
-pub fn merge(wanted: &Value, live: &Value, keeps: KeepsProperty) -> Result<Value, Vec<String>> {
-    let mut merged = wanted.clone();
+pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Value, Vec<String>> {
+    let mut merged = desired.clone();
     let mut lost = Vec::new();
     merge_group(&mut merged["flowContents"], &live["flowContents"], keeps, &mut lost);
     if let Some(comments) = live["flowContents"].get("comments") {
         merged["flowContents"]["comments"] = comments.clone();
     }
     let ids = identifiers(&merged["flowContents"]);
-    drop_loose_connections(&mut merged["flowContents"], &ids);
+    drop_dangling_connections(&mut merged["flowContents"], &ids);
     let removed = &identifiers(&live["flowContents"]) - &ids;
-    each_group(&merged["flowContents"], "", &mut |path, group| {
-        for one in list(&group["processors"]).chain(list(&group["controllerServices"])) {
-            let mut values = one["properties"].as_object().into_iter().flat_map(|all| all.values());
+    visit_groups(&merged["flowContents"], "", &mut |path, group| {
+        for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
+            let mut values =
+                component["properties"].as_object().into_iter().flat_map(|properties| properties.values());
             if values.any(|value| value.as_str().is_some_and(|id| removed.contains(id))) {
-                lost.push(format!("{path}/{}", one["name"].as_str().unwrap_or_default()));
+                lost.push(format!("{path}/{}", component["name"].as_str().unwrap_or_default()));
             }
         }
     });
@@ -128,20 +134,23 @@ pub fn merge(wanted: &Value, live: &Value, keeps: KeepsProperty) -> Result<Value
 fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut Vec<String>) {
     copy_fields(group, live, UNMANAGED_FIELDS.into_iter().filter(|field| *field != "comments"));
     let rendered = |group: &Value| -> BTreeSet<String> {
-        let components = LISTS.iter().flat_map(|name| list(&group[*name])).filter(|one| is_rendered(one));
-        components.map(|one| one["identifier"].to_string()).collect()
+        let components = COMPONENT_LISTS
+            .iter()
+            .flat_map(|name| array_items(&group[*name]))
+            .filter(|component| is_rendered(component));
+        components.map(|component| component["identifier"].to_string()).collect()
     };
     // New components are placed for the rendered layout, and would cover moved ones.
     let keeps_layout = rendered(group).is_subset(&rendered(live));
-    for name in LISTS {
-        let mut components: Vec<_> = list(&group[name]).cloned().collect();
-        for old in list(&live[name]) {
-            match components.iter_mut().find(|one| one["identifier"] == old["identifier"]) {
-                Some(one) if is_rendered(old) && one["type"] == old["type"] => {
-                    copy_fields(one, old, keeps_layout.then_some("position"));
+    for name in COMPONENT_LISTS {
+        let mut components: Vec<_> = array_items(&group[name]).cloned().collect();
+        for old in array_items(&live[name]) {
+            match components.iter_mut().find(|component| component["identifier"] == old["identifier"]) {
+                Some(component) if is_rendered(old) && component["type"] == old["type"] => {
+                    copy_fields(component, old, keeps_layout.then_some("position"));
                     match name {
-                        "processGroups" => merge_group(one, old, keeps, lost),
-                        _ => merge_component(name, one, old, keeps),
+                        "processGroups" => merge_group(component, old, keeps, lost),
+                        _ => merge_component(name, component, old, keeps),
                     }
                 }
                 Some(_) => {}
@@ -186,24 +195,24 @@ fn copy_fields<'a>(to: &mut Value, from: &Value, fields: impl IntoIterator<Item 
 
 fn identifiers(group: &Value) -> BTreeSet<String> {
     let mut ids = BTreeSet::new();
-    each_group(group, "", &mut |_, group| {
-        let components = LISTS.iter().flat_map(|name| list(&group[*name]));
-        ids.extend(components.filter_map(|one| one["identifier"].as_str()).map(str::to_owned));
+    visit_groups(group, "", &mut |_, group| {
+        let components = COMPONENT_LISTS.iter().flat_map(|name| array_items(&group[*name]));
+        ids.extend(components.filter_map(|component| component["identifier"].as_str()).map(str::to_owned));
     });
     ids
 }
 
-fn drop_loose_connections(group: &mut Value, ids: &BTreeSet<String>) {
+fn drop_dangling_connections(group: &mut Value, ids: &BTreeSet<String>) {
     // The ports of remote groups are not among the identifiers.
     let exists = |end: &Value| {
         end["type"].as_str().is_some_and(|kind| kind.starts_with("REMOTE"))
             || end["id"].as_str().is_some_and(|id| ids.contains(id))
     };
     if let Some(connections) = group.get_mut("connections").and_then(Value::as_array_mut) {
-        connections.retain(|one| exists(&one["source"]) && exists(&one["destination"]));
+        connections.retain(|connection| exists(&connection["source"]) && exists(&connection["destination"]));
     }
-    for inner in group.get_mut("processGroups").and_then(Value::as_array_mut).into_iter().flatten() {
-        drop_loose_connections(inner, ids);
+    for child in group.get_mut("processGroups").and_then(Value::as_array_mut).into_iter().flatten() {
+        drop_dangling_connections(child, ids);
     }
 }
 
@@ -222,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn an_added_processor_and_its_tap_stay_but_not_a_connection_into_the_flow() {
+    fn keeps_an_added_processor_and_its_input_but_drops_a_connection_into_the_flow() {
         let (read, audit) =
             (json!({"identifier": uuid("Read")}), json!({"identifier": MANUAL, "name": "Audit"}));
         let connection = |name: &str, from: &str, to: &str| json!({"identifier": name, "source": {"id": from}, "destination": {"id": to}});

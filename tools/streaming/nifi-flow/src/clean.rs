@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use nifi::{is_plain, regex};
+use nifi::{escape_regex, is_literal};
 use pipeline::clean::{FieldPath, Rule, Scalar};
 
 /// A processor's worth of cleaning.
@@ -81,7 +81,7 @@ fn top(path: &FieldPath) -> Result<&str, String> {
 
 /// Finds where a field's value begins.
 fn key(path: &FieldPath) -> Result<String, String> {
-    Ok(format!("[{{,]{}:", regex(&json(top(path)?))))
+    Ok(format!("[{{,]{}:", escape_regex(&json(top(path)?))))
 }
 
 fn json(text: &str) -> String {
@@ -97,14 +97,14 @@ fn any(values: &[Scalar]) -> Result<String, String> {
         Scalar::Int(number) => {
             Err(format!("{number}: NiFi may write numbers from 10000000 on with an exponent"))
         }
-        value => Ok(regex(&value.to_json())),
+        value => Ok(escape_regex(&value.to_json())),
     };
     Ok(values.iter().map(one).collect::<Result<Vec<_>, _>>()?.join("|"))
 }
 
 /// What is put in a found text's place: these signs mean something there.
 fn by(text: String) -> Result<String, String> {
-    if is_plain(&text) && !text.contains(['\\', '$']) {
+    if is_literal(&text) && !text.contains(['\\', '$']) {
         Ok(text)
     } else {
         Err(format!("{text}: NiFi cannot put in a text with `$`, `\\`, `#{{` or quotation marks"))
@@ -116,7 +116,7 @@ fn drop(path: &FieldPath, columns: &mut Option<Vec<String>>) -> Result<Work, Str
     if let Some(columns) = columns {
         columns.retain(|column| column != name);
     }
-    let field = format!("{}:{VALUE}", regex(&json(name)));
+    let field = format!("{}:{VALUE}", escape_regex(&json(name)));
     Ok(Work::Replace(format!("(?<=^\\{{){field},?|,{field}(?=[,}}])"), String::new()))
 }
 
@@ -135,7 +135,7 @@ fn rename(
         if let Some(column) = columns.iter_mut().find(|column| *column == from) {
             to.clone_into(column);
         }
-        let found = format!("(?<=[{{,]){}:", regex(&json(from)));
+        let found = format!("(?<=[{{,]){}:", escape_regex(&json(from)));
         all.push(Work::Replace(found, by(format!("{}:", json(to)))?));
     }
     Ok(all)
@@ -171,7 +171,7 @@ mod tests {
         for rule in ["require: [\"${a}#{b}\"]", "discard: {\"#{a}\": [\"${b}\"]}", "drop: [\"${a\"]"] {
             for work in of(rule, &[]).unwrap() {
                 let (Work::Reject(text) | Work::Discard(text) | Work::Replace(text, _)) = work;
-                assert!(is_plain(&text), "{text}");
+                assert!(is_literal(&text), "{text}");
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nifi::{Group, Version, kind};
+use nifi::{ProcessGroup, Version, component_type};
 use pipeline::{Mode, Pipeline, Source};
 use serde_json::Value;
 
@@ -42,11 +42,14 @@ pub(crate) fn is_rendered_for(snapshot: &Value, pipeline: &str) -> bool {
 
 /// Whether a property of a service is left to the user: those of a connection that no document sets.
 pub(crate) fn is_manual_property(class: &str, property: &str) -> bool {
-    if class == kind::KAFKA.class {
+    if class == component_type::KAFKA_CONNECTION_SERVICE.class {
         return property != "bootstrap.servers" && !place::SETTINGS.contains(&property);
     }
-    let was_renamed = kind::DATABASE.renamed.iter().any(|(_, old)| *old == property);
-    class == kind::DATABASE.class && !POOL_PROPERTIES.contains(&property) && !was_renamed
+    let was_renamed =
+        component_type::DBCP_CONNECTION_POOL.renamed_properties.iter().any(|(_, old)| *old == property);
+    class == component_type::DBCP_CONNECTION_POOL.class
+        && !POOL_PROPERTIES.contains(&property)
+        && !was_renamed
 }
 
 /// Renders it; or all that cannot be done in NiFi.
@@ -60,7 +63,7 @@ pub(crate) fn render(pipeline: &Pipeline, how: &How, version: &Version) -> Resul
             "kafka.config: these are librdkafka settings; set those of the Java client in NiFi".into(),
         ]);
     }
-    let mut flow = Group::new(version, &pipeline.name, COMMENT);
+    let mut flow = ProcessGroup::new(version, &pipeline.name, COMMENT);
     let services = shared(&mut flow, kafka.security.is_some());
     let mut databases = BTreeMap::new();
     let mut wrong = Vec::new();
@@ -81,9 +84,9 @@ pub(crate) fn render(pipeline: &Pipeline, how: &How, version: &Version) -> Resul
             }
         }
         let comment = format!("{} of database {name} to topic {}", source.table, source.to);
-        let mut group = flow.inner(&source.name, &comment, (0, at * 240));
+        let mut group = flow.new_child(&source.name, &comment, (0, at * 240));
         match source::fill(&mut group, pipeline, source, how, &services, &databases[name]) {
-            Ok(()) => flow.put(group),
+            Ok(()) => flow.add_group(group),
             Err(more) => wrong.extend(more.into_iter().map(|why| format!("{}: {why}", source.name))),
         }
     }
@@ -96,7 +99,7 @@ pub(crate) fn render(pipeline: &Pipeline, how: &How, version: &Version) -> Resul
     Err(wrong)
 }
 
-fn shared(flow: &mut Group, secure: bool) -> Services {
+fn shared(flow: &mut ProcessGroup, secure: bool) -> Services {
     let mut rows = vec![
         ("Output Grouping", "output-oneline".to_owned()),
         ("Allow Scientific Notation", "false".to_owned()),
@@ -108,17 +111,17 @@ fn shared(flow: &mut Group, secure: bool) -> Services {
         kafka.extend(names.map(|name| (name, format!("#{{kafka.{name}}}"))));
     }
     Services {
-        rows: flow.service(&kind::JSON_WRITER, "Rows as JSON", rows),
-        kafka: flow.service(&kind::KAFKA, "Kafka", kafka),
+        rows: flow.add_service(&component_type::JSON_RECORD_SET_WRITER, "Rows as JSON", rows),
+        kafka: flow.add_service(&component_type::KAFKA_CONNECTION_SERVICE, "Kafka", kafka),
     }
 }
 
-fn pool(flow: &mut Group, name: &str, maker: Maker, has_password: bool) -> String {
+fn pool(flow: &mut ProcessGroup, name: &str, maker: Maker, has_password: bool) -> String {
     let parameter = |what: &str| format!("#{{{name}.{what}}}");
     let values = [parameter("url"), maker.driver().to_owned(), "#{drivers}".to_owned(), parameter("user")];
     let values = values.into_iter().chain(has_password.then(|| parameter("password")));
     let properties = POOL_PROPERTIES.into_iter().zip(values).collect();
-    flow.service(&kind::DATABASE, &format!("Database {name}"), properties)
+    flow.add_service(&component_type::DBCP_CONNECTION_POOL, &format!("Database {name}"), properties)
 }
 
 impl How {

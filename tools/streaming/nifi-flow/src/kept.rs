@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use cli::{Context, Error};
 use files::Attributes;
-use nifi::Defaults;
+use nifi::PropertyDefaults;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -44,14 +44,14 @@ pub(crate) type Lines = BTreeMap<String, String>;
 pub(crate) struct Observed<'a> {
     pub(crate) lines: Lines,
     parameters: Option<&'a BTreeMap<String, Value>>,
-    defaults: &'a Defaults,
+    defaults: &'a PropertyDefaults,
 }
 
 impl<'a> Observed<'a> {
     pub(crate) fn new(
         flow: Option<&Value>,
         parameters: Option<&'a BTreeMap<String, Value>>,
-        defaults: &'a Defaults,
+        defaults: &'a PropertyDefaults,
     ) -> Self {
         let mut observed = Self { lines: Lines::new(), parameters, defaults };
         observed.lines = observed.lines_of(flow);
@@ -60,7 +60,7 @@ impl<'a> Observed<'a> {
 
     /// Returns the lines of another flow, to be compared with the live ones.
     pub(crate) fn lines_of(&self, flow: Option<&Value>) -> Lines {
-        flow.map_or_else(Lines::new, |flow| nifi::lines(&nifi::rendered_part(flow), self.defaults))
+        flow.map_or_else(Lines::new, |flow| nifi::flatten_settings(&nifi::rendered_part(flow), self.defaults))
     }
 
     fn is(&self, flow: Option<&Value>) -> bool {
@@ -111,7 +111,7 @@ impl Kept {
         let mut lines = observed.lines.clone();
         if self.url.is_none() {
             // Earlier releases recorded nothing of the groups themselves.
-            lines.retain(|name, _| !name.contains(nifi::GROUP) || self.after.contains_key(name));
+            lines.retain(|name, _| !name.contains(nifi::GROUP_KEY) || self.after.contains_key(name));
         }
         let is_known = |(name, update): (&String, &Update)| {
             [&update.before, &update.after].iter().any(|known| observed.has_parameter(name, known.as_ref()))
@@ -238,7 +238,7 @@ mod tests {
     }
 
     fn said(flow: &Value) -> BTreeMap<String, String> {
-        nifi::lines(flow, &Defaults::default())
+        nifi::flatten_settings(flow, &PropertyDefaults::default())
     }
 
     #[test]
@@ -252,7 +252,7 @@ mod tests {
     fn a_change_that_fails_takes_no_undo_away_and_one_that_is_cut_off_has_its_own() {
         let folder = tempfile::tempdir().unwrap();
         let place = Place::of(folder.path(), "shop", "root");
-        let defaults = Defaults::default();
+        let defaults = PropertyDefaults::default();
         let last = |there: &Value| place.last(&Observed::new(Some(there), None, &defaults));
         let [a, b, c, d] = ["a", "b", "c", "d"].map(flow);
         assert_eq!(last(&a).unwrap_err().status(), 2);

@@ -66,7 +66,7 @@ impl Server {
     /// The API, and the group of this name.
     pub(crate) fn group(&self, name: &str) -> cli::Result<(Api, String)> {
         let api = self.api()?;
-        let (_, group) = api.find(self.parent_group.as_deref(), name).doing(self.asking())?;
+        let (_, group) = api.find_group(self.parent_group.as_deref(), name).doing(self.asking())?;
         let missing = || {
             Error::invalid(self.asking(), format!("it has no group {name}"))
                 .hint("nifi-flow apply creates it")

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cli::{Answer, Context, Error, Out, Steps};
-use nifi::{Api, Defaults, ParameterContext, Version};
+use nifi::{Api, ParameterContext, PropertyDefaults, Version};
 use pipeline::Pipeline;
 use records::{Action, Change, Difference, Finding, Rule, Severity, Status};
 use serde_json::Value;
@@ -47,7 +47,7 @@ pub(crate) struct Site<'a> {
     /// The ID and the snapshot of the pipeline's group.
     group: Option<(String, Value)>,
     context: Option<ParameterContext>,
-    defaults: Defaults,
+    defaults: PropertyDefaults,
     wanted: Value,
 }
 
@@ -68,8 +68,8 @@ impl<'a> Site<'a> {
         let wanted = flow::render(&pipeline, how, &version)
             .map_err(|wrong| Error::invalid_all(format!("rendering {}", pipeline.name), wrong))?;
         let (within, group) =
-            api.find(server.parent_group.as_deref(), &pipeline.name).doing(server.asking())?;
-        let defaults = Defaults::default();
+            api.find_group(server.parent_group.as_deref(), &pipeline.name).doing(server.asking())?;
+        let defaults = PropertyDefaults::default();
         let mut site = Self { server, api, pipeline, within, group: None, context: None, defaults, wanted };
         site.refresh(group)?;
         Ok(site)
@@ -82,7 +82,7 @@ impl<'a> Site<'a> {
         if let Some(group) = group {
             let processors = self.api.processors(&group).doing(&asking)?;
             let services = self.api.services(&group).doing(&asking)?;
-            self.defaults = Defaults::of(&processors, &services);
+            self.defaults = PropertyDefaults::from_components(&processors, &services);
             let snapshot = self.api.snapshot(&group).doing(&asking)?;
             self.group = Some((group, snapshot));
         }
@@ -112,7 +112,7 @@ impl<'a> Site<'a> {
     /// Returns the names of the groups outside the pipeline's that use its parameter context.
     fn other_users_of_context(&self) -> Vec<&str> {
         let group = self.group.as_ref().map(|(id, _)| id.as_str());
-        self.context.as_ref().map(|context| context.users_outside(group)).unwrap_or_default()
+        self.context.as_ref().map(|context| context.bound_groups_outside(group)).unwrap_or_default()
     }
 
     fn decide(&self, secrets: Secrets) -> cli::Result<Plan> {
@@ -270,11 +270,11 @@ impl<'a> Site<'a> {
             let merged = self.merged(flow).map_err(|finding| Error::invalid(&doing, finding.why))?;
             let observed = self.observed();
             if observed.lines_of(Some(&merged)) != observed.lines {
-                self.api.replace(&group, &merged).doing(&doing)?;
+                self.api.replace_group(&group, &merged).doing(&doing)?;
             }
             group
         } else {
-            self.api.create(&self.within, &self.pipeline.name, flow).doing(&doing)?
+            self.api.create_group(&self.within, &self.pipeline.name, flow).doing(&doing)?
         };
         self.refresh(Some(group))?;
         self.write_parameters(updates, |update| !had_context || update.after.is_none())
@@ -362,7 +362,7 @@ impl<'a> Site<'a> {
     fn remove(&mut self, had_context: bool, reverts: &Updates) -> cli::Result<()> {
         let doing = format!("undoing the change of {}", self.pipeline.name);
         if let Some(group) = self.group_id() {
-            self.api.delete(&group).doing(&doing)?;
+            self.api.delete_group(&group).doing(&doing)?;
             self.refresh(None)?;
         }
         let Some(context) = self.context.as_ref().filter(|_| self.other_users_of_context().is_empty()) else {
@@ -371,7 +371,7 @@ impl<'a> Site<'a> {
         if had_context || !context.parameters.values().all(parameters::is_rendered) {
             return self.write_parameters(reverts, |_| true);
         }
-        self.api.delete_parameters(&context.id).doing(&doing)?;
+        self.api.delete_parameter_context(&context.id).doing(&doing)?;
         self.refresh(None)
     }
 }

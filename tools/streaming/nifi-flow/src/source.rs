@@ -1,7 +1,7 @@
 //! The processors of one source: read, clean, publish.
 
-use nifi::kind::{self, Kind};
-use nifi::{Group, Node, Processor, Schedule, is_plain};
+use nifi::component_type::{self, ComponentType};
+use nifi::{Connectable, ProcessGroup, Processor, Schedule, is_literal};
 use pipeline::clean::Rule;
 use pipeline::{Mode, Pipeline, Source};
 
@@ -27,37 +27,41 @@ const NEVER_MS: u64 = 1000 * 86_400_000;
 
 /// A column of processors that grows downwards.
 struct Column<'a> {
-    group: &'a mut Group,
+    group: &'a mut ProcessGroup,
     down: i32,
-    last: Option<(Node, &'static str)>,
+    last: Option<(Connectable, &'static str)>,
     /// Where files wait that nothing could be done with.
-    stuck: Node,
+    stuck: Connectable,
     /// Relationships that lead to rejected rows.
-    rejects: Vec<(Node, String)>,
+    rejects: Vec<(Connectable, String)>,
 }
 
 /// A processor, without what the column knows.
-fn plain<'a>(kind: &'static Kind, name: &'a str, properties: Vec<(&'static str, String)>) -> Processor<'a> {
+fn plain<'a>(
+    kind: &'static ComponentType,
+    name: &'a str,
+    properties: Vec<(&'static str, String)>,
+) -> Processor<'a> {
     Processor {
         kind,
         name,
-        at: (0, 0),
+        position: (0, 0),
         properties,
-        own: vec![],
-        ends: &[],
+        dynamic_properties: vec![],
+        auto_terminated: &[],
         retried: &[],
         schedule: Schedule::Always,
-        primary: false,
+        primary_node_only: false,
     }
 }
 
 impl Column<'_> {
     /// Adds a processor below the last one. `on` leads on; `stuck` has what nothing can be done with.
-    fn add<'a>(&mut self, mut it: Processor<'a>, on: &'static str, stuck: &'a [&'a str]) -> Node {
-        it.at = (0, self.down);
+    fn add<'a>(&mut self, mut it: Processor<'a>, on: &'static str, stuck: &'a [&'a str]) -> Connectable {
+        it.position = (0, self.down);
         it.retried = stuck;
         self.down += DOWN;
-        let node = self.group.processor(it);
+        let node = self.group.add_processor(it);
         if let Some((last, relationship)) = &self.last {
             self.group.connect(last, &[relationship], &node);
         }
@@ -71,7 +75,7 @@ impl Column<'_> {
 
 /// Fills a source's group; or all reasons why not.
 pub(crate) fn fill(
-    group: &mut Group,
+    group: &mut ProcessGroup,
     pipeline: &Pipeline,
     source: &Source,
     how: &How,
@@ -79,7 +83,7 @@ pub(crate) fn fill(
     database: &str,
 ) -> Result<(), Vec<String>> {
     let maker = crate::flow::maker(pipeline, source).map_err(|why| vec![why])?;
-    let stuck = group.funnel("stuck", (-RIGHT / 2, DOWN));
+    let stuck = group.add_funnel("stuck", (-RIGHT / 2, DOWN));
     let mut column = Column { group, down: 0, last: None, stuck, rejects: vec![] };
     let mut wrong = Vec::new();
     let read = match source.mode {
@@ -97,7 +101,7 @@ pub(crate) fn fill(
         _ => wrong.extend(processors_clean(&mut column, pipeline, source)),
     }
     let key = &pipeline.topics[&source.to].key;
-    if key.len() > 1 || key.iter().any(|key| !is_plain(key)) {
+    if key.len() > 1 || key.iter().any(|key| !is_literal(key)) {
         wrong.push(format!("topics.{}.key: in NiFi a key is one field, without `${{` and `#{{`", source.to));
     }
     if !wrong.is_empty() {
@@ -171,9 +175,11 @@ fn read(
         (None, None) => Ok(Schedule::Every(NEVER_MS)),
     };
     match schedule {
-        Ok(schedule) if wrong.is_empty() => {
-            Ok(Processor { schedule, primary: true, ..plain(&kind::READ_TABLE, "Read", properties) })
-        }
+        Ok(schedule) if wrong.is_empty() => Ok(Processor {
+            schedule,
+            primary_node_only: true,
+            ..plain(&component_type::QUERY_DATABASE_TABLE_RECORD, "Read", properties)
+        }),
         Ok(_) => Err(wrong),
         Err(why) => {
             wrong.push(format!("schedule.cron: {why}"));
@@ -197,15 +203,18 @@ fn follow(source: &Source, maker: Maker) -> Result<Processor<'static>, Vec<Strin
         ("MySQL Driver Class Name", maker.driver().to_owned()),
         ("MySQL Driver Locations", "#{drivers}".to_owned()),
         ("Username", format!("#{{{name}.user}}")),
-        ("Table Name Pattern", nifi::regex(table)),
+        ("Table Name Pattern", nifi::escape_regex(table)),
     ];
     if !schema.is_empty() {
-        properties.push(("Database/Schema Name Pattern", nifi::regex(schema)));
+        properties.push(("Database/Schema Name Pattern", nifi::escape_regex(schema)));
     }
     if let Some(id) = source.server_id {
         properties.push(("Server ID", id.to_string()));
     }
-    Ok(Processor { primary: true, ..plain(&kind::FOLLOW_MYSQL, "Follow", properties) })
+    Ok(Processor {
+        primary_node_only: true,
+        ..plain(&component_type::CAPTURE_CHANGE_MYSQL, "Follow", properties)
+    })
 }
 
 /// One processor a rule; what none can do exactly is told by name.
@@ -243,9 +252,9 @@ fn matching(how: &str) -> Vec<(&'static str, String)> {
 
 fn one_cleans(column: &mut Column, name: &str, reason: String, work: Work) {
     let route = |regex: String, ends: &'static [&'static str]| Processor {
-        own: vec![(reason.clone(), regex)],
-        ends,
-        ..plain(&kind::ROUTE_LINES, name, matching("Contains Regular Expression"))
+        dynamic_properties: vec![(reason.clone(), regex)],
+        auto_terminated: ends,
+        ..plain(&component_type::ROUTE_TEXT, name, matching("Contains Regular Expression"))
     };
     match work {
         Work::Reject(regex) => {
@@ -254,7 +263,7 @@ fn one_cleans(column: &mut Column, name: &str, reason: String, work: Work) {
         }
         Work::Discard(regex) => {
             let ends = ["original", reason.as_str()];
-            let it = Processor { ends: &ends, ..route(regex, &[]) };
+            let it = Processor { auto_terminated: &ends, ..route(regex, &[]) };
             column.add(it, "unmatched", &[]);
         }
         Work::Replace(regex, by) => {
@@ -263,7 +272,7 @@ fn one_cleans(column: &mut Column, name: &str, reason: String, work: Work) {
                 ("Replacement Value", by),
                 ("Maximum Buffer Size", "16 MB".to_owned()),
             ];
-            column.add(plain(&kind::REPLACE, name, properties), "success", &["failure"]);
+            column.add(plain(&component_type::REPLACE_TEXT, name, properties), "success", &["failure"]);
         }
     }
 }
@@ -286,33 +295,34 @@ fn command_cleans(column: &mut Column, pipeline: &Pipeline, source: &Source, com
         ]
     };
     let clean = Processor {
-        own: shell("exec \"$@\" --reject /dev/null"),
-        ..plain(&kind::RUN_COMMAND, "Clean", properties())
+        dynamic_properties: shell("exec \"$@\" --reject /dev/null"),
+        ..plain(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
     };
     let clean = column.add(clean, "output stream", &["nonzero status"]);
     let rejected = Processor {
-        own: shell("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
-        ends: &["original"],
-        at: (RIGHT, column.down - DOWN),
+        dynamic_properties: shell("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
+        auto_terminated: &["original"],
+        position: (RIGHT, column.down - DOWN),
         retried: &["nonzero status"],
-        ..plain(&kind::RUN_COMMAND, "Find rejected rows", properties())
+        ..plain(&component_type::EXECUTE_STREAM_COMMAND, "Find rejected rows", properties())
     };
-    let rejected = column.group.processor(rejected);
+    let rejected = column.group.add_processor(rejected);
     column.group.connect(&clean, &["original"], &rejected);
     column.group.connect(&rejected, &["nonzero status"], &column.stuck);
     // A file without a line is no message.
     let lines = |name, relationship: &str, at| Processor {
-        own: vec![(relationship.to_owned(), "{".to_owned())],
-        ends: &["original", "unmatched"],
-        at,
-        ..plain(&kind::ROUTE_LINES, name, matching("Starts With"))
+        dynamic_properties: vec![(relationship.to_owned(), "{".to_owned())],
+        auto_terminated: &["original", "unmatched"],
+        position: at,
+        ..plain(&component_type::ROUTE_TEXT, name, matching("Starts With"))
     };
     column.add(lines("Clean rows", "rows", (0, 0)), "rows", &[]);
     if whole(source, how) {
-        let parts = plain(&kind::SPLIT_LINES, "Parts", vec![("Line Split Count", ROWS.to_owned())]);
-        column.add(Processor { ends: &["original"], ..parts }, "splits", &["failure"]);
+        let parts = plain(&component_type::SPLIT_TEXT, "Parts", vec![("Line Split Count", ROWS.to_owned())]);
+        column.add(Processor { auto_terminated: &["original"], ..parts }, "splits", &["failure"]);
     }
-    let some = column.group.processor(lines("Rejected rows", "record-clean", (RIGHT, column.down - DOWN)));
+    let some =
+        column.group.add_processor(lines("Rejected rows", "record-clean", (RIGHT, column.down - DOWN)));
     column.group.connect(&rejected, &["output stream"], &some);
     column.rejects.push((some, "record-clean".to_owned()));
 }
@@ -322,21 +332,29 @@ fn publish(column: &mut Column, services: &Services, topic: &str, key: Option<&S
     match key {
         // A message with a key of its own is a file of its own.
         Some(key) => {
-            let split = plain(&kind::SPLIT_LINES, "Split", vec![("Line Split Count", "1".to_owned())]);
-            column.add(Processor { ends: &["original"], ..split }, "splits", &["failure"]);
+            let split =
+                plain(&component_type::SPLIT_TEXT, "Split", vec![("Line Split Count", "1".to_owned())]);
+            column.add(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
             let path: String = key
                 .chars()
                 .flat_map(|c| if matches!(c, '\'' | '\\') { vec!['\\', c] } else { vec![c] })
                 .collect();
             let find = Processor {
-                own: vec![("kafka.key".to_owned(), format!("$['{path}']"))],
-                ..plain(&kind::FIND_VALUE, "Key", vec![("Destination", "flowfile-attribute".to_owned())])
+                dynamic_properties: vec![("kafka.key".to_owned(), format!("$['{path}']"))],
+                ..plain(
+                    &component_type::EVALUATE_JSON_PATH,
+                    "Key",
+                    vec![("Destination", "flowfile-attribute".to_owned())],
+                )
             };
             column.add(find, "matched", &["failure", "unmatched"]);
         }
         None => properties.push(("Message Demarcator", "\n".to_owned())),
     }
-    let it = Processor { ends: &["success"], ..plain(&kind::PUBLISH, "Publish", properties) };
+    let it = Processor {
+        auto_terminated: &["success"],
+        ..plain(&component_type::PUBLISH_KAFKA, "Publish", properties)
+    };
     column.add(it, "success", &["failure"]);
 }
 
@@ -357,12 +375,16 @@ fn rejects(column: Column, services: &Services, topic: &str, prefix: &str) {
         return;
     }
     let name = Processor {
-        at: (RIGHT, 3 * DOWN),
-        own: vec![("error".to_owned(), "${RouteText.Route}".to_owned())],
+        position: (RIGHT, 3 * DOWN),
+        dynamic_properties: vec![("error".to_owned(), "${RouteText.Route}".to_owned())],
         // Said for the same reason as in `matching`: null is taken for a wish to store it.
-        ..plain(&kind::ATTRIBUTES, "Name the reason", vec![("Store State", "Do not store state".to_owned())])
+        ..plain(
+            &component_type::UPDATE_ATTRIBUTE,
+            "Name the reason",
+            vec![("Store State", "Do not store state".to_owned())],
+        )
     };
-    let name = group.processor(name);
+    let name = group.add_processor(name);
     for (node, relationship) in &rejects {
         group.connect(node, &[relationship], &name);
     }
@@ -370,12 +392,12 @@ fn rejects(column: Column, services: &Services, topic: &str, prefix: &str) {
     properties.push(("Message Demarcator", "\n".to_owned()));
     properties.push(("FlowFile Attribute Header Pattern", "error".to_owned()));
     let publish = Processor {
-        at: (RIGHT, 4 * DOWN),
-        ends: &["success"],
+        position: (RIGHT, 4 * DOWN),
+        auto_terminated: &["success"],
         retried: &["failure"],
-        ..plain(&kind::PUBLISH, "Publish rejected rows", properties)
+        ..plain(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
     };
-    let publish = group.processor(publish);
+    let publish = group.add_processor(publish);
     group.connect(&name, &["success"], &publish);
     group.connect(&publish, &["failure"], &stuck);
 }
@@ -386,8 +408,8 @@ mod tests {
 
     #[test]
     fn what_relationships_hang_on_is_said_though_it_is_the_default() {
-        let mut group = Group::new(&"2.3.0".parse().unwrap(), "shop", "");
-        let stuck = group.funnel("stuck", (0, 0));
+        let mut group = ProcessGroup::new(&"2.3.0".parse().unwrap(), "shop", "");
+        let stuck = group.add_funnel("stuck", (0, 0));
         let mut column = Column { group: &mut group, down: 0, last: None, stuck, rejects: vec![] };
         one_cleans(&mut column, "Clean", "clean[0].require".to_owned(), Work::Reject("a".to_owned()));
         let services = Services { rows: "rows".to_owned(), kafka: "kafka".to_owned() };

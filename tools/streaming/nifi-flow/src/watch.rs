@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out, Steps};
-use nifi::{Api, Component, ConnectionStatusSnapshot, Flaw, ProcessorEntity, Run};
+use nifi::{Api, Component, ConnectionStatusSnapshot, ProcessorEntity, RunAction, Violation};
 use process::StopSignal;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
@@ -44,7 +44,7 @@ fn service_components(api: &Api, group: &str) -> nifi::Result<impl Iterator<Item
 /// Waits until nothing is on its way.
 fn drained(api: &Api, group: &str) -> nifi::Result<()> {
     let mut quiet = 0;
-    api.wait("rows are still on their way", || {
+    api.wait_until("rows are still on their way", || {
         let queues = api.queues(group)?;
         let waiting = queues.iter().any(|queue| !is_stuck(queue) && queue.flow_files_queued > 0);
         let busy = waiting || api.processor_statuses(group)?.iter().any(is_busy);
@@ -69,18 +69,18 @@ pub(crate) fn start(server: &Server, name: &str, out: &mut Out) -> cli::Result {
     if !ready(&api, &group, &doing)? {
         return Ok(Answer::No);
     }
-    api.run(&group, Run::Start).doing(&doing)?;
+    api.schedule_processors(&group, RunAction::Start).doing(&doing)?;
     Steps::new(out).done(&format!("start {name}"))?;
     Ok(Answer::Yes)
 }
 
 /// Enables the services; tells what is invalid then.
 fn ready(api: &Api, group: &str, doing: &str) -> cli::Result<bool> {
-    api.services_run(group, Run::Start).doing(doing)?;
+    api.activate_services(group, RunAction::Start).doing(doing)?;
     let mut wrong = Vec::new();
     let broken = service_components(api, group).doing(doing)?.any(|service| service.is_invalid());
     // Processors are judged anew a moment after their services are there.
-    let settled = api.wait("components are invalid", || {
+    let settled = api.wait_until("components are invalid", || {
         wrong = invalid(api, group)?;
         let judging = processor_components(api, group)?
             .any(|processor| processor.validation_status.as_deref() == Some("VALIDATING"));
@@ -107,15 +107,15 @@ pub(crate) fn stop(server: &Server, name: &str, now: bool, out: &mut Out) -> cli
         let runs = |one: &&ProcessorEntity| one.has_state("RUNNING");
         let processors = api.processor_statuses(&group).doing(&doing)?;
         for one in processors.iter().filter(runs).filter(|one| one.is_source()) {
-            api.run_one(one, "STOPPED").doing(&doing)?;
+            api.set_run_status(one, "STOPPED").doing(&doing)?;
         }
         if processors.iter().any(|one| runs(&one)) {
             drained(&api, &group).doing(&doing)?;
             steps.done("drain")?;
         }
     }
-    api.run(&group, Run::Stop).doing(&doing)?;
-    api.services_run(&group, Run::Stop).doing(&doing)?;
+    api.schedule_processors(&group, RunAction::Stop).doing(&doing)?;
+    api.activate_services(&group, RunAction::Stop).doing(&doing)?;
     steps.done(&format!("stop {name}"))?;
     Ok(Answer::Yes)
 }
@@ -149,21 +149,25 @@ fn once_and_stop(
     processors: &[ProcessorEntity],
     stop: &Arc<StopSignal>,
 ) -> nifi::Result<()> {
-    let ran = once(&api.keeping_back(STOPPING).stopped_by(stop), group, processors);
-    let soon = api.within(STOPPING);
+    let ran = once(&api.with_time_reserved(STOPPING).stopped_by(stop), group, processors);
+    let soon = api.with_timeout(STOPPING);
     let api = if stop.is_requested() { &soon } else { api };
-    let stopped = api.run(group, Run::Stop).and_then(|()| api.services_run(group, Run::Stop));
+    let stopped = api
+        .schedule_processors(group, RunAction::Stop)
+        .and_then(|()| api.activate_services(group, RunAction::Stop));
     ran.and(stopped)
 }
 
 /// Lets what begins the flow run once, and the rest until nothing is on its way.
 fn once(api: &Api, group: &str, processors: &[ProcessorEntity]) -> nifi::Result<()> {
     // One that was stopped may still have something in hand.
-    api.wait("processors are still at work", || Ok(!api.processor_statuses(group)?.iter().any(is_busy)))?;
+    api.wait_until("processors are still at work", || {
+        Ok(!api.processor_statuses(group)?.iter().any(is_busy))
+    })?;
     let (first, rest): (Vec<_>, Vec<_>) = processors.iter().partition(|one| one.is_source());
-    rest.into_iter().try_for_each(|one| api.run_one(one, "RUNNING"))?;
-    first.into_iter().try_for_each(|one| api.run_one(one, "RUN_ONCE"))?;
-    api.wait("tables are still being read", || {
+    rest.into_iter().try_for_each(|one| api.set_run_status(one, "RUNNING"))?;
+    first.into_iter().try_for_each(|one| api.set_run_status(one, "RUN_ONCE"))?;
+    api.wait_until("tables are still being read", || {
         let now = api.processor_statuses(group)?;
         let done = |one: &ProcessorEntity| one.has_state("STOPPED") && !is_busy(one);
         Ok(now.iter().filter(|one| one.is_source()).all(done))
@@ -212,17 +216,17 @@ fn finding(target: &str, check: &str, status: Status, severity: Severity, why: &
 }
 
 /// What extensions would not take, one finding each; one that passes if there is nothing.
-pub(crate) fn flaws(flaws: &[Flaw], components: usize) -> Vec<Finding> {
+pub(crate) fn flaws(flaws: &[Violation], components: usize) -> Vec<Finding> {
     if flaws.is_empty() {
         let mut it =
             finding("flow", "extensions", Status::Pass, Severity::Info, "NiFi accepts all components");
         it.current(format!("{components} components"));
         return vec![it];
     }
-    let one = |flaw: &Flaw| Finding {
-        current: flaw.current.clone(),
-        want: flaw.want.clone(),
-        ..finding(&flaw.component, flaw.check, Status::Fail, Severity::High, &flaw.why)
+    let one = |flaw: &Violation| Finding {
+        current: flaw.actual.clone(),
+        want: flaw.expected.clone(),
+        ..finding(&flaw.component, flaw.check, Status::Fail, Severity::High, &flaw.message)
     };
     flaws.iter().map(one).collect()
 }
