@@ -1,8 +1,7 @@
-//! A management controller that is asked over HTTP.
+//! Fetches Redfish resources from a BMC over HTTP, with sessions and retries.
 //!
-//! A session that is left open counts against the few a controller has, until
-//! nobody can log in. So every session ends with the [`Bmc`] that began it,
-//! whatever else went wrong.
+//! A BMC allows only a few sessions, and leaked ones eventually lock out all users. A [`Bmc`] therefore
+//! deletes its session when it is dropped, also after errors.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -16,67 +15,67 @@ use process::StopSignal;
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
-use crate::field::path;
+use crate::field::resource_path;
 use crate::source::Source;
-use crate::tree::parse;
+use crate::tree::parse_body;
 
-/// No resource is longer.
-const LIMIT_BYTES: u64 = 32 << 20;
-/// The first pause between tries, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// How long a controller may take to end a session, whatever the deadline was.
-const FAREWELL: Duration = Duration::from_secs(3);
+/// The size limit for one resource.
+const MAX_RESOURCE_BYTES: u64 = 32 << 20;
+/// The initial and the maximum delay between retries.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+/// The timeout for deleting the session, which applies even after the deadline.
+const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How we say who we are.
+/// The authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Auth {
-    /// By a session, or with each request where the machine has no sessions left.
+    /// Uses a session, and falls back to basic authentication if the BMC has no session available.
     Auto,
-    /// By a session.
+    /// Uses a Redfish session token.
     Session,
-    /// With each request.
+    /// Sends the credentials with each request (HTTP basic authentication).
     Basic,
 }
 
-/// What all controllers of one run are asked with.
+/// The connection settings that all BMCs of one run share.
 #[derive(Clone, Debug)]
-pub struct Access {
-    /// Whom it trusts, and what else it says of itself; it carries no login.
+pub struct ConnectOptions {
+    /// The HTTP client, with its TLS settings but without credentials.
     pub client: Client,
-    /// The name and the password; none asks without.
-    pub login: Option<(String, String)>,
-    /// How they are told.
+    /// The user name and password; `None` sends unauthenticated requests.
+    pub credentials: Option<(String, String)>,
+    /// The authentication method.
     pub auth: Auth,
-    /// How long one answer may take.
-    pub attempt: Duration,
-    /// How often a question is tried.
-    pub tries: u32,
-    /// When everything has to be over.
+    /// The timeout of one request.
+    pub request_timeout: Duration,
+    /// The maximum number of attempts per request.
+    pub max_attempts: u32,
+    /// The deadline for all requests.
     pub deadline: Instant,
-    /// Tells that the end was asked for.
+    /// Signals that a stop was requested.
     pub stop: Arc<StopSignal>,
 }
 
-/// A controller, and our session there.
+/// A client for one BMC. It logs out when it is dropped.
 pub struct Bmc<'a> {
-    access: &'a Access,
-    asking: Client,
+    options: &'a ConnectOptions,
+    stoppable_client: Client,
     url: String,
     session: Mutex<Session>,
-    requests: AtomicU64,
+    request_count: AtomicU64,
 }
 
 #[derive(Default)]
 struct Session {
     token: Option<String>,
-    /// What is deleted in the end.
+    /// The path of the session resource, which is deleted at logout.
     path: Option<String>,
-    /// Where sessions are made.
-    place: Option<String>,
-    /// Whether each request says who we are.
+    /// The path of the session collection, to which logins are posted.
+    collection_path: Option<String>,
+    /// Whether each request uses basic authentication instead of a token.
     is_basic: bool,
-    /// Whether it was begun anew and has served nothing since: then it is not begun again.
-    is_fresh: bool,
+    /// Whether the session was renewed and no request has succeeded since. Prevents a login loop.
+    was_just_renewed: bool,
 }
 
 impl fmt::Debug for Bmc<'_> {
@@ -86,41 +85,44 @@ impl fmt::Debug for Bmc<'_> {
 }
 
 impl<'a> Bmc<'a> {
-    /// Logs in at an address: a host, perhaps with a port, or a URL. Without a scheme it is https.
+    /// Connects and logs in. `address` is a host with an optional port, or a URL. The default scheme is
+    /// HTTPS.
     ///
     /// # Errors
-    /// Fails if it does not answer, is no Redfish, or refuses the login.
-    pub fn open(address: &str, access: &'a Access) -> Result<Self> {
+    /// Fails if the BMC does not respond, does not serve Redfish, or rejects the login.
+    pub fn open(address: &str, options: &'a ConnectOptions) -> Result<Self> {
         let bmc = Self {
-            access,
-            asking: access.client.with_stop(&access.stop),
-            url: url(address),
+            options,
+            stoppable_client: options.client.with_stop(&options.stop),
+            url: base_url(address),
             session: Mutex::default(),
-            requests: AtomicU64::new(0),
+            request_count: AtomicU64::new(0),
         };
-        // Whoever asks for the root needs no login, and hears where sessions are made.
+        // The service root needs no login, and links to the session collection.
         let root = bmc.get("/redfish/v1/").map_err(|error| match error.code {
             "absent" => {
                 Error::new("protocol", FaultKind::Invalid, "it has no Redfish (/redfish/v1/ answered 404)")
             }
             _ => error,
         })?;
-        if access.login.is_none() {
+        if options.credentials.is_none() {
             return Ok(bmc);
         }
-        if access.auth == Auth::Basic {
-            bmc.state().is_basic = true;
+        if options.auth == Auth::Basic {
+            bmc.lock_session().is_basic = true;
         } else {
-            let place = path(&root["Links"]["Sessions"]).or_else(|| path(&root["links"]["Sessions"]));
-            let below = path(&root["SessionService"]).map(|service| format!("{service}/Sessions"));
-            bmc.state().place = place.map(str::to_owned).or(below);
-            let begun = bmc.begin();
-            match begun {
-                // No sessions, or none left: what a session would ask goes without.
+            let linked = resource_path(&root["Links"]["Sessions"])
+                .or_else(|| resource_path(&root["links"]["Sessions"]));
+            let conventional =
+                resource_path(&root["SessionService"]).map(|service| format!("{service}/Sessions"));
+            bmc.lock_session().collection_path = linked.map(str::to_owned).or(conventional);
+            let login = bmc.log_in();
+            match login {
+                // The BMC has no session service or no free session, so use basic authentication.
                 Err(error)
-                    if access.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
+                    if options.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
                 {
-                    bmc.state().is_basic = true;
+                    bmc.lock_session().is_basic = true;
                 }
                 other => other?,
             }
@@ -128,37 +130,38 @@ impl<'a> Bmc<'a> {
         Ok(bmc)
     }
 
-    /// Questions asked so far.
-    pub fn requests(&self) -> u64 {
-        self.requests.load(Ordering::Relaxed)
+    /// Returns the number of requests sent so far.
+    pub fn request_count(&self) -> u64 {
+        self.request_count.load(Ordering::Relaxed)
     }
 
-    fn state(&self) -> MutexGuard<'_, Session> {
+    fn lock_session(&self) -> MutexGuard<'_, Session> {
         self.session.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a session.
-    fn begin(&self) -> Result<()> {
-        let Some(place) = self.state().place.clone() else {
+    /// Creates a session and stores its token.
+    fn log_in(&self) -> Result<()> {
+        let Some(collection_path) = self.lock_session().collection_path.clone() else {
             return Err(Error::new("absent", FaultKind::Invalid, "it gives no address for sessions"));
         };
-        let (user, password) = self.access.login.as_ref().expect("only who has a login begins a session");
+        let (user, password) =
+            self.options.credentials.as_ref().expect("a session is only created with credentials");
         let login = json!({"UserName": user, "Password": password}).to_string();
-        let answer = self.patiently(|| {
-            let request = Request::post_json(&format!("{}{place}", self.url), login.clone());
-            let answer = self.send(&request)?;
-            match answer.status() {
-                // Some say that the request was wrong where the password was.
-                400 | 401 | 403 => Err(refused()),
-                _ => judged(answer),
+        let response = self.with_retries(|| {
+            let request = Request::post_json(&format!("{}{collection_path}", self.url), login.clone());
+            let response = self.send(&request)?;
+            match response.status() {
+                // Some BMCs respond to a wrong password with 400.
+                400 | 401 | 403 => Err(bad_credentials()),
+                _ => error_for_status(response),
             }
         })?;
-        let token = answer.header("x-auth-token").map(str::to_owned);
-        let at = answer.header("location").map(|location| local(location).to_owned());
-        let mut session = self.state();
-        session.path = at.or_else(|| {
-            let body: Value = serde_json::from_slice(&answer.bytes(LIMIT_BYTES).ok()?).ok()?;
-            path(&body).map(str::to_owned)
+        let token = response.header("x-auth-token").map(str::to_owned);
+        let session_path = response.header("location").map(|location| location_path(location).to_owned());
+        let mut session = self.lock_session();
+        session.path = session_path.or_else(|| {
+            let body: Value = serde_json::from_slice(&response.bytes(MAX_RESOURCE_BYTES).ok()?).ok()?;
+            resource_path(&body).map(str::to_owned)
         });
         session.token = token;
         if session.token.is_none() {
@@ -168,46 +171,51 @@ impl<'a> Bmc<'a> {
     }
 
     fn send(&self, request: &Request) -> Result<Response> {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-        let until = self.access.deadline.min(Instant::now() + self.access.attempt);
-        self.asking.send(request, until).map_err(|error| self.failed(&error))
+        self.request_count.fetch_add(1, Ordering::Relaxed);
+        let deadline = self.options.deadline.min(Instant::now() + self.options.request_timeout);
+        self.stoppable_client.send(request, deadline).map_err(|error| self.transport_error(&error))
     }
 
-    fn failed(&self, error: &http_client::Error) -> Error {
-        // One resource that hangs is missed, and the others are asked.
-        let is_over = Instant::now() >= self.access.deadline;
-        let (word, why) = match error.code() {
-            "timeout" if is_over => ("deadline", "no answer before --timeout".to_owned()),
+    fn transport_error(&self, error: &http_client::Error) -> Error {
+        // A timeout before the overall deadline skips only this resource.
+        let is_past_deadline = Instant::now() >= self.options.deadline;
+        let (code, message) = match error.code() {
+            "timeout" if is_past_deadline => ("deadline", "no answer before --timeout".to_owned()),
             "eof" => ("truncated", "its answer is cut off".to_owned()),
-            word => (word, error.to_string()),
+            code => (code, error.to_string()),
         };
-        let hint = match word {
+        let hint = match code {
             "certificate" => Some("give the CA of its certificate with --ca-file".to_owned()),
             _ => error.hint(),
         };
-        Error { hint, ..Error::new(word, error.kind(), why) }
+        Error { hint, ..Error::new(code, error.kind(), message) }
     }
 
-    fn ask(&self, path: &str) -> Result<Value> {
+    fn fetch(&self, path: &str) -> Result<Value> {
         let mut request = Request::get(&format!("{}{path}", self.url)).header("accept", "application/json");
-        // A machine that moves a resource says where to.
+        // Follow redirects, but only to paths on the same BMC.
         for _ in 0..3 {
-            let answer = self.send(&self.introduced(request.clone()))?;
-            if !(300..400).contains(&answer.status()) {
-                let body = judged(answer)?.bytes(LIMIT_BYTES).map_err(|error| self.failed(&error))?;
-                return parse(&body);
+            let response = self.send(&self.authenticated(request.clone()))?;
+            if !(300..400).contains(&response.status()) {
+                let body = error_for_status(response)?
+                    .bytes(MAX_RESOURCE_BYTES)
+                    .map_err(|error| self.transport_error(&error))?;
+                return parse_body(&body);
             }
-            let to =
-                answer.header("location").map(local).filter(|to| to.starts_with('/')).unwrap_or_default();
-            request = Request::get(&format!("{}{to}", self.url)).header("accept", "application/json");
+            let location = response
+                .header("location")
+                .map(location_path)
+                .filter(|location| location.starts_with('/'))
+                .unwrap_or_default();
+            request = Request::get(&format!("{}{location}", self.url)).header("accept", "application/json");
         }
         Err(Error::new("protocol", FaultKind::Invalid, "it redirects too often"))
     }
 
-    /// The request with who we are.
-    fn introduced(&self, request: Request) -> Request {
-        let session = self.state();
-        match (&session.token, &self.access.login) {
+    /// Adds the session token or the basic authentication header to a request.
+    fn authenticated(&self, request: Request) -> Request {
+        let session = self.lock_session();
+        match (&session.token, &self.options.credentials) {
             (Some(token), _) => request.header("x-auth-token", token),
             (None, Some((user, password))) if session.is_basic => {
                 request.header("authorization", &http_client::basic_auth(user, password))
@@ -216,24 +224,29 @@ impl<'a> Bmc<'a> {
         }
     }
 
-    /// Tries again what may go better.
-    fn patiently<T>(&self, ask: impl Fn() -> Result<T>) -> Result<T> {
-        let mut tried = 0;
+    /// Retries `operation` with backoff after transient errors.
+    fn with_retries<T>(&self, operation: impl Fn() -> Result<T>) -> Result<T> {
+        let mut attempts = 0;
         loop {
-            let error = match ask() {
-                Ok(answer) => return Ok(answer),
+            let error = match operation() {
+                Ok(value) => return Ok(value),
                 Err(error) => error,
             };
-            tried += 1;
-            // Who hangs once hangs again; who is gone may be back, but not for everybody's patience.
-            let again = match error.code {
+            attempts += 1;
+            // A request that timed out would time out again. A refused connection is retried only after the
+            // first request, when the BMC may be restarting.
+            let is_retryable = match error.code {
                 "busy" | "reset" | "truncated" => true,
-                "refused" => self.requests() > 1,
+                "refused" => self.request_count() > 1,
                 _ => false,
             };
-            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
-            let late = pause >= self.access.deadline.saturating_duration_since(Instant::now());
-            if !again || tried >= self.access.tries || late || self.access.stop.sleep(pause) {
+            let delay = process::backoff_delay(BACKOFF_RANGE.0, BACKOFF_RANGE.1, attempts);
+            let passes_deadline = delay >= self.options.deadline.saturating_duration_since(Instant::now());
+            if !is_retryable
+                || attempts >= self.options.max_attempts
+                || passes_deadline
+                || self.options.stop.sleep(delay)
+            {
                 return Err(error);
             }
         }
@@ -242,61 +255,61 @@ impl<'a> Bmc<'a> {
 
 impl Source for Bmc<'_> {
     fn get(&self, path: &str) -> Result<Value> {
-        let answer = self.patiently(|| self.ask(path));
-        let mut session = self.state();
-        let ended = answer.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
-        if !ended || session.is_fresh {
-            session.is_fresh &= answer.is_err();
-            return answer;
+        let result = self.with_retries(|| self.fetch(path));
+        let mut session = self.lock_session();
+        let has_expired = result.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
+        if !has_expired || session.was_just_renewed {
+            session.was_just_renewed &= result.is_err();
+            return result;
         }
-        // The session ended before we did.
+        // The session has expired: log in again and repeat the request.
         session.token = None;
-        session.is_fresh = true;
+        session.was_just_renewed = true;
         drop(session);
-        self.begin()?;
-        self.patiently(|| self.ask(path))
+        self.log_in()?;
+        self.with_retries(|| self.fetch(path))
     }
 }
 
 impl Drop for Bmc<'_> {
     fn drop(&mut self) {
-        let session = std::mem::take(&mut *self.state());
+        let session = std::mem::take(&mut *self.lock_session());
         let (Some(token), Some(path)) = (session.token, session.path) else { return };
         let request = Request::new("DELETE", &format!("{}{path}", self.url)).header("x-auth-token", &token);
-        // Not by the client that a signal stops.
-        let _ = self.access.client.send(&request, Instant::now() + FAREWELL);
+        // Use the client that ignores stop signals, so that the logout still happens after one.
+        let _ = self.options.client.send(&request, Instant::now() + LOGOUT_TIMEOUT);
     }
 }
 
-fn refused() -> Error {
+fn bad_credentials() -> Error {
     Error::new("auth", FaultKind::Invalid, "wrong user or password").hint("--user NAME --password file:PATH")
 }
 
-fn judged(answer: Response) -> Result<Response> {
-    let status = answer.status();
+fn error_for_status(response: Response) -> Result<Response> {
+    let status = response.status();
     let error = match status {
-        200..300 => return Ok(answer),
-        401 => return Err(refused()),
+        200..300 => return Ok(response),
+        401 => return Err(bad_credentials()),
         403 => ("forbidden", FaultKind::Invalid),
         404 | 410 => ("absent", FaultKind::Invalid),
         429 | 503 => ("busy", FaultKind::Unavailable),
         500.. => ("status", FaultKind::Unavailable),
         _ => ("status", FaultKind::Invalid),
     };
-    let why = answer
+    let message = response
         .error_for_status()
         .err()
         .map_or_else(|| format!("answered {status}"), |error| error.to_string());
-    Err(Error::new(error.0, error.1, why))
+    Err(Error::new(error.0, error.1, message))
 }
 
-/// What a location says within the machine.
-fn local(location: &str) -> &str {
+/// Returns the path of a `Location` header, without scheme and host.
+fn location_path(location: &str) -> &str {
     let Some((_, rest)) = location.split_once("://") else { return location };
-    rest.find('/').map_or("/", |at| &rest[at..])
+    rest.find('/').map_or("/", |start| &rest[start..])
 }
 
-fn url(address: &str) -> String {
+fn base_url(address: &str) -> String {
     let address = address.trim_end_matches('/');
     if address.contains("://") {
         return address.to_owned();
@@ -312,19 +325,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_a_host_or_a_url() {
-        assert_eq!(url("10.0.0.1:8443"), "https://10.0.0.1:8443");
-        assert_eq!(url("fd00::1"), "https://[fd00::1]");
-        assert_eq!(url("http://127.0.0.1:8000/"), "http://127.0.0.1:8000");
+    fn accepts_a_host_or_a_url_as_address() {
+        assert_eq!(base_url("10.0.0.1:8443"), "https://10.0.0.1:8443");
+        assert_eq!(base_url("fd00::1"), "https://[fd00::1]");
+        assert_eq!(base_url("http://127.0.0.1:8000/"), "http://127.0.0.1:8000");
     }
 
     #[test]
-    fn a_location_stays_within_the_machine() {
+    fn strips_scheme_and_host_from_a_location() {
         assert_eq!(
-            local("https://bmc.lan/redfish/v1/SessionService/Sessions/7"),
+            location_path("https://bmc.lan/redfish/v1/SessionService/Sessions/7"),
             "/redfish/v1/SessionService/Sessions/7"
         );
-        assert_eq!(local("/a"), "/a");
-        assert_eq!(local("https://bmc.lan"), "/");
+        assert_eq!(location_path("/a"), "/a");
+        assert_eq!(location_path("https://bmc.lan"), "/");
     }
 }

@@ -1,189 +1,206 @@
-//! Temperatures, fans and power of every chassis.
+//! Collects the temperature, fan and power metrics of every chassis.
 
 use std::collections::BTreeMap;
 
 use monitoring_records::{Health, Metric};
 use serde_json::Value;
 
-use crate::field::{Status, last, list, number, path, text};
-use crate::sensor::{TEMPERATURE, item, metric, sensor};
+use crate::field::{Status, array_items, last_segment, number, resource_path, text};
+use crate::sensor::{TEMPERATURE, build_metric, legacy_sensor_metric, sensor_metric};
 use crate::walk::{Group, Walk};
 
-/// What one chassis measures, by the id of what measures it.
+/// The metrics of one chassis, indexed by sensor ID.
 #[derive(Default)]
-struct Measured {
+struct ChassisMetrics {
     metrics: Vec<Metric>,
-    at: BTreeMap<String, usize>,
+    index_by_id: BTreeMap<String, usize>,
 }
 
-impl Measured {
-    fn add(&mut self, metric: Metric) {
+impl ChassisMetrics {
+    fn push(&mut self, metric: Metric) {
         if let Some(id) = metric.labels.get("id") {
-            self.at.entry(id.clone()).or_insert(self.metrics.len());
+            self.index_by_id.entry(id.clone()).or_insert(self.metrics.len());
         }
         self.metrics.push(metric);
     }
 
-    fn has(&self, names: &[&str]) -> bool {
+    fn has_any(&self, names: &[&str]) -> bool {
         self.metrics.iter().any(|metric| names.contains(&metric.name.as_str()))
     }
 }
 
-pub(crate) fn read(walk: &mut Walk, root: &Value) {
-    let (thermal, power) = (walk.wants(Group::Thermal), walk.wants(Group::Power));
-    if !thermal && !power && !walk.wants(Group::System) {
+pub(crate) fn collect(walk: &mut Walk, root: &Value) {
+    let (wants_thermal, wants_power) = (walk.wants(Group::Thermal), walk.wants(Group::Power));
+    if !wants_thermal && !wants_power && !walk.wants(Group::System) {
         return;
     }
     for chassis in walk.members(root, "Chassis") {
-        let id = path(&chassis).map_or("", last).to_owned();
-        let mut found = Measured::default();
-        if thermal || power {
-            for one in walk.members(&chassis, "Sensors") {
-                if let Some(id) = path(&one) {
-                    found.add(sensor(&one, id));
+        let id = resource_path(&chassis).map_or("", last_segment).to_owned();
+        let mut collected = ChassisMetrics::default();
+        if wants_thermal || wants_power {
+            for resource in walk.members(&chassis, "Sensors") {
+                if let Some(id) = resource_path(&resource) {
+                    collected.push(sensor_metric(&resource, id));
                 }
             }
         }
-        if thermal {
-            fans(walk, &chassis, &mut found);
-            temperatures(walk, &chassis, &mut found);
+        if wants_thermal {
+            collect_thermal_subsystem(walk, &chassis, &mut collected);
+            collect_legacy_thermal(walk, &chassis, &mut collected);
         }
-        if power {
-            supplies(walk, &chassis, &mut found);
+        if wants_power {
+            collect_power(walk, &chassis, &mut collected);
         }
         if walk.wants(Group::System) {
-            found.metrics.extend(part(&chassis, "chassis"));
+            collected.metrics.extend(health_metric(&chassis, "chassis"));
         }
         let is_wanted = |metric: &Metric| match metric.name.as_str() {
             "part_health" => true,
-            TEMPERATURE | "humidity_percent" | "fan_speed_rpm" | "fan_speed_percent" => thermal,
-            _ => power,
+            TEMPERATURE | "humidity_percent" | "fan_speed_rpm" | "fan_speed_percent" => wants_thermal,
+            _ => wants_power,
         };
-        for mut metric in found.metrics.into_iter().filter(is_wanted) {
+        for mut metric in collected.metrics.into_iter().filter(is_wanted) {
             metric.labels.insert("chassis".into(), id.clone());
-            walk.told.metrics.push(metric);
+            walk.report.metrics.push(metric);
         }
     }
 }
 
-/// How a part is that has a `Status`; none if it says nothing of its health.
-pub(crate) fn part(of: &Value, kind: &str) -> Option<Metric> {
-    let status = Status::of(of);
-    if status.health.is_none() && status.measures() {
+/// Builds the `part_health` metric from a resource's `Status`. Returns `None` for an active component that
+/// reports no health.
+pub(crate) fn health_metric(resource: &Value, kind: &str) -> Option<Metric> {
+    let status = Status::from_resource(resource);
+    if status.health.is_none() && status.is_active() {
         return None;
     }
-    let mut metric = metric(of, "part_health", &Value::Null, path(of)?);
-    // A supply without its cable is offline, and critical by its own word. An empty slot may say so too.
-    let is_trouble = |health| health > Health::Ok && status.state.as_deref() != Some("absent");
-    metric.value = status.health.filter(|health| status.measures() || is_trouble(*health)).map(Health::value);
+    let mut metric = build_metric(resource, "part_health", &Value::Null, resource_path(resource)?);
+    // An unplugged power supply is offline and critical, which counts. An empty slot may also report
+    // critical, which does not.
+    let is_faulty = |health| health > Health::Ok && status.state.as_deref() != Some("absent");
+    metric.value = status.health.filter(|health| status.is_active() || is_faulty(*health)).map(Health::value);
     metric.labels.insert("part".into(), kind.to_owned());
     Some(metric)
 }
 
-/// Fans: the newest form says how each is, and which sensor is its own.
-fn fans(walk: &mut Walk, chassis: &Value, found: &mut Measured) {
-    let subsystem = walk.linked_with(chassis, "ThermalSubsystem", 2).unwrap_or_default();
+/// Collects fans from `ThermalSubsystem`, which has each fan's health and a link to its sensor. Also takes
+/// its temperatures if no sensor had any.
+fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
+    let subsystem = walk.follow_expanded(chassis, "ThermalSubsystem", 2).unwrap_or_default();
     for fan in walk.members(&subsystem, "Fans") {
-        found.metrics.extend(part(&fan, "fan"));
+        collected.metrics.extend(health_metric(&fan, "fan"));
         let speed = &fan["SpeedPercent"];
-        let own = speed["DataSourceUri"].as_str().or_else(|| path(&fan)).unwrap_or_default().to_owned();
-        match found.at.get(&own) {
-            // A sensor in percent does not say of what.
-            Some(&at) if found.metrics[at].name == "level_percent" => {
-                "fan_speed_percent".clone_into(&mut found.metrics[at].name);
+        let sensor_id =
+            speed["DataSourceUri"].as_str().or_else(|| resource_path(&fan)).unwrap_or_default().to_owned();
+        match collected.index_by_id.get(&sensor_id) {
+            // A percentage sensor does not state what it measures. The fan's link identifies it as a speed.
+            Some(&index) if collected.metrics[index].name == "level_percent" => {
+                "fan_speed_percent".clone_into(&mut collected.metrics[index].name);
             }
             None if !speed["Reading"].is_null() => {
-                found.add(metric(&fan, "fan_speed_percent", &speed["Reading"], &own));
+                collected.push(build_metric(&fan, "fan_speed_percent", &speed["Reading"], &sensor_id));
             }
             _ => {}
         }
         if !speed["SpeedRPM"].is_null() {
-            found.metrics.push(metric(&fan, "fan_speed_rpm", &speed["SpeedRPM"], &own));
+            collected.metrics.push(build_metric(&fan, "fan_speed_rpm", &speed["SpeedRPM"], &sensor_id));
         }
     }
-    if !found.has(&[TEMPERATURE]) {
-        let metrics = walk.linked(&subsystem, "ThermalMetrics").unwrap_or_default();
-        for one in list(&metrics["TemperatureReadingsCelsius"]) {
-            if let Some(id) = one["DataSourceUri"].as_str() {
-                found.add(metric(one, TEMPERATURE, &one["Reading"], id));
+    if !collected.has_any(&[TEMPERATURE]) {
+        let metrics = walk.follow(&subsystem, "ThermalMetrics").unwrap_or_default();
+        for entry in array_items(&metrics["TemperatureReadingsCelsius"]) {
+            if let Some(id) = entry["DataSourceUri"].as_str() {
+                collected.push(build_metric(entry, TEMPERATURE, &entry["Reading"], id));
             }
         }
     }
 }
 
-/// What newer forms did not have, from the old one.
-fn temperatures(walk: &mut Walk, chassis: &Value, found: &mut Measured) {
-    let has_fans = found.has(&["fan_speed_rpm", "fan_speed_percent"]);
-    let has_temperatures = found.has(&[TEMPERATURE]);
+/// Collects from the legacy `Thermal` resource whatever the newer schemas did not provide.
+fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
+    let has_fans = collected.has_any(&["fan_speed_rpm", "fan_speed_percent"]);
+    let has_temperatures = collected.has_any(&[TEMPERATURE]);
     if has_fans && has_temperatures {
         return;
     }
-    let Some(thermal) = walk.linked(chassis, "Thermal") else { return };
+    let Some(thermal) = walk.follow(chassis, "Thermal") else { return };
     if !has_temperatures {
-        for (id, one) in items(&thermal, "Temperatures") {
-            found.add(item(one, TEMPERATURE, first(one, &["ReadingCelsius", "CurrentReading"]), &id));
+        for (id, entry) in items_with_ids(&thermal, "Temperatures") {
+            collected.push(legacy_sensor_metric(
+                entry,
+                TEMPERATURE,
+                first_numeric(entry, &["ReadingCelsius", "CurrentReading"]),
+                &id,
+            ));
         }
     }
     if !has_fans {
-        for (id, one) in items(&thermal, "Fans") {
-            // Without a unit it is a share: those who turn say so.
-            let unit = text(one, "ReadingUnits").or_else(|| text(one, "Units")).unwrap_or_default();
-            let turns = unit.eq_ignore_ascii_case("rpm");
-            let name = if turns { "fan_speed_rpm" } else { "fan_speed_percent" };
-            found.add(item(one, name, first(one, &["Reading", "ReadingRPM", "CurrentReading"]), &id));
+        for (id, entry) in items_with_ids(&thermal, "Fans") {
+            // A reading without a unit is a percentage. BMCs that report RPM state the unit.
+            let unit = text(entry, "ReadingUnits").or_else(|| text(entry, "Units")).unwrap_or_default();
+            let is_rpm = unit.eq_ignore_ascii_case("rpm");
+            let name = if is_rpm { "fan_speed_rpm" } else { "fan_speed_percent" };
+            collected.push(legacy_sensor_metric(
+                entry,
+                name,
+                first_numeric(entry, &["Reading", "ReadingRPM", "CurrentReading"]),
+                &id,
+            ));
         }
     }
-    found.metrics.extend(redundancies(&thermal));
+    collected.metrics.extend(redundancy_metrics(&thermal));
 }
 
-fn supplies(walk: &mut Walk, chassis: &Value, found: &mut Measured) {
-    let subsystem = walk.linked_with(chassis, "PowerSubsystem", 2).unwrap_or_default();
+fn collect_power(walk: &mut Walk, chassis: &Value, collected: &mut ChassisMetrics) {
+    let subsystem = walk.follow_expanded(chassis, "PowerSubsystem", 2).unwrap_or_default();
     for (name, kind) in [("PowerSupplies", "power_supply"), ("Batteries", "battery")] {
-        for one in walk.members(&subsystem, name) {
-            found.metrics.extend(part(&one, kind));
+        for member in walk.members(&subsystem, name) {
+            collected.metrics.extend(health_metric(&member, kind));
         }
     }
-    let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|of| of == "power_supply");
-    let (has_power, has_supplies) = (found.has(&["power_watts"]), found.metrics.iter().any(is_supply));
+    let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|kind| kind == "power_supply");
+    let (has_power, has_supplies) =
+        (collected.has_any(&["power_watts"]), collected.metrics.iter().any(is_supply));
     if has_power && has_supplies {
         return;
     }
-    let Some(power) = walk.linked(chassis, "Power") else { return };
+    let Some(power) = walk.follow(chassis, "Power") else { return };
     if !has_power {
-        for (id, one) in items(&power, "PowerControl") {
-            found.add(item(one, "power_watts", &one["PowerConsumedWatts"], &id));
+        for (id, control) in items_with_ids(&power, "PowerControl") {
+            collected.push(legacy_sensor_metric(control, "power_watts", &control["PowerConsumedWatts"], &id));
         }
-        for (id, one) in items(&power, "Voltages") {
-            found.add(item(one, "voltage_volts", &one["ReadingVolts"], &id));
+        for (id, voltage) in items_with_ids(&power, "Voltages") {
+            collected.push(legacy_sensor_metric(voltage, "voltage_volts", &voltage["ReadingVolts"], &id));
         }
     }
-    for (id, one) in items(&power, "PowerSupplies") {
+    for (id, supply) in items_with_ids(&power, "PowerSupplies") {
         if !has_supplies {
-            found.metrics.extend(part(&with_id(one, &id), "power_supply"));
+            collected.metrics.extend(health_metric(&with_id(supply, &id), "power_supply"));
         }
         let output = ["PowerOutputWatts", "LastPowerOutputWatts", "PowerInputWatts"];
         for (name, readings) in [("power_watts", &output[..]), ("voltage_volts", &["LineInputVoltage"])] {
-            let reading = first(one, readings);
+            let reading = first_numeric(supply, readings);
             if !has_power && !reading.is_null() {
-                found.add(item(one, name, reading, &id));
+                collected.push(legacy_sensor_metric(supply, name, reading, &id));
             }
         }
     }
-    found.metrics.extend(redundancies(&power));
+    collected.metrics.extend(redundancy_metrics(&power));
 }
 
-fn redundancies(of: &Value) -> Vec<Metric> {
-    items(of, "Redundancy").filter_map(|(id, one)| part(&with_id(one, &id), "redundancy")).collect()
+fn redundancy_metrics(resource: &Value) -> Vec<Metric> {
+    items_with_ids(resource, "Redundancy")
+        .filter_map(|(id, entry)| health_metric(&with_id(entry, &id), "redundancy"))
+        .collect()
 }
 
-/// The items of a list with their ids; old machines give them none.
-fn items<'a>(of: &'a Value, name: &'a str) -> impl Iterator<Item = (String, &'a Value)> {
-    let above = path(of).unwrap_or_default();
-    // Of a machine that is off some list nothing but nulls.
-    let all = list(&of[name]).iter().enumerate().filter(|(_, item)| item.is_object());
-    all.map(move |(at, item)| {
-        let id = path(item).filter(|id| id.contains('#') || *id != above);
-        (id.map_or_else(|| format!("{above}#/{name}/{at}"), str::to_owned), item)
+/// Returns the items of an array field with their IDs. Synthesizes an ID where an old BMC gives none.
+fn items_with_ids<'a>(resource: &'a Value, name: &'a str) -> impl Iterator<Item = (String, &'a Value)> {
+    let parent_path = resource_path(resource).unwrap_or_default();
+    // Some BMCs list only nulls while the server is powered off.
+    let objects = array_items(&resource[name]).iter().enumerate().filter(|(_, item)| item.is_object());
+    objects.map(move |(index, item)| {
+        let id = resource_path(item).filter(|id| id.contains('#') || *id != parent_path);
+        (id.map_or_else(|| format!("{parent_path}#/{name}/{index}"), str::to_owned), item)
     })
 }
 
@@ -195,9 +212,9 @@ fn with_id(item: &Value, id: &str) -> Value {
     item
 }
 
-/// The first of these fields that is there.
-fn first<'a>(of: &'a Value, names: &[&str]) -> &'a Value {
-    names.iter().map(|name| &of[*name]).find(|value| number(value).is_some()).unwrap_or(&Value::Null)
+/// Returns the first of the named fields that holds a number, or null.
+fn first_numeric<'a>(resource: &'a Value, names: &[&str]) -> &'a Value {
+    names.iter().map(|name| &resource[*name]).find(|value| number(value).is_some()).unwrap_or(&Value::Null)
 }
 
 #[cfg(test)]
@@ -206,10 +223,10 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_supply_without_power_is_trouble_and_an_empty_slot_is_none() {
+    fn an_unplugged_supply_is_faulty_but_an_empty_slot_is_not() {
         let value = |state, health| {
             let supply = json!({"@odata.id": "/s", "Status": {"State": state, "Health": health}});
-            part(&supply, "power_supply").and_then(|part| part.value)
+            health_metric(&supply, "power_supply").and_then(|part| part.value)
         };
         assert_eq!(value("UnavailableOffline", "Critical"), Some(2.0));
         assert_eq!(value("UnavailableOffline", "OK"), None);
@@ -218,15 +235,15 @@ mod tests {
     }
 
     #[test]
-    fn a_part_that_is_there_and_has_no_health_is_no_trouble() {
+    fn an_enabled_part_without_health_has_no_metric() {
         let drive = |state| json!({"@odata.id": "/d", "Status": {"State": state, "Health": null}});
-        assert!(part(&drive("Enabled"), "drive").is_none());
-        assert_eq!(part(&drive("Absent"), "drive").unwrap().state.as_deref(), Some("absent"));
+        assert!(health_metric(&drive("Enabled"), "drive").is_none());
+        assert_eq!(health_metric(&drive("Absent"), "drive").unwrap().state.as_deref(), Some("absent"));
     }
 
     #[test]
-    fn nulls_are_no_fans() {
+    fn skips_null_fan_entries() {
         let thermal = json!({"@odata.id": "/t", "Fans": [null, {"Name": "Fan 2"}]});
-        assert_eq!(items(&thermal, "Fans").map(|(id, _)| id).collect::<Vec<_>>(), ["/t#/Fans/1"]);
+        assert_eq!(items_with_ids(&thermal, "Fans").map(|(id, _)| id).collect::<Vec<_>>(), ["/t#/Fans/1"]);
     }
 }

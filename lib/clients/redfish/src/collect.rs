@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 use monitoring_records::Metric;
 
 use crate::source::Source;
-use crate::walk::{Told, Walk, Wanted};
-use crate::{chassis, log, parts, telemetry};
+use crate::walk::{CollectOptions, Report, Walk};
+use crate::{chassis, log, systems, telemetry};
 
 /// Collects the metrics and log entries of the requested groups.
-pub fn read(source: &dyn Source, wanted: &Wanted) -> Told {
+pub fn collect(source: &dyn Source, options: &CollectOptions) -> Report {
     let root = match source.get("/redfish/v1/") {
         Ok(root) => root,
-        Err(error) => return Told { end: Some(error), ..Told::default() },
+        Err(error) => return Report { fatal_error: Some(error), ..Report::default() },
     };
-    let mut walk = Walk::new(source, wanted, &root);
-    chassis::read(&mut walk, &root);
-    parts::read(&mut walk, &root);
-    telemetry::read(&mut walk, &root);
-    log::read(&mut walk, &root);
-    let mut report = walk.told;
+    let mut walk = Walk::new(source, options, &root);
+    chassis::collect(&mut walk, &root);
+    systems::collect(&mut walk, &root);
+    telemetry::collect(&mut walk, &root);
+    log::collect(&mut walk, &root);
+    let mut report = walk.report;
     make_ids_unique(&mut report.metrics);
     report
 }

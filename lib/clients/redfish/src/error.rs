@@ -1,13 +1,13 @@
-//! Why a resource is not there.
+//! The error type, and the errors that end a collection.
 
 pub use fault::FailureReason as Error;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Whether nothing else would be answered either.
-pub(crate) fn is_the_end(error: &Error) -> bool {
-    const END: [&str; 9] = [
+/// Whether all further requests to the BMC would fail too.
+pub(crate) fn is_fatal(error: &Error) -> bool {
+    const FATAL_CODES: [&str; 9] = [
         "auth",
         "certificate",
         "tls",
@@ -18,5 +18,5 @@ pub(crate) fn is_the_end(error: &Error) -> bool {
         "deadline",
         "interrupted",
     ];
-    END.contains(&error.code)
+    FATAL_CODES.contains(&error.code)
 }

@@ -1,68 +1,69 @@
-//! Fields as machines really write them.
+//! Lenient readers for Redfish fields, which tolerate the quirks of real BMCs.
 
 use monitoring_records::Health;
 use serde_json::Value;
 
-/// A text that says something.
-pub(crate) fn text<'a>(of: &'a Value, name: &str) -> Option<&'a str> {
-    of[name].as_str().map(str::trim).filter(|text| !text.is_empty())
+/// Returns a trimmed string field, or `None` if it is missing or blank.
+pub(crate) fn text<'a>(resource: &'a Value, name: &str) -> Option<&'a str> {
+    resource[name].as_str().map(str::trim).filter(|text| !text.is_empty())
 }
 
-/// A number; some machines write it as a text.
-pub(crate) fn number(of: &Value) -> Option<f64> {
-    let number = of.as_f64().or_else(|| of.as_str()?.trim().parse().ok());
+/// Returns a finite number. Some BMCs write numbers as strings.
+pub(crate) fn number(value: &Value) -> Option<f64> {
+    let number = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
     number.filter(|number| number.is_finite())
 }
 
-/// Where a resource, or a link to one, points; without the slash some machines end it with.
-pub(crate) fn path(of: &Value) -> Option<&str> {
-    let path = of["@odata.id"].as_str().or_else(|| of["href"].as_str())?;
+/// Returns the path of a resource or link, without a trailing slash. Returns `None` unless it is an absolute
+/// path on the same BMC.
+pub(crate) fn resource_path(resource: &Value) -> Option<&str> {
+    let path = resource["@odata.id"].as_str().or_else(|| resource["href"].as_str())?;
     let path = path.trim_end_matches('/');
     (path.starts_with('/') && !path.starts_with("//")).then_some(path)
 }
 
-/// Whether this only says where something is.
+/// Whether the value is only a link, rather than an embedded resource.
 pub(crate) fn is_link(value: &Value) -> bool {
     let fields = value.as_object();
     fields.is_some_and(|fields| fields.keys().all(|name| name.starts_with('@') || name == "href"))
 }
 
-/// The last part of a path: what tells a chassis from others.
-pub(crate) fn last(path: &str) -> &str {
+/// Returns the last segment of a path, such as the ID of a chassis.
+pub(crate) fn last_segment(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// The items of a list; none if it is something else.
-pub(crate) fn list(of: &Value) -> &[Value] {
-    of.as_array().map_or(&[], Vec::as_slice)
+/// Returns the items of an array, or an empty slice for any other value.
+pub(crate) fn array_items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// `PowerSupply` and `CPUSubsystem` as `power_supply` and `cpu_subsystem`.
-pub(crate) fn word(text: &str) -> String {
+/// Converts names such as `PowerSupply` and `CPUSubsystem` to `power_supply` and `cpu_subsystem`.
+pub(crate) fn snake_case(text: &str) -> String {
     let letters: Vec<char> = text.chars().collect();
-    let mut word = String::new();
-    for (at, &letter) in letters.iter().enumerate() {
+    let mut out = String::new();
+    for (index, &letter) in letters.iter().enumerate() {
         if !letter.is_alphanumeric() {
-            if !word.ends_with('_') && !word.is_empty() {
-                word.push('_');
+            if !out.ends_with('_') && !out.is_empty() {
+                out.push('_');
             }
             continue;
         }
-        let before = at.checked_sub(1).map(|at| letters[at]);
-        let begins = letter.is_uppercase()
-            && before.is_some_and(|before| {
-                let next_is_lower = letters.get(at + 1).is_some_and(|next| next.is_lowercase());
-                before.is_lowercase() || before.is_numeric() || before.is_uppercase() && next_is_lower
+        let previous = index.checked_sub(1).map(|index| letters[index]);
+        let starts_word = letter.is_uppercase()
+            && previous.is_some_and(|previous| {
+                let next_is_lower = letters.get(index + 1).is_some_and(|next| next.is_lowercase());
+                previous.is_lowercase() || previous.is_numeric() || previous.is_uppercase() && next_is_lower
             });
-        if begins && !word.ends_with('_') {
-            word.push('_');
+        if starts_word && !out.ends_with('_') {
+            out.push('_');
         }
-        word.extend(letter.to_lowercase());
+        out.extend(letter.to_lowercase());
     }
-    word.trim_end_matches('_').to_owned()
+    out.trim_end_matches('_').to_owned()
 }
 
-/// How something is, by its `Status`.
+/// The state and health from a resource's `Status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Status {
     pub(crate) state: Option<String>,
@@ -70,18 +71,18 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    pub(crate) fn of(resource: &Value) -> Self {
+    pub(crate) fn from_resource(resource: &Value) -> Self {
         let status = &resource["Status"];
-        // What stands for the parts below counts where it is worse.
+        // Use the worse of the resource's own health and the rollup of its subcomponents.
         let health =
-            ["Health", "HealthRollup", "HealthRollUp"].iter().filter_map(|name| health(&status[name]));
-        // Dell lists sensors of what a machine lacks with neither state nor value.
+            ["Health", "HealthRollup", "HealthRollUp"].iter().filter_map(|name| parse_health(&status[name]));
+        // Dell lists sensors for hardware that is not installed, with a null state and no value.
         let unknown = || status.get("State").is_some_and(Value::is_null).then(|| "unknown".to_owned());
-        Self { state: text(status, "State").map(word).or_else(unknown), health: health.max() }
+        Self { state: text(status, "State").map(snake_case).or_else(unknown), health: health.max() }
     }
 
-    /// Whether a number that stands there means something.
-    pub(crate) fn measures(&self) -> bool {
+    /// Whether the component is present and online, so that its readings are meaningful.
+    pub(crate) fn is_active(&self) -> bool {
         !matches!(
             self.state.as_deref(),
             Some("absent" | "disabled" | "unavailable_offline" | "standby_offline")
@@ -89,7 +90,7 @@ impl Status {
     }
 }
 
-pub(crate) fn health(value: &Value) -> Option<Health> {
+pub(crate) fn parse_health(value: &Value) -> Option<Health> {
     match value.as_str()?.to_ascii_lowercase().as_str() {
         "ok" => Some(Health::Ok),
         "warning" => Some(Health::Warning),
@@ -104,33 +105,39 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn words_are_made_of_names() {
-        for (name, want) in [
+    fn converts_names_to_snake_case() {
+        for (name, expected) in [
             ("PowerSupply", "power_supply"),
             ("CPUSubsystem", "cpu_subsystem"),
             ("UnavailableOffline", "unavailable_offline"),
             ("CPU", "cpu"),
             ("DIMM 3 Temp.", "dimm_3_temp"),
         ] {
-            assert_eq!(word(name), want);
+            assert_eq!(snake_case(name), expected);
         }
     }
 
     #[test]
-    fn the_worse_of_a_part_and_of_those_below_it_counts() {
-        let of = json!({"Status": {"State": "Enabled", "Health": "OK", "HealthRollup": "Critical"}});
-        let status = Status::of(&of);
-        assert!(status.measures() && status.health == Some(Health::Critical));
-        assert!(!Status::of(&json!({"Status": {"State": "Absent"}})).measures());
-        assert!(Status::of(&json!({})).measures(), "who says nothing of it is there");
-        assert_eq!(Status::of(&json!({"Status": {"State": null}})).state.as_deref(), Some("unknown"));
+    fn status_takes_the_worse_of_health_and_rollup() {
+        let resource = json!({"Status": {"State": "Enabled", "Health": "OK", "HealthRollup": "Critical"}});
+        let status = Status::from_resource(&resource);
+        assert!(status.is_active() && status.health == Some(Health::Critical));
+        assert!(!Status::from_resource(&json!({"Status": {"State": "Absent"}})).is_active());
+        assert!(
+            Status::from_resource(&json!({})).is_active(),
+            "a resource without a status counts as active"
+        );
+        assert_eq!(
+            Status::from_resource(&json!({"Status": {"State": null}})).state.as_deref(),
+            Some("unknown")
+        );
     }
 
     #[test]
-    fn a_link_leads_nowhere_else() {
-        assert_eq!(path(&json!({"@odata.id": "/redfish/v1/Chassis/"})), Some("/redfish/v1/Chassis"));
-        for elsewhere in ["https://other/redfish", "//other/redfish", "Chassis"] {
-            assert_eq!(path(&json!({"@odata.id": elsewhere})), None);
+    fn ignores_links_to_other_hosts() {
+        assert_eq!(resource_path(&json!({"@odata.id": "/redfish/v1/Chassis/"})), Some("/redfish/v1/Chassis"));
+        for link in ["https://other/redfish", "//other/redfish", "Chassis"] {
+            assert_eq!(resource_path(&json!({"@odata.id": link})), None);
         }
     }
 }

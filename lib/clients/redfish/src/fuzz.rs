@@ -1,4 +1,4 @@
-//! A machine that answers anything at all.
+//! The fuzzing entry point: a collection from a BMC that returns arbitrary JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -6,41 +6,41 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use fault::FaultKind;
 use serde_json::Value;
 
-use crate::collect::read;
+use crate::collect::collect;
 use crate::error::{Error, Result};
 use crate::source::Source;
 use crate::tree;
-use crate::walk::{Group, Wanted};
+use crate::walk::{CollectOptions, Group};
 
-/// One resource, whatever is asked for; the connection ends after many questions.
+/// A source that returns the same resource for every path, and fails after a fixed number of requests.
 #[derive(Debug)]
-struct Anything {
-    answer: Value,
-    left: AtomicUsize,
+struct ConstantSource {
+    response: Value,
+    requests_left: AtomicUsize,
 }
 
-impl Source for Anything {
+impl Source for ConstantSource {
     fn get(&self, _: &str) -> Result<Value> {
-        if self.left.fetch_sub(1, Ordering::Relaxed) <= 1 {
-            self.left.store(1, Ordering::Relaxed);
+        if self.requests_left.fetch_sub(1, Ordering::Relaxed) <= 1 {
+            self.requests_left.store(1, Ordering::Relaxed);
             return Err(Error::new("deadline", FaultKind::Unavailable, "enough"));
         }
-        Ok(self.answer.clone())
+        Ok(self.response.clone())
     }
 }
 
-/// Reads a machine that answers each question with these bytes.
+/// Collects from a BMC that responds to every request with these bytes.
 ///
 /// # Panics
-/// Panics if two values have one name and one id.
+/// Panics if two metrics have the same name and ID.
 pub fn fuzz(bytes: &[u8]) {
-    let Ok(answer) = tree::parse(bytes) else { return };
-    let machine = Anything { answer, left: AtomicUsize::new(300) };
+    let Ok(response) = tree::parse_body(bytes) else { return };
+    let source = ConstantSource { response, requests_left: AtomicUsize::new(300) };
     let groups = Group::ALL.map(|(_, group)| group).into();
-    let wanted = Wanted { groups, expand: true, parallel: 1, known: BTreeMap::new() };
-    let told = read(&machine, &wanted);
+    let options = CollectOptions { groups, expand: true, concurrency: 1, seen_entries: BTreeMap::new() };
+    let report = collect(&source, &options);
     let mut seen = BTreeSet::new();
-    for metric in &told.metrics {
+    for metric in &report.metrics {
         assert!(seen.insert((&metric.name, &metric.labels["id"])), "{metric:?} occurs twice");
     }
 }
@@ -51,9 +51,9 @@ mod tests {
     use proptest::test_runner::{Config, RngSeed, TestRunner};
     use serde_json::json;
 
-    const WORDS: [&str; 9] =
+    const STRING_VALUES: [&str; 9] =
         ["Enabled", "Absent", "OK", "Cel", "/redfish/v1/a", "/redfish/v1/a/", "RPM", "12", ""];
-    const NAMES: [&str; 28] = [
+    const FIELD_NAMES: [&str; 28] = [
         "@odata.id",
         "Members",
         "Members@odata.nextLink",
@@ -84,19 +84,23 @@ mod tests {
         "MetricValue",
     ];
 
-    /// What machines write, in places where they do not.
+    /// Generates JSON from real Redfish field names and values, in arbitrary positions.
     fn json() -> impl Strategy<Value = Value> {
         let leaf = prop_oneof![
             Just(Value::Null),
             any::<i16>().prop_map(Value::from),
-            prop::sample::select(&WORDS[..]).prop_map(Value::from),
+            prop::sample::select(&STRING_VALUES[..]).prop_map(Value::from),
         ];
         leaf.prop_recursive(5, 60, 6, move |inner| {
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..4).prop_map(Value::from),
-                prop::collection::vec((prop::sample::select(&NAMES[..]), inner), 0..6).prop_map(|fields| {
-                    Value::Object(fields.into_iter().map(|(name, of)| (name.to_owned(), of)).collect())
-                }),
+                prop::collection::vec((prop::sample::select(&FIELD_NAMES[..]), inner), 0..6).prop_map(
+                    |fields| {
+                        Value::Object(
+                            fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+                        )
+                    }
+                ),
             ]
         })
     }
@@ -104,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_a_machine_answers_is_read_or_left() {
+    fn arbitrary_responses_never_cause_a_panic() {
         let config = Config {
             cases: 300,
             failure_persistence: None,

@@ -1,16 +1,15 @@
-//! What a management controller (BMC) tells over Redfish, whoever made it.
+//! Collects sensor readings, component health and log entries from any vendor's BMC over Redfish.
 //!
-//! [`Bmc`] is one that is asked over HTTP, [`Tree`] one whose answers somebody
-//! saved. [`read`] walks either and tells what it measures, how its parts are
-//! and what its logs say:
+//! A [`Source`] provides Redfish resources: [`Bmc`] fetches them over HTTP, and [`SavedTree`] reads saved
+//! responses from disk. [`collect()`] walks a source and returns a [`Report`]. The walk:
 //!
-//! - all chassis, systems and managers, in the order of their names;
-//! - sensors in one answer where the machine can (`$expand`), one by one where not;
-//! - each subsystem from the newest form that has it: `Sensors`, `ThermalSubsystem` and
-//!   `PowerSubsystem`, then `Thermal` and `Power`. Many machines mix them.
+//! - visits all chassis, systems and managers, sorted by path;
+//! - fetches sensors in one request if the BMC supports `$expand`, otherwise one by one;
+//! - reads each subsystem from the newest schema that has it: `Sensors`, `ThermalSubsystem` and
+//!   `PowerSubsystem`, then `Thermal` and `Power`. Many BMCs mix them.
 //!
-//! What is absent or switched off has no value, whatever number stands there.
-//! One resource that fails costs its own values and no others.
+//! An absent or disabled component has no value, whatever number the BMC reports. A resource that fails loses
+//! only its own values.
 
 mod bmc;
 mod chassis;
@@ -20,18 +19,18 @@ mod error;
 mod field;
 mod fuzz;
 mod log;
-mod parts;
 mod sensor;
 mod smart_storage;
 mod source;
+mod systems;
 mod telemetry;
 mod tree;
 mod walk;
 
-pub use bmc::{Access, Auth, Bmc};
-pub use collect::read;
+pub use bmc::{Auth, Bmc, ConnectOptions};
+pub use collect::collect;
 pub use error::{Error, Result};
 pub use fuzz::fuzz;
 pub use source::Source;
-pub use tree::{Saving, Tree};
-pub use walk::{Group, Seen, Told, Wanted};
+pub use tree::{RecordingSource, SavedTree};
+pub use walk::{CollectOptions, Group, Report, SeenEntries};

@@ -1,12 +1,12 @@
-//! A number, whatever form it comes in.
+//! Converts sensor readings and their thresholds to metrics, for both current and legacy schemas.
 
 use monitoring_records::{Metric, Thresholds};
 use serde_json::Value;
 
-use crate::field::{Status, number, text, word};
+use crate::field::{Status, number, snake_case, text};
 
-/// What is measured, by `ReadingType` or by unit: the metric's name, and its unit.
-const KINDS: [(&str, &[&str], &str, &str); 15] = [
+/// The supported sensor types: `ReadingType`, spellings of `ReadingUnits`, metric name, and metric unit.
+const READING_TYPES: [(&str, &[&str], &str, &str); 15] = [
     ("Temperature", &["Cel", "C", "Celsius"], "temperature_celsius", "celsius"),
     ("Rotational", &["{rev}/min", "RPM"], "fan_speed_rpm", "rpm"),
     ("Humidity", &[], "humidity_percent", "percent"),
@@ -24,22 +24,23 @@ const KINDS: [(&str, &[&str], &str, &str); 15] = [
     ("AirFlowCMM", &["m3/min"], "flow_cubic_metres_per_minute", "cubic_metres_per_minute"),
 ];
 
-/// Temperatures may well have a limit at 0.
+/// The name of the temperature metric, the only one for which 0 can be a real threshold.
 pub(crate) const TEMPERATURE: &str = "temperature_celsius";
 
-/// A resource of the `Sensors`.
-pub(crate) fn sensor(of: &Value, id: &str) -> Metric {
-    let (kind, units) = (text(of, "ReadingType"), text(of, "ReadingUnits"));
-    let by_kind = kind.and_then(|kind| KINDS.iter().find(|known| known.0 == kind));
-    let by_unit = || units.and_then(|unit| KINDS.iter().find(|known| known.1.contains(&unit)));
-    let (name, unit) = match by_kind.or_else(by_unit) {
+/// Converts a member of a `Sensors` collection.
+pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Metric {
+    let (reading_type, units) = (text(resource, "ReadingType"), text(resource, "ReadingUnits"));
+    let by_type =
+        reading_type.and_then(|reading_type| READING_TYPES.iter().find(|entry| entry.0 == reading_type));
+    let by_unit = || units.and_then(|unit| READING_TYPES.iter().find(|entry| entry.1.contains(&unit)));
+    let (name, unit) = match by_type.or_else(by_unit) {
         Some(&(_, _, name, unit)) => (name.to_owned(), Some(unit.to_owned())),
-        None => (kind.map_or_else(|| "reading".to_owned(), word), units.map(str::to_owned)),
+        None => (reading_type.map_or_else(|| "reading".to_owned(), snake_case), units.map(str::to_owned)),
     };
-    let mut metric = metric(of, &name, &of["Reading"], id);
+    let mut metric = build_metric(resource, &name, &resource["Reading"], id);
     metric.unit = unit;
-    let limit = |limit: &str| number(&of["Thresholds"][limit]["Reading"]);
-    metric.limits = limits(
+    let limit = |limit: &str| number(&resource["Thresholds"][limit]["Reading"]);
+    metric.limits = parse_limits(
         &name,
         [
             limit("LowerFatal"),
@@ -53,11 +54,12 @@ pub(crate) fn sensor(of: &Value, id: &str) -> Metric {
     metric
 }
 
-/// An item of the older `Thermal` and `Power`, whose limits are fields of its own.
-pub(crate) fn item(of: &Value, name: &str, reading: &Value, id: &str) -> Metric {
-    let mut metric = metric(of, name, reading, id);
-    let limit = |limit: &str| number(&of[limit]);
-    metric.limits = limits(
+/// Converts an item of the legacy `Thermal` or `Power` resource, which has its thresholds as top-level
+/// fields.
+pub(crate) fn legacy_sensor_metric(resource: &Value, name: &str, reading: &Value, id: &str) -> Metric {
+    let mut metric = build_metric(resource, name, reading, id);
+    let limit = |limit: &str| number(&resource[limit]);
+    metric.limits = parse_limits(
         name,
         [
             limit("LowerThresholdFatal"),
@@ -71,42 +73,45 @@ pub(crate) fn item(of: &Value, name: &str, reading: &Value, id: &str) -> Metric 
     metric
 }
 
-/// A number with what its resource says of itself. What is absent or off has none, even where
-/// the machine writes 0.
-pub(crate) fn metric(of: &Value, name: &str, reading: &Value, id: &str) -> Metric {
-    let status = Status::of(of);
+/// Builds a metric from a reading and its resource's status and name. An absent or disabled component gets no
+/// value, even if the BMC reports 0.
+pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &str) -> Metric {
+    let status = Status::from_resource(resource);
     let mut metric = Metric {
         name: name.to_owned(),
-        value: number(reading).filter(|_| status.measures()),
-        unit: KINDS.iter().find(|known| known.2 == name).map(|known| known.3.to_owned()),
+        value: number(reading).filter(|_| status.is_active()),
+        unit: READING_TYPES.iter().find(|entry| entry.2 == name).map(|entry| entry.3.to_owned()),
         state: status.state,
         health: status.health,
         ..Metric::default()
     };
     metric.labels.insert("id".into(), id.to_owned());
-    let called = ["Name", "FanName", "DeviceName", "MemberId", "Id"].iter().find_map(|field| text(of, field));
-    metric.labels.insert("name".into(), called.unwrap_or(crate::field::last(id)).to_owned());
-    if let Some(context) = text(of, "PhysicalContext").or_else(|| text(of, "Context")) {
-        metric.labels.insert("context".into(), word(context));
+    let display_name =
+        ["Name", "FanName", "DeviceName", "MemberId", "Id"].iter().find_map(|field| text(resource, field));
+    metric.labels.insert("name".into(), display_name.unwrap_or(crate::field::last_segment(id)).to_owned());
+    if let Some(context) = text(resource, "PhysicalContext").or_else(|| text(resource, "Context")) {
+        metric.labels.insert("context".into(), snake_case(context));
     }
     metric
 }
 
-/// The limits, lowest first. Machines write 0 where they have none: an upper limit of 0 is none,
-/// and so is a lower one, but for a temperature that has others.
-fn limits(name: &str, all: [Option<f64>; 6]) -> Option<Thresholds> {
+/// Builds the limits from thresholds that are ordered lowest first. BMCs report 0 for an unset threshold, so
+/// 0 is dropped, except as a lower threshold of a temperature that has an upper one.
+fn parse_limits(name: &str, thresholds: [Option<f64>; 6]) -> Option<Thresholds> {
     let is_set = |limit: &Option<f64>| limit.is_some_and(|limit| limit != 0.0);
-    let frost = name == TEMPERATURE && all[3..].iter().any(is_set);
+    let keeps_zero_lower = name == TEMPERATURE && thresholds[3..].iter().any(is_set);
     let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
-        std::array::from_fn(|at| all[at].filter(|&limit| limit != 0.0 || frost && at < 3));
+        std::array::from_fn(|index| {
+            thresholds[index].filter(|&limit| limit != 0.0 || keeps_zero_lower && index < 3)
+        });
     let limits =
         Thresholds { lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal };
     (limits != Thresholds::default()).then_some(limits)
 }
 
-/// Builds a [`metric`] with an explicit unit. An empty `unit` means that the value has none.
+/// Calls [`build_metric`] and sets an explicit unit. An empty `unit` means that the value has none.
 pub(crate) fn metric_with_unit(resource: &Value, name: &str, value: &Value, unit: &str, id: &str) -> Metric {
-    let mut metric = metric(resource, name, value, id);
+    let mut metric = build_metric(resource, name, value, id);
     metric.unit = (!unit.is_empty()).then(|| unit.to_owned());
     metric
 }
@@ -117,18 +122,18 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_is_absent_has_no_value_and_no_limits_of_zero() {
-        let of = json!({"Name": "CPU2", "ReadingCelsius": 0, "UpperThresholdCritical": 0,
+    fn an_absent_sensor_has_no_value_and_no_zero_limits() {
+        let resource = json!({"Name": "CPU2", "ReadingCelsius": 0, "UpperThresholdCritical": 0,
             "LowerThresholdCritical": 0, "Status": {"State": "Absent"}});
-        let metric = item(&of, TEMPERATURE, &of["ReadingCelsius"], "/t/1");
+        let metric = legacy_sensor_metric(&resource, TEMPERATURE, &resource["ReadingCelsius"], "/t/1");
         assert_eq!((metric.value, metric.limits, metric.state.as_deref()), (None, None, Some("absent")));
     }
 
     #[test]
-    fn frost_is_a_limit_where_there_are_others() {
-        let of = json!({"Reading": "21.5", "ReadingUnits": "Cel",
+    fn keeps_a_zero_lower_limit_for_a_temperature_with_upper_limits() {
+        let resource = json!({"Reading": "21.5", "ReadingUnits": "Cel",
             "Thresholds": {"LowerCritical": {"Reading": 0}, "UpperCritical": {"Reading": 45}, "UpperFatal": {}}});
-        let metric = sensor(&of, "/s/1");
+        let metric = sensor_metric(&resource, "/s/1");
         let limits = metric.limits.unwrap();
         assert_eq!((metric.name.as_str(), metric.value), (TEMPERATURE, Some(21.5)));
         assert_eq!(
@@ -138,9 +143,9 @@ mod tests {
     }
 
     #[test]
-    fn a_sensor_of_a_kind_nobody_knows_keeps_its_own_words() {
+    fn an_unknown_sensor_type_keeps_its_name_and_unit() {
         let metric =
-            sensor(&json!({"Reading": 3, "ReadingType": "HeatFlux", "ReadingUnits": "W/m2"}), "/s/1");
+            sensor_metric(&json!({"Reading": 3, "ReadingType": "HeatFlux", "ReadingUnits": "W/m2"}), "/s/1");
         assert_eq!((metric.name.as_str(), metric.unit.as_deref()), ("heat_flux", Some("W/m2")));
     }
 }

@@ -1,26 +1,27 @@
-//! The machine's own metric reports.
+//! Collects the metric reports of the BMC's `TelemetryService`.
 
 use monitoring_records::Metric;
 use serde_json::Value;
 
-use crate::field::{last, list, number, path, text, word};
+use crate::field::{array_items, last_segment, number, resource_path, snake_case, text};
 use crate::walk::{Group, Walk};
 
-pub(crate) fn read(walk: &mut Walk, root: &Value) {
+pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     if !walk.wants(Group::Telemetry) {
         return;
     }
-    let service = walk.linked(root, "TelemetryService").unwrap_or_default();
+    let service = walk.follow(root, "TelemetryService").unwrap_or_default();
     for report in walk.members(&service, "MetricReports") {
-        let Some(id) = path(&report) else { continue };
-        for (at, value) in list(&report["MetricValues"]).iter().enumerate() {
-            // What is no number, such as a state, is no metric.
+        let Some(id) = resource_path(&report) else { continue };
+        for (index, value) in array_items(&report["MetricValues"]).iter().enumerate() {
+            // Skip values that are not numeric, such as states.
             let Some(reading) = number(&value["MetricValue"]) else { continue };
-            let name = text(value, "MetricId").map_or_else(|| "reading".to_owned(), word);
-            let of = text(value, "MetricProperty").map_or_else(|| format!("{id}#/{at}"), str::to_owned);
-            let labels = [("id", of), ("report", last(id).to_owned())];
+            let name = text(value, "MetricId").map_or_else(|| "reading".to_owned(), snake_case);
+            let metric_id =
+                text(value, "MetricProperty").map_or_else(|| format!("{id}#/{index}"), str::to_owned);
+            let labels = [("id", metric_id), ("report", last_segment(id).to_owned())];
             let time = text(value, "Timestamp").unwrap_or_default().to_owned();
-            walk.told.metrics.push(Metric { time, ..Metric::new(&name, Some(reading), "", labels) });
+            walk.report.metrics.push(Metric { time, ..Metric::new(&name, Some(reading), "", labels) });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a machine answered, saved as files.
+//! Reads and writes Redfish responses as a tree of files, and parses response bodies.
 
 use std::path::{Path, PathBuf};
 
@@ -8,38 +8,38 @@ use serde_json::Value;
 use crate::error::{Error, Result};
 use crate::source::Source;
 
-/// No resource is longer.
-const LIMIT_BYTES: u64 = 32 << 20;
+/// The size limit for one resource.
+const MAX_RESOURCE_BYTES: u64 = 32 << 20;
 
-/// A saved tree: a folder a resource with an `index.json` in it, as the DMTF's tools keep it, or
-/// one file a resource, its path in its name.
+/// Saved responses on disk, in one of two layouts: a directory with an `index.json` per resource, as the
+/// DMTF's tools write it, or one file per resource with the path in its name.
 #[derive(Clone, Debug)]
-pub struct Tree {
+pub struct SavedTree {
     root: PathBuf,
     is_flat: bool,
 }
 
-impl Tree {
-    /// Finds the tree below a folder.
+impl SavedTree {
+    /// Opens the tree in a directory and detects its layout.
     ///
     /// # Errors
-    /// Fails if there is none.
-    pub fn open(folder: &Path) -> Result<Self> {
-        let is = |root: PathBuf, is_flat| {
+    /// Fails if the directory contains no saved tree.
+    pub fn open(dir: &Path) -> Result<Self> {
+        let try_layout = |root: PathBuf, is_flat| {
             let tree = Self { root, is_flat };
-            tree.file("").is_file().then_some(tree)
+            tree.file_path("").is_file().then_some(tree)
         };
-        is(folder.join("redfish/v1"), false)
-            .or_else(|| is(folder.to_owned(), true))
-            .or_else(|| is(folder.to_owned(), false))
+        try_layout(dir.join("redfish/v1"), false)
+            .or_else(|| try_layout(dir.to_owned(), true))
+            .or_else(|| try_layout(dir.to_owned(), false))
             .ok_or_else(|| {
-                let why = format!("{}: not a saved tree: it has no redfish/v1/index.json", folder.display());
-                Error::new("invalid", FaultKind::Invalid, why)
+                let message = format!("{}: not a saved tree: it has no redfish/v1/index.json", dir.display());
+                Error::new("invalid", FaultKind::Invalid, message)
                     .hint("unpack an archive first, or create a tree with --save DIR")
             })
     }
 
-    fn file(&self, path: &str) -> PathBuf {
+    fn file_path(&self, path: &str) -> PathBuf {
         if self.is_flat {
             let name = path.replace('/', "_");
             return self.root.join(format!("_redfish_v1{name}.json"));
@@ -48,86 +48,88 @@ impl Tree {
     }
 }
 
-impl Source for Tree {
+impl Source for SavedTree {
     fn get(&self, path: &str) -> Result<Value> {
         let absent = || Error::new("absent", FaultKind::Invalid, "not in the saved tree");
-        let below = below(path).ok_or_else(absent)?;
-        let file = self.file(&below);
+        let relative = relative_path(path).ok_or_else(absent)?;
+        let file = self.file_path(&relative);
         if !file.is_file() {
             return Err(absent());
         }
-        let text = files::read(&file, LIMIT_BYTES)
+        let text = files::read(&file, MAX_RESOURCE_BYTES)
             .map_err(|error| Error::new("local", FaultKind::Invalid, error.to_string()))?;
-        parse(&text)
+        parse_body(&text)
     }
 }
 
-/// Keeps everything another source answers, without what is secret.
+/// A source that saves every response of another source to disk, with secrets removed.
 #[derive(Debug)]
-pub struct Saving<'a> {
+pub struct RecordingSource<'a> {
     source: &'a dyn Source,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
-impl<'a> Saving<'a> {
-    /// Keeps it below a folder, which is made.
-    pub fn new(source: &'a dyn Source, folder: PathBuf) -> Self {
-        Self { source, folder }
+impl<'a> RecordingSource<'a> {
+    /// Saves the responses of `source` below `dir`, which is created if necessary.
+    pub fn new(source: &'a dyn Source, dir: PathBuf) -> Self {
+        Self { source, dir }
     }
 }
 
-impl Source for Saving<'_> {
+impl Source for RecordingSource<'_> {
     fn get(&self, path: &str) -> Result<Value> {
-        let answer = self.source.get(path)?;
-        let local = |error: files::Error| Error::new("local", FaultKind::Unavailable, error.to_string());
-        if let Some(below) = below(path) {
-            let tree = Tree { root: self.folder.join("redfish/v1"), is_flat: false };
-            let file = tree.file(&below);
-            let folder = file.parent().unwrap_or(&self.folder);
-            std::fs::create_dir_all(folder).map_err(|error| {
-                Error::new("local", FaultKind::Unavailable, format!("{}: {error}", folder.display()))
+        let response = self.source.get(path)?;
+        let write_error =
+            |error: files::Error| Error::new("local", FaultKind::Unavailable, error.to_string());
+        if let Some(relative) = relative_path(path) {
+            let tree = SavedTree { root: self.dir.join("redfish/v1"), is_flat: false };
+            let file = tree.file_path(&relative);
+            let parent = file.parent().unwrap_or(&self.dir);
+            std::fs::create_dir_all(parent).map_err(|error| {
+                Error::new("local", FaultKind::Unavailable, format!("{}: {error}", parent.display()))
             })?;
-            let text = format!("{:#}\n", without_secrets(answer.clone()));
-            files::replace(&file, text.as_bytes(), &files::Attributes::mode(0o600)).map_err(local)?;
+            let text = format!("{:#}\n", without_secrets(response.clone()));
+            files::replace(&file, text.as_bytes(), &files::Attributes::mode(0o600)).map_err(write_error)?;
         }
-        Ok(answer)
+        Ok(response)
     }
 }
 
-/// A path below `/redfish/v1` without what `$expand` adds; a page of a collection has its number
-/// in the name. None for what leads elsewhere.
-fn below(path: &str) -> Option<String> {
+/// Returns a request path relative to `/redfish/v1`, without `$expand` but with any paging query. Returns
+/// `None` for a path that would leave the tree.
+fn relative_path(path: &str) -> Option<String> {
     let (path, query) = path.split_once('?').unwrap_or((path, ""));
-    let below = path.strip_prefix("/redfish/v1").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
-    let below = below.trim_end_matches('/');
-    let plain = |part: &str| part != ".." && part != "." && !part.contains('\\');
-    if !below.split('/').skip(1).all(|part| plain(part) && !part.is_empty()) {
+    let relative =
+        path.strip_prefix("/redfish/v1").filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
+    let relative = relative.trim_end_matches('/');
+    let is_safe = |segment: &str| segment != ".." && segment != "." && !segment.contains('\\');
+    if !relative.split('/').skip(1).all(|segment| is_safe(segment) && !segment.is_empty()) {
         return None;
     }
-    let page: String = query
+    let page_query: String = query
         .split('&')
-        .filter(|part| !part.starts_with("$expand") && !part.is_empty())
+        .filter(|parameter| !parameter.starts_with("$expand") && !parameter.is_empty())
         .collect::<Vec<_>>()
         .join("&");
-    if page.contains('/') {
+    if page_query.contains('/') {
         return None;
     }
-    Some(if page.is_empty() { below.to_owned() } else { format!("{below}/?{page}") })
+    Some(if page_query.is_empty() { relative.to_owned() } else { format!("{relative}/?{page_query}") })
 }
 
-/// JSON as machines send it: with a mark or a sentence before it. What is cut off is told apart
-/// from what is something else.
-pub(crate) fn parse(body: &[u8]) -> Result<Value> {
+/// Parses a response body, skipping a byte order mark or text before the JSON. Truncated JSON and other
+/// content give different errors.
+pub(crate) fn parse_body(body: &[u8]) -> Result<Value> {
     let text = body.trim_ascii_start();
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
-    let other = |what: &str| {
-        Error::new("protocol", FaultKind::Invalid, format!("it answered with {what}, not with Redfish"))
+    let not_redfish = |content: &str| {
+        Error::new("protocol", FaultKind::Invalid, format!("it answered with {content}, not with Redfish"))
     };
     if text.starts_with(b"<") {
-        return Err(other("a web page"));
+        return Err(not_redfish("a web page"));
     }
-    let from = text.iter().position(|&byte| byte == b'{').ok_or_else(|| other("something else"))?;
-    serde_json::from_slice(&text[from..]).map_err(|error| {
+    let start = text.iter().position(|&byte| byte == b'{').ok_or_else(|| not_redfish("something else"))?;
+    serde_json::from_slice(&text[start..]).map_err(|error| {
         if error.is_eof() {
             return Error::new("truncated", FaultKind::Unavailable, "its answer is cut off");
         }
@@ -135,8 +137,8 @@ pub(crate) fn parse(body: &[u8]) -> Result<Value> {
     })
 }
 
-/// Fields whose values nobody should post with a report.
-const SECRET: [&str; 6] = ["password", "secret", "token", "community", "privatekey", "licensekey"];
+/// A field whose name contains one of these words is redacted, so that saved trees can be shared.
+const SECRET_KEYWORDS: [&str; 6] = ["password", "secret", "token", "community", "privatekey", "licensekey"];
 
 fn without_secrets(value: Value) -> Value {
     match value {
@@ -144,8 +146,8 @@ fn without_secrets(value: Value) -> Value {
             let cleaned = fields.into_iter().map(|(name, value)| {
                 let lower = name.to_ascii_lowercase();
                 let is_text = value.is_string() || value.is_array();
-                let secret = is_text && SECRET.iter().any(|word| lower.contains(word));
-                (name, if secret { "removed".into() } else { without_secrets(value) })
+                let is_secret = is_text && SECRET_KEYWORDS.iter().any(|keyword| lower.contains(keyword));
+                (name, if is_secret { "removed".into() } else { without_secrets(value) })
             });
             Value::Object(cleaned.collect())
         }
@@ -160,38 +162,41 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn no_path_leads_out_of_a_tree() {
-        assert_eq!(below("/redfish/v1/Chassis/1/?$expand=.($levels=1)").as_deref(), Some("/Chassis/1"));
-        assert_eq!(below("/redfish/v1/L/Entries?$skip=50").as_deref(), Some("/L/Entries/?$skip=50"));
-        for out in [
+    fn rejects_paths_that_leave_the_tree() {
+        assert_eq!(
+            relative_path("/redfish/v1/Chassis/1/?$expand=.($levels=1)").as_deref(),
+            Some("/Chassis/1")
+        );
+        assert_eq!(relative_path("/redfish/v1/L/Entries?$skip=50").as_deref(), Some("/L/Entries/?$skip=50"));
+        for path in [
             "/redfish/v1/../../etc",
             "/redfish/v10",
             "/etc/passwd",
             "/redfish/v1/a//b",
             "/redfish/v1/a?b=/../c",
         ] {
-            assert_eq!(below(out), None, "{out}");
+            assert_eq!(relative_path(path), None, "{path}");
         }
     }
 
     #[test]
-    fn json_is_found_behind_what_stands_before_it() {
-        assert_eq!(parse("\u{feff} Copyright. {\"a\": 1}".as_bytes()).unwrap(), json!({"a": 1}));
-        for (body, word) in [("<html>", "protocol"), ("hello", "protocol"), ("{\"a\": [1,", "truncated")] {
-            assert_eq!(parse(body.as_bytes()).unwrap_err().code, word);
+    fn skips_text_before_the_json() {
+        assert_eq!(parse_body("\u{feff} Copyright. {\"a\": 1}".as_bytes()).unwrap(), json!({"a": 1}));
+        for (body, code) in [("<html>", "protocol"), ("hello", "protocol"), ("{\"a\": [1,", "truncated")] {
+            assert_eq!(parse_body(body.as_bytes()).unwrap_err().code, code);
         }
     }
 
     #[test]
-    fn a_saved_tree_has_no_secrets_and_reads_the_same() {
-        let folder = tempfile::tempdir().unwrap();
-        let (from, to) = (folder.path().join("from"), folder.path().join("to"));
+    fn a_saved_tree_round_trips_without_secrets() {
+        let dir = tempfile::tempdir().unwrap();
+        let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         std::fs::create_dir_all(from.join("redfish/v1")).unwrap();
         std::fs::write(from.join("redfish/v1/index.json"), r#"{"Name":"r","TrapCommunity":"public"}"#)
             .unwrap();
-        let tree = Tree::open(&from).unwrap();
-        Saving::new(&tree, to.clone()).get("/redfish/v1/").unwrap();
-        let saved = Tree::open(&to).unwrap().get("/redfish/v1").unwrap();
+        let tree = SavedTree::open(&from).unwrap();
+        RecordingSource::new(&tree, to.clone()).get("/redfish/v1/").unwrap();
+        let saved = SavedTree::open(&to).unwrap().get("/redfish/v1").unwrap();
         assert_eq!(saved, json!({"Name": "r", "TrapCommunity": "removed"}));
     }
 }

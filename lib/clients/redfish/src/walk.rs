@@ -7,18 +7,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use monitoring_records::{HardwareEvent, Metric, MissedItem};
 use serde_json::Value;
 
-use crate::error::{Error, Result, is_the_end};
-use crate::field::{is_link, list, path};
+use crate::error::{Error, Result, is_fatal};
+use crate::field::{array_items, is_link, resource_path};
 use crate::source::Source;
 
-/// What can be asked for.
+/// A group of metrics or events that can be collected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
     /// Temperatures and fans.
     Thermal,
     /// Power, voltages, currents, energy; supplies and batteries.
     Power,
-    /// How chassis, systems and managers are as a whole.
+    /// The overall health of chassis, systems and managers.
     System,
     /// Controllers, drives and volumes.
     Storage,
@@ -28,14 +28,14 @@ pub enum Group {
     Processors,
     /// Network interfaces.
     Network,
-    /// Entries of the logs.
+    /// Log entries.
     Logs,
-    /// The machine's own metric reports.
+    /// The metric reports of the BMC's telemetry service.
     Telemetry,
 }
 
 impl Group {
-    /// All there are, by name.
+    /// All groups with their names.
     pub const ALL: [(&str, Self); 9] = [
         ("thermal", Self::Thermal),
         ("power", Self::Power),
@@ -49,155 +49,165 @@ impl Group {
     ];
 }
 
-/// What is wanted, and how gently.
+/// The options of one collection.
 #[derive(Clone, Debug)]
-pub struct Wanted {
-    /// What is asked for.
+pub struct CollectOptions {
+    /// The groups to collect.
     pub groups: BTreeSet<Group>,
-    /// Whether many resources may come in one answer, where the machine offers it.
+    /// Whether to fetch many resources per request with `$expand`, if the BMC supports it.
     pub expand: bool,
-    /// How many questions are asked at once.
-    pub parallel: usize,
-    /// The entries of logs that are known already, by log.
-    pub known: BTreeMap<String, Seen>,
+    /// The maximum number of concurrent requests.
+    pub concurrency: usize,
+    /// The log entries that earlier collections have delivered, by log path.
+    pub seen_entries: BTreeMap<String, SeenEntries>,
 }
 
-/// What a machine told.
+/// The result of one collection.
 #[derive(Clone, Debug, Default)]
-pub struct Told {
-    /// Its numbers, their target and time not filled in; each has a label `id` of its own.
+pub struct Report {
+    /// The metrics, without target and time. Each has a unique `id` label.
     pub metrics: Vec<Metric>,
-    /// New entries of its logs.
+    /// The log entries that were not delivered before.
     pub events: Vec<HardwareEvent>,
-    /// What it has, but did not tell.
+    /// The resources that exist but could not be read.
     pub missed: Vec<MissedItem>,
-    /// Why it told no more; `None` if it told all.
-    pub end: Option<Error>,
-    /// All entries its logs have now, for the next time.
-    pub known: BTreeMap<String, Seen>,
+    /// The error that ended the collection early, if any.
+    pub fatal_error: Option<Error>,
+    /// The current entries of each log, to pass to the next collection.
+    pub seen_entries: BTreeMap<String, SeenEntries>,
 }
 
 /// The delivered entries of one log. Each has two keys: `Id` and time, which all releases read, and a hash
 /// that includes the message, since a cleared log reuses its IDs and a clock that is not set its times.
-pub type Seen = BTreeSet<String>;
+pub type SeenEntries = BTreeSet<String>;
 
-/// No collection has more pages; whoever links them in a circle is not followed for ever.
-const PAGES: usize = 1000;
+/// Limits the pages of a collection, so that circular `nextLink`s cannot loop forever.
+const MAX_PAGES: usize = 1000;
 
-/// How the machine puts many resources into one answer.
+/// The BMC's support for the `$expand` query.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Expand {
-    word: char,
-    levels: u64,
+pub(crate) struct ExpandSupport {
+    mode: char,
+    max_levels: u64,
 }
 
-impl Expand {
-    fn of(root: &Value) -> Option<Self> {
+impl ExpandSupport {
+    fn from_service_root(root: &Value) -> Option<Self> {
         let offered = &root["ProtocolFeaturesSupported"]["ExpandQuery"];
-        let word = match (offered["NoLinks"].as_bool(), offered["ExpandAll"].as_bool()) {
+        let mode = match (offered["NoLinks"].as_bool(), offered["ExpandAll"].as_bool()) {
             (Some(true), _) => '.',
             (_, Some(true)) => '*',
             _ => return None,
         };
-        let levels = if offered["Levels"] == true { offered["MaxLevels"].as_u64().unwrap_or(1) } else { 1 };
-        Some(Self { word, levels })
+        let max_levels =
+            if offered["Levels"] == true { offered["MaxLevels"].as_u64().unwrap_or(1) } else { 1 };
+        Some(Self { mode, max_levels })
     }
 
     fn query(self, levels: u64) -> String {
-        format!("$expand={}($levels={levels})", self.word)
+        format!("$expand={}($levels={levels})", self.mode)
     }
 }
 
-/// The state of one reading.
+/// The state of one collection.
 pub(crate) struct Walk<'a> {
     source: &'a dyn Source,
-    pub(crate) wanted: &'a Wanted,
-    expand: Option<Expand>,
-    pub(crate) told: Told,
+    pub(crate) options: &'a CollectOptions,
+    expand: Option<ExpandSupport>,
+    pub(crate) report: Report,
 }
 
 impl<'a> Walk<'a> {
     /// Starts a walk at the service root, which tells whether the BMC supports `$expand`.
-    pub(crate) fn new(source: &'a dyn Source, wanted: &'a Wanted, root: &Value) -> Self {
-        let expand = if wanted.expand { Expand::of(root) } else { None };
-        Self { source, wanted, expand, told: Told::default() }
+    pub(crate) fn new(source: &'a dyn Source, options: &'a CollectOptions, root: &Value) -> Self {
+        let expand = if options.expand { ExpandSupport::from_service_root(root) } else { None };
+        Self { source, options, expand, report: Report::default() }
     }
 
     pub(crate) fn wants(&self, group: Group) -> bool {
-        self.wanted.groups.contains(&group)
+        self.options.groups.contains(&group)
     }
 
-    /// The resource a field links to, or that stands there already; none if the machine has none.
-    pub(crate) fn linked(&mut self, of: &Value, name: &str) -> Option<Value> {
-        let there = &of[name];
-        if there.is_null() || !is_link(there) {
-            return there.is_object().then(|| there.clone());
+    /// Returns the resource that the field `name` links to or embeds, or `None` if there is none.
+    pub(crate) fn follow(&mut self, parent: &Value, name: &str) -> Option<Value> {
+        let field = &parent[name];
+        if field.is_null() || !is_link(field) {
+            return field.is_object().then(|| field.clone());
         }
-        path(there).and_then(|path| self.get(path))
+        resource_path(field).and_then(|path| self.get(path))
     }
 
-    /// A resource, with those below it down to so many levels where the machine can.
-    pub(crate) fn linked_with(&mut self, of: &Value, name: &str, levels: u64) -> Option<Value> {
-        let there = &of[name];
-        match path(there) {
-            Some(path) if is_link(there) => self.expanded(path, levels),
-            _ => self.linked(of, name),
+    /// Like [`Self::follow`], but also expands `levels` levels of links if the BMC supports that.
+    pub(crate) fn follow_expanded(&mut self, parent: &Value, name: &str, levels: u64) -> Option<Value> {
+        let field = &parent[name];
+        match resource_path(field) {
+            Some(path) if is_link(field) => self.get_expanded(path, levels),
+            _ => self.follow(parent, name),
         }
     }
 
-    /// The members of a collection that a field links to, in the order of their paths.
-    pub(crate) fn members(&mut self, of: &Value, name: &str) -> Vec<Value> {
-        let there = &of[name];
-        let first = match path(there) {
-            Some(path) if is_link(there) => self.expanded(path, 1),
-            _ => there.is_object().then(|| there.clone()),
+    /// Returns the members of the collection that the field `name` links to, sorted by path.
+    pub(crate) fn members(&mut self, parent: &Value, name: &str) -> Vec<Value> {
+        let field = &parent[name];
+        let first_page = match resource_path(field) {
+            Some(path) if is_link(field) => self.get_expanded(path, 1),
+            _ => field.is_object().then(|| field.clone()),
         };
         let mut members = Vec::new();
         let mut paths = BTreeSet::new();
-        let mut page = first;
-        for number in 0..PAGES {
+        let mut page = first_page;
+        for page_index in 0..MAX_PAGES {
             let Some(collection) = page else { break };
-            let all = list(&collection["Members"]).iter();
-            members.extend(all.filter(|one| path(one).is_none_or(|at| paths.insert(at.to_owned()))).cloned());
+            let listed = array_items(&collection["Members"]).iter();
+            members.extend(
+                listed
+                    .filter(|member| {
+                        resource_path(member).is_none_or(|member_path| paths.insert(member_path.to_owned()))
+                    })
+                    .cloned(),
+            );
             let next = collection["Members@odata.nextLink"].as_str().filter(|next| next.starts_with('/'));
-            let says = collection["Members@odata.count"].as_u64().unwrap_or_default();
-            // Where the order changes from page to page, some come twice and others not at all.
-            if number > 0 && next.is_none() && (members.len() as u64) < says {
-                let why = format!("it listed {} of {says} members", members.len());
-                let id = path(there).unwrap_or(name).to_owned();
-                self.told.missed.push(MissedItem { id, error: "incomplete".into(), why });
+            let reported_count = collection["Members@odata.count"].as_u64().unwrap_or_default();
+            // If the order changes between pages, some members appear twice and others not at all.
+            if page_index > 0 && next.is_none() && (members.len() as u64) < reported_count {
+                let message = format!("it listed {} of {reported_count} members", members.len());
+                let id = resource_path(field).unwrap_or(name).to_owned();
+                self.report.missed.push(MissedItem { id, error: "incomplete".into(), why: message });
             }
             page = next.and_then(|next| self.get(next));
         }
         self.resolve(&members)
     }
 
-    /// What a list of links leads to; what stands there already is taken as it is.
+    /// Fetches the linked resources, keeps the embedded ones, and returns all of them sorted by path.
     pub(crate) fn resolve(&mut self, links: &[Value]) -> Vec<Value> {
-        let asked: Vec<&str> = links.iter().filter(|link| is_link(link)).filter_map(path).collect();
-        let answers = self.many(&asked);
-        let mut found: Vec<_> = links.iter().filter(|link| !is_link(link)).cloned().collect();
-        for (path, answer) in asked.iter().zip(answers) {
-            found.extend(self.judged(path, answer));
+        let paths: Vec<&str> = links.iter().filter(|link| is_link(link)).filter_map(resource_path).collect();
+        let results = self.get_all(&paths);
+        let mut resources: Vec<_> = links.iter().filter(|link| !is_link(link)).cloned().collect();
+        for (path, result) in paths.iter().zip(results) {
+            resources.extend(self.record_result(path, result));
         }
-        found.sort_by_cached_key(|resource| path(resource).map(str::to_owned));
-        found
+        resources.sort_by_cached_key(|resource| resource_path(resource).map(str::to_owned));
+        resources
     }
 
     pub(crate) fn get(&mut self, path: &str) -> Option<Value> {
-        if self.told.end.is_some() {
+        if self.report.fatal_error.is_some() {
             return None;
         }
-        let answer = self.source.get(path);
-        self.judged(path, answer)
+        let result = self.source.get(path);
+        self.record_result(path, result)
     }
 
-    fn expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
-        let Some(expand) = self.expand.filter(|_| self.told.end.is_none()) else { return self.get(path) };
-        match self.source.get(&format!("{path}?{}", expand.query(levels.min(expand.levels)))) {
+    fn get_expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
+        let Some(expand) = self.expand.filter(|_| self.report.fatal_error.is_none()) else {
+            return self.get(path);
+        };
+        match self.source.get(&format!("{path}?{}", expand.query(levels.min(expand.max_levels)))) {
             Ok(value) => Some(value),
-            Err(error) if error.is_not_found() || is_the_end(&error) => self.judged(path, Err(error)),
-            // It offers what it cannot do, or breaks over a long answer: one by one, then.
+            Err(error) if error.is_not_found() || is_fatal(&error) => self.record_result(path, Err(error)),
+            // The BMC advertises `$expand` but fails at it, or at large responses. Fetch resources one by one
+            // from here on.
             Err(_) => {
                 self.expand = None;
                 self.get(path)
@@ -205,45 +215,46 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Several resources, as many at once as is wanted.
-    fn many(&self, paths: &[&str]) -> Vec<Result<Value>> {
-        let at_once = self.wanted.parallel.clamp(1, 64).min(paths.len());
-        if at_once <= 1 {
-            let mut ended = self.told.end.clone();
-            let ask = |path: &&str| match &ended {
-                Some(end) => Err(end.clone()),
+    /// Fetches several resources with the configured concurrency. The results are in the order of `paths`.
+    fn get_all(&self, paths: &[&str]) -> Vec<Result<Value>> {
+        let workers = self.options.concurrency.clamp(1, 64).min(paths.len());
+        if workers <= 1 {
+            let mut fatal_error = self.report.fatal_error.clone();
+            let fetch = |path: &&str| match &fatal_error {
+                Some(error) => Err(error.clone()),
                 None => self.source.get(path).inspect_err(|error| {
-                    ended = is_the_end(error).then(|| error.clone());
+                    fatal_error = is_fatal(error).then(|| error.clone());
                 }),
             };
-            return paths.iter().map(ask).collect();
+            return paths.iter().map(fetch).collect();
         }
         let next = AtomicUsize::new(0);
-        let mut answers: Vec<_> = std::thread::scope(|scope| {
-            let ask = || {
-                let mut answers = Vec::new();
-                while let Some((at, path)) = Some(next.fetch_add(1, Ordering::Relaxed))
-                    .and_then(|at| paths.get(at).map(|path| (at, path)))
+        let mut results: Vec<_> = std::thread::scope(|scope| {
+            let worker = || {
+                let mut results = Vec::new();
+                while let Some((index, path)) = Some(next.fetch_add(1, Ordering::Relaxed))
+                    .and_then(|index| paths.get(index).map(|path| (index, path)))
                 {
-                    answers.push((at, self.source.get(path)));
+                    results.push((index, self.source.get(path)));
                 }
-                answers
+                results
             };
-            let threads: Vec<_> = (0..at_once).map(|_| scope.spawn(ask)).collect();
+            let threads: Vec<_> = (0..workers).map(|_| scope.spawn(worker)).collect();
             threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect()
         });
-        answers.sort_by_key(|(at, _)| *at);
-        answers.into_iter().map(|(_, answer)| answer).collect()
+        results.sort_by_key(|(index, _)| *index);
+        results.into_iter().map(|(_, result)| result).collect()
     }
 
-    /// An answer; a failure is noted once, and what is not there is none.
-    fn judged(&mut self, path: &str, answer: Result<Value>) -> Option<Value> {
-        match answer {
+    /// Returns the resource, or records the failure in the report. An absent resource is not a failure, and
+    /// nothing is recorded after a fatal error.
+    fn record_result(&mut self, path: &str, result: Result<Value>) -> Option<Value> {
+        match result {
             Ok(value) => return Some(value),
-            Err(error) if error.is_not_found() || self.told.end.is_some() => {}
-            Err(error) if is_the_end(&error) => self.told.end = Some(error),
+            Err(error) if error.is_not_found() || self.report.fatal_error.is_some() => {}
+            Err(error) if is_fatal(&error) => self.report.fatal_error = Some(error),
             Err(error) => {
-                self.told.missed.push(MissedItem {
+                self.report.missed.push(MissedItem {
                     id: path.to_owned(),
                     error: error.code.to_owned(),
                     why: error.message,

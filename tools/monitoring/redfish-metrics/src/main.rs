@@ -55,7 +55,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use clap::{Parser, ValueEnum};
 use cli::{Context, Look, Out, State, Watch};
 use metric_options::{Job, Reading, Shown, Target, Targets, measure, one_of};
-use redfish::{Access, Auth, Bmc, Group, Saving, Seen, Source, Tree, Wanted};
+use redfish::{
+    Auth, Bmc, CollectOptions, ConnectOptions, Group, RecordingSource, SavedTree, SeenEntries, Source,
+};
 use serde::{Deserialize, Serialize};
 
 #[derive(Parser)]
@@ -103,7 +105,7 @@ enum Way {
 /// The entries of logs that earlier runs printed, by machine and log.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct Logs {
-    logs: BTreeMap<String, BTreeMap<String, Seen>>,
+    logs: BTreeMap<String, BTreeMap<String, SeenEntries>>,
 }
 
 /// The newest form of [`Logs`].
@@ -142,7 +144,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let job = Job { source: "redfish", help: HELP };
         let answer = measure(&job, &machines, args.targets.jobs, &args.shown, look, out, |machine| {
             let logs = known.logs.get(&machine.name).cloned().unwrap_or_default();
-            let (reading, seen) = one(args, machine, &access, Wanted { known: logs, ..wanted.clone() });
+            let (reading, seen) =
+                one(args, machine, &access, CollectOptions { seen_entries: logs, ..wanted.clone() });
             if !seen.is_empty() {
                 let mut now = now.lock().unwrap_or_else(PoisonError::into_inner);
                 now.logs.insert(machine.name.clone(), seen);
@@ -157,63 +160,77 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-fn access(args: &Args, look: &Look) -> cli::Result<Access> {
+fn access(args: &Args, look: &Look) -> cli::Result<ConnectOptions> {
     let mut options = args.server.options()?;
     options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
-    Ok(Access {
+    Ok(ConnectOptions {
         client: http_client::Client::new(&options).doing("preparing to ask")?,
-        login: args.server.login()?,
+        credentials: args.server.login()?,
         auth: match args.auth {
             Way::Auto => Auth::Auto,
             Way::Session => Auth::Session,
             Way::Basic => Auth::Basic,
         },
-        attempt: args.server.request_timeout.into(),
-        tries: args.server.tries,
+        request_timeout: args.server.request_timeout.into(),
+        max_attempts: args.server.tries,
         deadline: look.deadline,
         stop: Arc::clone(&look.stop),
     })
 }
 
-fn wanted(args: &Args) -> Wanted {
+fn wanted(args: &Args) -> CollectOptions {
     use Group::{Memory, Network, Power, Processors, Storage, System, Thermal};
     let usual = [Thermal, Power, System, Storage, Memory, Processors, Network];
     let mut groups =
         if args.groups.is_empty() { usual.into() } else { args.groups.iter().copied().collect() };
     args.shown.skip_logs_on_page(&mut groups, &Group::Logs);
-    Wanted { groups, expand: !args.no_expand, parallel: args.parallel.into(), known: BTreeMap::new() }
+    CollectOptions {
+        groups,
+        expand: !args.no_expand,
+        concurrency: args.parallel.into(),
+        seen_entries: BTreeMap::new(),
+    }
 }
 
 /// What one machine tells, and the entries its logs have.
-fn one(args: &Args, machine: &Target, access: &Access, wanted: Wanted) -> (Reading, BTreeMap<String, Seen>) {
+fn one(
+    args: &Args,
+    machine: &Target,
+    access: &ConnectOptions,
+    wanted: CollectOptions,
+) -> (Reading, BTreeMap<String, SeenEntries>) {
     let failed = |error| Reading { failure: Some(error), ..Reading::default() };
     if let Some(folder) = &args.replay {
-        return match Tree::open(folder) {
+        return match SavedTree::open(folder) {
             Ok(tree) => read(&tree, args.save.as_deref(), &wanted),
-            Err(error) => (failed(error), wanted.known),
+            Err(error) => (failed(error), wanted.seen_entries),
         };
     }
     match Bmc::open(&machine.address, access) {
         Ok(bmc) => {
             let (mut reading, seen) = read(&bmc, args.save.as_deref(), &wanted);
-            reading.requests = bmc.requests();
+            reading.requests = bmc.request_count();
             (reading, seen)
         }
-        Err(error) => (failed(error), wanted.known),
+        Err(error) => (failed(error), wanted.seen_entries),
     }
 }
 
-fn read(source: &dyn Source, save: Option<&Path>, wanted: &Wanted) -> (Reading, BTreeMap<String, Seen>) {
+fn read(
+    source: &dyn Source,
+    save: Option<&Path>,
+    wanted: &CollectOptions,
+) -> (Reading, BTreeMap<String, SeenEntries>) {
     let told = match save {
-        Some(folder) => redfish::read(&Saving::new(source, folder.to_owned()), wanted),
-        None => redfish::read(source, wanted),
+        Some(folder) => redfish::collect(&RecordingSource::new(source, folder.to_owned()), wanted),
+        None => redfish::collect(source, wanted),
     };
     let reading = Reading {
         metrics: told.metrics,
         events: told.events,
         missed: told.missed,
         requests: 0,
-        failure: told.end,
+        failure: told.fatal_error,
     };
-    (reading, told.known)
+    (reading, told.seen_entries)
 }

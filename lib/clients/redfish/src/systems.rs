@@ -1,0 +1,112 @@
+//! Collects the health of systems, their components and their managers.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::chassis::health_metric;
+use crate::field::{array_items, resource_path, text};
+use crate::sensor::metric_with_unit;
+use crate::walk::{Group, Walk};
+use crate::{drive, smart_storage};
+
+pub(crate) fn collect(walk: &mut Walk, root: &Value) {
+    use Group::{Memory, Network, Processors, Storage, System};
+    if [System, Storage, Memory, Processors, Network].into_iter().any(|group| walk.wants(group)) {
+        for system in walk.members(root, "Systems") {
+            if walk.wants(System) {
+                collect_system(walk, &system, "system");
+            }
+            for (group, name, kind) in [(Memory, "Memory", "memory"), (Processors, "Processors", "processor")]
+            {
+                if walk.wants(group) {
+                    let members = walk.members(&system, name);
+                    walk.report
+                        .metrics
+                        .extend(members.iter().filter_map(|member| health_metric(member, kind)));
+                }
+            }
+            if walk.wants(Network) {
+                collect_interfaces(walk, &system);
+            }
+            if walk.wants(Storage) {
+                collect_storage(walk, &system);
+            }
+        }
+    }
+    if walk.wants(System) {
+        for manager in walk.members(root, "Managers") {
+            walk.report.metrics.extend(health_metric(&manager, "manager"));
+        }
+    }
+}
+
+fn collect_system(walk: &mut Walk, system: &Value, kind: &str) {
+    walk.report.metrics.extend(health_metric(system, kind));
+    let (Some(id), Some(power)) = (resource_path(system), text(system, "PowerState")) else { return };
+    let power_on = u8::from(power != "Off" && power != "PoweringOff");
+    let mut metric = metric_with_unit(system, "power_on", &Value::Null, "", id);
+    // Set the value directly: a powered-off system is `StandbyOffline`, which would suppress it.
+    metric.value = Some(power_on.into());
+    walk.report.metrics.push(metric);
+}
+
+fn collect_interfaces(walk: &mut Walk, system: &Value) {
+    for interface in walk.members(system, "EthernetInterfaces") {
+        walk.report.metrics.extend(health_metric(&interface, "network_interface"));
+        let (Some(id), Some(link)) = (resource_path(&interface), text(&interface, "LinkStatus")) else {
+            continue;
+        };
+        walk.report.metrics.push(metric_with_unit(
+            &interface,
+            "link_up",
+            &Value::from(u8::from(link == "LinkUp")),
+            "",
+            id,
+        ));
+    }
+}
+
+fn collect_storage(walk: &mut Walk, system: &Value) {
+    let subsystems = walk.members(system, "Storage");
+    let mut reported_serials = BTreeSet::new();
+    for storage in &subsystems {
+        walk.report.metrics.extend(health_metric(storage, "storage"));
+        let controllers = match array_items(&storage["StorageControllers"]) {
+            [] => walk.members(storage, "Controllers"),
+            inline => inline.to_vec(),
+        };
+        walk.report.metrics.extend(
+            controllers.iter().filter_map(|controller| health_metric(controller, "storage_controller")),
+        );
+        let drives = walk.resolve(array_items(&storage["Drives"]));
+        if !drives.is_empty() {
+            reported_serials.extend(
+                controllers
+                    .iter()
+                    .filter_map(|controller| text(controller, "SerialNumber"))
+                    .map(str::to_owned),
+            );
+        }
+        drives.iter().for_each(|resource| drive::add_metrics(walk, resource));
+        let volumes = walk.members(storage, "Volumes");
+        walk.report.metrics.extend(volumes.iter().filter_map(|volume| health_metric(volume, "volume")));
+    }
+    if !smart_storage::collect(walk, system, &reported_serials) && subsystems.is_empty() {
+        collect_simple_storage(walk, system);
+    }
+}
+
+/// Collects drives from the `SimpleStorage` of older BMCs, where drives have no paths of their own.
+fn collect_simple_storage(walk: &mut Walk, system: &Value) {
+    for storage in walk.members(system, "SimpleStorage") {
+        let parent_path = resource_path(&storage).unwrap_or_default().to_owned();
+        for (index, device) in array_items(&storage["Devices"]).iter().enumerate() {
+            let mut device = device.clone();
+            if let Some(fields) = device.as_object_mut() {
+                fields.insert("@odata.id".into(), format!("{parent_path}#/Devices/{index}").into());
+            }
+            walk.report.metrics.extend(health_metric(&device, "drive"));
+        }
+    }
+}
