@@ -18,6 +18,6 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     if let Ok(logins) = Logins::parse(text.as_bytes())
         && !text.contains("cred")
     {
-        let _ = logins.of("registry.lan", "team/app", Duration::from_secs(1));
+        let _ = logins.lookup("registry.lan", "team/app", Duration::from_secs(1));
     }
 });

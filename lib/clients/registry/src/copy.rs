@@ -1,4 +1,4 @@
-//! An image from one place to another, digest by digest.
+//! Copies an image between stores, preserving its digests.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -8,160 +8,171 @@ use std::thread;
 
 use oci::{Descriptor, Digest, ImageSink, ImageSource, Index, Layout, Manifest};
 
-use crate::{Error, Given, Repository, Result};
+use crate::{BlobOutcome, Error, Repository, Result};
 
-/// Indexes in indexes: nobody has more floors than this.
-const DEPTH: usize = 4;
+/// The nesting limit for indexes; no real image is deeper.
+const MAX_INDEX_DEPTH: usize = 4;
 
-/// Where an image goes.
+/// The destination of a copy.
 #[derive(Clone, Copy, Debug)]
-pub enum Target<'a> {
-    /// To a registry.
+pub enum CopyTarget<'a> {
+    /// A repository in a registry.
     Registry(&'a Repository),
-    /// To a layout; a blob that was cut off goes on where it was.
+    /// An OCI image layout, where an interrupted blob is resumed.
     Layout(&'a Layout),
-    /// To anything else, blob after blob.
+    /// Any other sink, which receives whole blobs.
     Other(&'a dyn ImageSink),
 }
 
-/// What a copy came to: blobs, each counted once.
+/// The blob counts of a copy. Each distinct blob is counted once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Report {
-    /// Those that were sent.
+pub struct CopyReport {
+    /// Blobs that were transferred.
     pub uploaded: u64,
-    /// Those the registry took from another repository.
+    /// Blobs that the registry mounted from another repository.
     pub mounted: u64,
-    /// Those that were there.
+    /// Blobs that the target already had.
     pub skipped: u64,
 }
 
-/// The documents of an image, what is named before what names it, and its blobs.
-struct Parts {
+/// The manifests and blobs that the target lacks. Each manifest comes before the index that lists it.
+struct CopyPlan {
     documents: Vec<(Descriptor, Vec<u8>)>,
     blobs: Vec<Descriptor>,
     skipped: u64,
 }
 
-/// Copies an image with all its platforms: blobs first, `jobs` at a time, then
-/// manifests, at last the name. What is there already is not sent. `moved`
-/// counts the bytes of blobs as they go.
+/// Copies an image with all its platforms: first the blobs, `jobs` at a time, then the manifests, and the tag
+/// last. Content that the target already has is skipped. `transferred` counts blob bytes as they are sent.
 ///
 /// # Errors
-/// Fails if a part cannot be read, written, or is not what its digest says; the
-/// name is then what it was.
+/// Fails if a blob or manifest cannot be read or written, or does not match its digest. The tag is then
+/// unchanged.
 pub fn copy(
     source: &ImageSource,
-    target: Target,
+    target: CopyTarget,
     name: Option<&str>,
     jobs: usize,
-    moved: &Arc<AtomicU64>,
-) -> Result<Report> {
-    let mut parts = Parts { documents: Vec::new(), blobs: Vec::new(), skipped: 0 };
-    parts.collect(source, &source.root, target, &mut BTreeSet::new(), 0)?;
-    let mut report = Report { skipped: parts.skipped, ..Report::default() };
-    for given in each(&parts.blobs, jobs, |blob| target.give(source, blob, moved))? {
-        match given {
-            Given::Skipped => report.skipped += 1,
-            Given::Mounted => report.mounted += 1,
-            Given::Uploaded => report.uploaded += 1,
+    transferred: &Arc<AtomicU64>,
+) -> Result<CopyReport> {
+    let mut plan = CopyPlan { documents: Vec::new(), blobs: Vec::new(), skipped: 0 };
+    plan.collect(source, &source.root, target, &mut BTreeSet::new(), 0)?;
+    let mut report = CopyReport { skipped: plan.skipped, ..CopyReport::default() };
+    for outcome in map_parallel(&plan.blobs, jobs, |blob| target.copy_blob(source, blob, transferred))? {
+        match outcome {
+            BlobOutcome::Skipped => report.skipped += 1,
+            BlobOutcome::Mounted => report.mounted += 1,
+            BlobOutcome::Uploaded => report.uploaded += 1,
         }
     }
-    for (document, bytes) in &parts.documents {
+    for (document, bytes) in &plan.documents {
         let is_root = document.digest == source.root.digest;
-        target.put(document, bytes, name.filter(|_| is_root))?;
+        target.put_manifest(document, bytes, name.filter(|_| is_root))?;
     }
     match target {
-        Target::Registry(repository) => publish(repository, source, name, &parts)?,
-        Target::Layout(layout) => layout.publish(&source.root, name)?,
-        Target::Other(sink) => sink.publish(&source.root, name)?,
+        CopyTarget::Registry(repository) => publish(repository, source, name, &plan)?,
+        CopyTarget::Layout(layout) => layout.publish(&source.root, name)?,
+        CopyTarget::Other(sink) => sink.publish(&source.root, name)?,
     }
     Ok(report)
 }
 
-/// Gives an image that was there already its name, unless it has it, and asks
-/// the registry what it has now.
-fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, parts: &Parts) -> Result<()> {
+/// Tags an image that the registry already had, if necessary, and verifies the digest that the tag now
+/// resolves to.
+fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, plan: &CopyPlan) -> Result<()> {
     let root = &source.root;
     let version = name.unwrap_or(root.digest.as_str());
     let mut found = repository.digest(version)?;
-    let is_new = parts.documents.iter().any(|(document, _)| document.digest == root.digest);
+    let is_new = plan.documents.iter().any(|(document, _)| document.digest == root.digest);
     if !is_new && found.as_ref() != Some(&root.digest) {
         repository.push_manifest(root, &source.read_document(root)?, version, None)?;
         found = repository.digest(version)?;
     }
-    let what = format!("{repository:?} {version}");
+    let context = format!("{repository:?} {version}");
     match found {
         Some(found) if found == root.digest => Ok(()),
-        Some(found) => Err(Error::Mismatch { what, expected: root.digest.clone(), found }),
-        None => {
-            Err(Error::Nonsense { what, why: "it accepted the manifest, but does not have it".to_owned() })
-        }
+        Some(found) => Err(Error::DigestMismatch { context, expected: root.digest.clone(), found }),
+        None => Err(Error::InvalidResponse {
+            context,
+            reason: "it accepted the manifest, but does not have it".to_owned(),
+        }),
     }
 }
 
-impl Parts {
-    /// Looks for what is missing at the target. A registry that has a manifest has all it names.
+impl CopyPlan {
+    /// Collects what the target lacks. A registry that has a manifest also has everything that it references.
     fn collect(
         &mut self,
         source: &ImageSource,
         document: &Descriptor,
-        target: Target,
-        seen: &mut BTreeSet<Digest>,
+        target: CopyTarget,
+        visited: &mut BTreeSet<Digest>,
         depth: usize,
     ) -> Result<()> {
-        if !seen.insert(document.digest.clone()) {
+        if !visited.insert(document.digest.clone()) {
             return Ok(());
         }
         let bytes = source.read_document(document)?;
-        let is_there = match target {
-            Target::Registry(repository) => repository.digest(document.digest.as_str())?.is_some(),
+        let is_present = match target {
+            CopyTarget::Registry(repository) => repository.digest(document.digest.as_str())?.is_some(),
             _ => false,
         };
         if document.is_index() {
-            if depth == DEPTH {
-                let why = format!("{}: indexes nested too deeply", document.digest);
-                return Err(Error::Image(oci::Error::Unreadable(why)));
+            if depth == MAX_INDEX_DEPTH {
+                let reason = format!("{}: indexes nested too deeply", document.digest);
+                return Err(Error::Image(oci::Error::Unreadable(reason)));
             }
-            for inner in &Index::parse(&bytes)?.manifests {
-                self.collect(source, inner, target, seen, depth + 1)?;
+            for child in &Index::parse(&bytes)?.manifests {
+                self.collect(source, child, target, visited, depth + 1)?;
             }
         } else {
             let manifest = Manifest::parse(&bytes)?;
             let blobs = std::iter::once(manifest.config).chain(manifest.layers);
-            for blob in blobs.filter(|blob| !blob.is_foreign() && seen.insert(blob.digest.clone())) {
-                if is_there { self.skipped += 1 } else { self.blobs.push(blob) }
+            for blob in blobs.filter(|blob| !blob.is_foreign() && visited.insert(blob.digest.clone())) {
+                if is_present { self.skipped += 1 } else { self.blobs.push(blob) }
             }
         }
-        if !is_there {
+        if !is_present {
             self.documents.push((document.clone(), bytes));
         }
         Ok(())
     }
 }
 
-impl Target<'_> {
-    fn give(self, source: &ImageSource, blob: &Descriptor, moved: &Arc<AtomicU64>) -> Result<Given> {
-        let content = |at| source.store.open_blob(blob, at);
+impl CopyTarget<'_> {
+    fn copy_blob(
+        self,
+        source: &ImageSource,
+        blob: &Descriptor,
+        transferred: &Arc<AtomicU64>,
+    ) -> Result<BlobOutcome> {
+        let content = |offset| source.store.open_blob(blob, offset);
         match self {
             Self::Registry(repository) => {
-                repository.give(blob, &|at| Ok(content(at)? as Box<dyn Read>), moved)
+                repository.push_blob(blob, &|offset| Ok(content(offset)? as Box<dyn Read>), transferred)
             }
-            Self::Layout(layout) if layout.has_blob(blob)? => Ok(Given::Skipped),
+            Self::Layout(layout) if layout.has_blob(blob)? => Ok(BlobOutcome::Skipped),
             Self::Layout(layout) => {
-                layout.put_resumable(blob, |at| {
-                    Ok(Box::new(Counted { inner: content(at)?, moved: Arc::clone(moved) }))
+                layout.put_resumable(blob, |offset| {
+                    Ok(Box::new(CountingReader {
+                        inner: content(offset)?,
+                        transferred: Arc::clone(transferred),
+                    }))
                 })?;
-                Ok(Given::Uploaded)
+                Ok(BlobOutcome::Uploaded)
             }
-            Self::Other(sink) if sink.has_blob(blob)? => Ok(Given::Skipped),
+            Self::Other(sink) if sink.has_blob(blob)? => Ok(BlobOutcome::Skipped),
             Self::Other(sink) => {
-                sink.put(blob, &mut Counted { inner: content(0)?, moved: Arc::clone(moved) })?;
-                Ok(Given::Uploaded)
+                sink.put(
+                    blob,
+                    &mut CountingReader { inner: content(0)?, transferred: Arc::clone(transferred) },
+                )?;
+                Ok(BlobOutcome::Uploaded)
             }
         }
     }
 
-    fn put(self, document: &Descriptor, bytes: &[u8], name: Option<&str>) -> Result<()> {
+    fn put_manifest(self, document: &Descriptor, bytes: &[u8], name: Option<&str>) -> Result<()> {
         match self {
             Self::Registry(repository) => {
                 repository.push_manifest(document, bytes, name.unwrap_or(document.digest.as_str()), None)
@@ -172,37 +183,37 @@ impl Target<'_> {
     }
 }
 
-struct Counted {
+struct CountingReader {
     inner: Box<dyn Read + Send>,
-    moved: Arc<AtomicU64>,
+    transferred: Arc<AtomicU64>,
 }
 
-impl Read for Counted {
+impl Read for CountingReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.inner.read(buffer)?;
-        self.moved.fetch_add(read as u64, Ordering::Relaxed);
-        Ok(read)
+        let count = self.inner.read(buffer)?;
+        self.transferred.fetch_add(count as u64, Ordering::Relaxed);
+        Ok(count)
     }
 }
 
-/// Does something with each blob, `jobs` at a time. After the first failure none is begun.
-fn each<T: Send>(
+/// Runs `work` on each blob, `jobs` at a time. No new blob is started after the first failure.
+fn map_parallel<T: Send>(
     blobs: &[Descriptor],
     jobs: usize,
     work: impl Fn(&Descriptor) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
     let next = AtomicUsize::new(0);
-    let done = Mutex::new(Ok(Vec::new()));
+    let results = Mutex::new(Ok(Vec::new()));
     thread::scope(|scope| {
         for _ in 0..jobs.clamp(1, blobs.len().max(1)) {
             scope.spawn(|| {
                 while let Some(blob) = blobs.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let result = work(blob);
-                    let mut done = done.lock().unwrap_or_else(PoisonError::into_inner);
-                    match (&mut *done, result) {
-                        (Ok(all), Ok(one)) => all.push(one),
+                    let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
+                    match (&mut *results, result) {
+                        (Ok(values), Ok(value)) => values.push(value),
                         (Ok(_), Err(error)) => {
-                            *done = Err(error);
+                            *results = Err(error);
                             next.store(blobs.len(), Ordering::Relaxed);
                         }
                         (Err(_), _) => {}
@@ -211,5 +222,5 @@ fn each<T: Send>(
             });
         }
     });
-    done.into_inner().unwrap_or_else(PoisonError::into_inner)
+    results.into_inner().unwrap_or_else(PoisonError::into_inner)
 }

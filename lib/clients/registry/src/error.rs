@@ -1,4 +1,4 @@
-//! What went wrong with a registry.
+//! Registry errors.
 
 use std::time::Duration;
 
@@ -7,47 +7,47 @@ use http_client::Error as Http;
 use oci::Digest;
 use serde::Deserialize;
 
-/// So much of a refusal is quoted, characters.
-const QUOTED: usize = 500;
+/// The maximum number of characters quoted from an error response.
+const MAX_QUOTED_CHARS: usize = 500;
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a registry did not do what was wanted.
+/// A failed registry operation.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// It was not reached, or said no.
-    #[error("{what}: {source}")]
-    Call {
-        /// What was asked for, and where.
-        what: String,
-        /// What came of it.
+    /// The registry was unreachable or rejected the request.
+    #[error("{context}: {source}")]
+    Request {
+        /// The operation and its URL.
+        context: String,
+        /// The HTTP error.
         source: Http,
     },
-    /// It answered, but the answer cannot be.
-    #[error("{what}: {why}")]
-    Nonsense {
-        /// What was asked for, and where.
-        what: String,
-        /// What is wrong with the answer.
-        why: String,
+    /// The registry's response is invalid.
+    #[error("{context}: {reason}")]
+    InvalidResponse {
+        /// The operation and its URL.
+        context: String,
+        /// The reason why the response is invalid.
+        reason: String,
     },
-    /// It has, or says it has, another content than it should.
-    #[error("{what}: {found} in place of {expected}")]
-    Mismatch {
-        /// What was asked for, and where.
-        what: String,
-        /// What it should be.
+    /// The registry returned or reported content with an unexpected digest.
+    #[error("{context}: {found} in place of {expected}")]
+    DigestMismatch {
+        /// The operation and its URL.
+        context: String,
+        /// The expected digest.
         expected: Digest,
-        /// What it is.
+        /// The actual digest.
         found: Digest,
     },
-    /// It cannot be told who we are there.
+    /// The credentials for the registry could not be looked up.
     #[error("looking for the login of {registry}: {source}")]
     Login {
-        /// The registry.
+        /// The registry name.
         registry: String,
-        /// Why not.
+        /// The lookup error.
         source: crate::login::Error,
     },
     /// The image itself cannot be read or written.
@@ -56,32 +56,32 @@ pub enum Error {
 }
 
 impl Error {
-    /// The lower-case word records carry in `error`.
-    pub fn word(&self) -> &'static str {
+    /// Returns the lowercase error code for the `error` field of records.
+    pub fn code(&self) -> &'static str {
         match self {
-            Self::Call { source: Http::Timeout, .. } => "timeout",
-            Self::Call { source: Http::Status { status: 401 | 403, .. }, .. } | Self::Login { .. } => {
+            Self::Request { source: Http::Timeout, .. } => "timeout",
+            Self::Request { source: Http::Status { status: 401 | 403, .. }, .. } | Self::Login { .. } => {
                 "denied"
             }
-            Self::Call { source: Http::Status { status: 404, .. }, .. } => "not_found",
-            Self::Call { .. } | Self::Nonsense { .. } => "remote",
-            Self::Mismatch { .. } => "digest_mismatch",
+            Self::Request { source: Http::Status { status: 404, .. }, .. } => "not_found",
+            Self::Request { .. } | Self::InvalidResponse { .. } => "remote",
+            Self::DigestMismatch { .. } => "digest_mismatch",
             Self::Image(error) => error.code(),
         }
     }
 
-    /// How long the registry asks to wait.
+    /// Returns the delay that the registry requested with `Retry-After`.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         match self {
-            Self::Call { source, .. } => source.retry_after(),
+            Self::Request { source, .. } => source.retry_after(),
             _ => None,
         }
     }
 
-    /// The HTTP status it said no with.
+    /// Returns the HTTP status of a rejected request.
     pub(crate) fn status(&self) -> Option<u16> {
         match self {
-            Self::Call { source: Http::Status { status, .. }, .. } => Some(*status),
+            Self::Request { source: Http::Status { status, .. }, .. } => Some(*status),
             _ => None,
         }
     }
@@ -90,10 +90,10 @@ impl Error {
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
-            Self::Call { source, .. } => source.kind(),
+            Self::Request { source, .. } => source.kind(),
             Self::Login { source, .. } => source.kind(),
             Self::Image(error) => error.kind(),
-            Self::Nonsense { .. } | Self::Mismatch { .. } => FaultKind::Invalid,
+            Self::InvalidResponse { .. } | Self::DigestMismatch { .. } => FaultKind::Invalid,
         }
     }
 }
@@ -102,51 +102,51 @@ impl From<Error> for oci::Error {
     fn from(error: Error) -> Self {
         match error {
             Error::Image(error) => error,
-            Error::Mismatch { expected, found, .. } => Self::DigestMismatch { expected, found },
-            error => Self::External { code: error.word(), kind: error.kind(), source: Box::new(error) },
+            Error::DigestMismatch { expected, found, .. } => Self::DigestMismatch { expected, found },
+            error => Self::External { code: error.code(), kind: error.kind(), source: Box::new(error) },
         }
     }
 }
 
-/// Where a call went, and what for.
-pub(crate) fn asking(what: &str) -> impl Fn(Http) -> Error + use<> {
-    let what = what.to_owned();
+/// Returns a function that wraps an HTTP error with the operation and its URL.
+pub(crate) fn with_context(context: &str) -> impl Fn(Http) -> Error + use<> {
+    let context = context.to_owned();
     move |source| match source {
-        // The image's trouble, not the registry's.
+        // A request body that cannot be read is a fault of the source image, not of the registry.
         Http::Body(error) => Error::Image(error.into()),
-        source => Error::Call { what: what.clone(), source: readable(source) },
+        source => Error::Request { context: context.clone(), source: simplify_error_body(source) },
     }
 }
 
 #[derive(Deserialize)]
-struct Refusal {
-    errors: Vec<Reason>,
+struct ErrorResponse {
+    errors: Vec<ErrorDetail>,
 }
 
 #[derive(Deserialize)]
-struct Reason {
+struct ErrorDetail {
     #[serde(default)]
     code: String,
     #[serde(default)]
     message: String,
 }
 
-/// What a refusal says, without its JSON
-/// ([distribution specification, "Error Codes"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#error-codes)).
-fn readable(error: Http) -> Http {
+/// Replaces the JSON of an error response with its codes and messages ([distribution specification, "Error
+/// Codes"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#error-codes)).
+fn simplify_error_body(error: Http) -> Http {
     match error {
         Http::Status { status, retry_after, text } => {
-            let said = serde_json::from_str::<Refusal>(&text).ok().map(|refusal| {
+            let summary = serde_json::from_str::<ErrorResponse>(&text).ok().map(|response| {
                 let reasons =
-                    refusal.errors.iter().map(|Reason { code, message }| match (&**code, &**message) {
-                        ("", said) | (said, "") => said.to_owned(),
+                    response.errors.iter().map(|ErrorDetail { code, message }| match (&**code, &**message) {
+                        ("", part) | (part, "") => part.to_owned(),
                         (code, message) => format!("{code}: {message}"),
                     });
                 reasons.collect::<Vec<_>>().join("; ")
             });
-            // Whoever answers could write to the terminal, and without end.
-            let plain = |c: char| if c.is_control() { ' ' } else { c };
-            let text = said.unwrap_or(text).chars().map(plain).take(QUOTED).collect();
+            // The text is untrusted: it could contain terminal escapes or be very long.
+            let sanitize = |c: char| if c.is_control() { ' ' } else { c };
+            let text = summary.unwrap_or(text).chars().map(sanitize).take(MAX_QUOTED_CHARS).collect();
             Http::Status { status, retry_after, text }
         }
         other => other,
@@ -157,25 +157,31 @@ fn readable(error: Http) -> Http {
 mod tests {
     use super::*;
 
-    fn refused(status: u16, text: &str) -> Error {
-        asking("registry.lan/app")(Http::Status { status, retry_after: None, text: text.to_owned() })
+    fn status_error(status: u16, text: &str) -> Error {
+        with_context("registry.lan/app")(Http::Status { status, retry_after: None, text: text.to_owned() })
     }
 
     #[test]
-    fn a_refusal_is_read_out_without_its_json() {
+    fn formats_an_error_response_without_its_json() {
         let text = r#"{"errors":[{"code":"DENIED","message":"not yours","detail":[]},{"code":"UNKNOWN"}]}"#;
-        let error = refused(403, text);
+        let error = status_error(403, text);
         assert_eq!(error.to_string(), "registry.lan/app: answered 403: DENIED: not yours; UNKNOWN");
-        assert_eq!(refused(502, "<html>").to_string(), "registry.lan/app: answered 502: <html>");
+        assert_eq!(status_error(502, "<html>").to_string(), "registry.lan/app: answered 502: <html>");
         let text = r#"{"errors":[{"message":"a\u001b[2Jb"}]}"#;
-        assert_eq!(refused(403, text).to_string(), "registry.lan/app: answered 403: a [2Jb");
-        assert!(refused(400, &format!("{{{}", "x".repeat(9999))).to_string().len() < 600);
+        assert_eq!(status_error(403, text).to_string(), "registry.lan/app: answered 403: a [2Jb");
+        assert!(status_error(400, &format!("{{{}", "x".repeat(9999))).to_string().len() < 600);
     }
 
     #[test]
-    fn a_registry_that_is_overloaded_is_worth_another_try_and_a_wrong_password_is_not() {
-        assert_eq!((refused(503, "").kind(), refused(503, "").word()), (FaultKind::Unavailable, "remote"));
-        assert_eq!((refused(401, "").kind(), refused(401, "").word()), (FaultKind::Invalid, "denied"));
-        assert_eq!(oci::Error::from(refused(429, "")).kind(), FaultKind::Unavailable);
+    fn overload_is_retryable_and_a_wrong_password_is_not() {
+        assert_eq!(
+            (status_error(503, "").kind(), status_error(503, "").code()),
+            (FaultKind::Unavailable, "remote")
+        );
+        assert_eq!(
+            (status_error(401, "").kind(), status_error(401, "").code()),
+            (FaultKind::Invalid, "denied")
+        );
+        assert_eq!(oci::Error::from(status_error(429, "")).kind(), FaultKind::Unavailable);
     }
 }

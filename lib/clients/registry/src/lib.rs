@@ -1,18 +1,17 @@
-//! Images in registries, by the OCI distribution specification.
+//! Client for container registries that implement the OCI distribution specification.
 //!
-//! [`Registries`] finds an image wherever a person says it is ([`Registries::image`]),
-//! and gives a [`Repository`] to read from and write to. [`copy`] brings an image
-//! from any [store](oci::Store), a repository among them, to another place.
+//! [`Registries`] opens an image at any location that a user can name ([`Registries::image`]) and provides a
+//! [`Repository`] to pull from and push to. [`copy`] copies an image from any [store](oci::Store), including
+//! a repository, to another location.
 //!
-//! Connections break, tokens expire, registries are overloaded: what may go
-//! better is tried again, a bounded number of times, and goes on where it was.
-//! Everything is over by [`Access::deadline`](login::Access::deadline). What
-//! comes is checked against its digest, our password goes nowhere but to the
-//! registry and its token server, and never without TLS, unless the registry
-//! itself speaks none.
+//! Transient failures (broken connections, expired tokens, overloaded registries) are retried a bounded
+//! number of times, and transfers resume where they stopped. Every operation ends by
+//! [`RegistryConfig::deadline`](login::RegistryConfig::deadline). Downloads are verified against their
+//! digests. Passwords are sent only to the registry and its token server, and only over TLS unless the
+//! registry itself does not use it.
 //!
 //! ```no_run
-//! # fn layers(access: registry::login::Access) -> Result<(), Box<dyn std::error::Error>> {
+//! # fn layers(access: registry::login::RegistryConfig) -> Result<(), Box<dyn std::error::Error>> {
 //! let registries = registry::Registries::new(access)?;
 //! let image = registries.image(&"registry.lan/team/app:1".parse()?, None)?;
 //! println!("{} layers", image.layers.len());
@@ -20,28 +19,28 @@
 //! # }
 //! ```
 
-mod answer;
 mod challenge;
-mod checked;
-mod clients;
+mod client_pool;
 mod copy;
 mod error;
+mod hashed_blob;
 mod host;
 pub mod login;
-mod patience;
 mod pull;
 mod push;
 mod referrers;
 mod registries;
 mod repository;
+mod response;
+mod retry;
 mod tags;
 mod token;
 
-pub use copy::{Report, Target, copy};
+pub use copy::{CopyReport, CopyTarget, copy};
 pub use error::{Error, Result};
-pub use push::{Content, Given};
-pub use registries::{Registries, reference};
-pub use repository::{Aim, Repository};
+pub use push::{BlobOpener, BlobOutcome};
+pub use registries::{Registries, parse_reference};
+pub use repository::{Permission, Repository};
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

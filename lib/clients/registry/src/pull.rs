@@ -1,4 +1,4 @@
-//! Blobs as they arrive: a stream that breaks off goes on where it was.
+//! Blob downloads, which resume after a broken connection.
 
 use std::io::{self, Read};
 use std::sync::Arc;
@@ -7,49 +7,49 @@ use http_client::BodyReader;
 use oci::{BlobStore, Descriptor, ImageSource};
 use url::Url;
 
-use crate::answer::Answer;
-use crate::clients::Lent;
-use crate::error::asking;
-use crate::patience::Patience;
-use crate::repository::{Call, REDIRECTS};
+use crate::client_pool::PooledClient;
+use crate::error::with_context;
+use crate::repository::{ApiCall, MAX_REDIRECTS};
+use crate::response::BufferedResponse;
+use crate::retry::RetryBudget;
 use crate::{Error, Repository, Result};
 
-/// An image in a registry.
+/// A [`Store`] for an image in a registry.
 #[derive(Debug)]
-pub(crate) struct Remote {
+pub(crate) struct RemoteStore {
     repository: Repository,
-    /// The manifest that was found first, which everybody reads again.
+    /// The root manifest, cached because every reader fetches it again.
     root: (Descriptor, Vec<u8>),
 }
 
 impl Repository {
-    /// An image by its tag or digest; `None` if there is none.
+    /// Opens an image by tag or digest; `None` if it does not exist.
     ///
     /// # Errors
-    /// As [`Repository::manifest`].
+    /// See [`Repository::manifest`].
     pub fn source(&self, version: &str) -> Result<Option<ImageSource>> {
         let Some(root) = self.manifest(version)? else { return Ok(None) };
         let names = if version.contains(':') { Vec::new() } else { vec![version.to_owned()] };
-        let found = root.0.clone();
-        let store = Arc::new(Remote { repository: self.clone(), root });
-        Ok(Some(ImageSource { store, root: found, names, is_synthesized: false }))
+        let descriptor = root.0.clone();
+        let store = Arc::new(RemoteStore { repository: self.clone(), root });
+        Ok(Some(ImageSource { store, root: descriptor, names, is_synthesized: false }))
     }
 
-    /// The bytes of a blob from `offset` on. Never more than its descriptor
-    /// says; who reads checks the digest.
+    /// Returns a reader for a blob from `offset` on. It never yields more than the descriptor's size; the
+    /// caller must verify the digest.
     ///
     /// # Errors
-    /// Fails if it is not there, or the registry does not answer.
+    /// Fails if the blob does not exist or the registry does not respond.
     pub fn blob(&self, blob: &Descriptor, offset: u64) -> Result<impl Read + Send + use<>> {
-        let mut stream = Stream {
+        let mut stream = BlobDownload {
             repository: self.clone(),
             url: self.url(&format!("blobs/{}", blob.digest))?,
             size: blob.size,
-            at: offset,
-            open: None,
-            patience: self.host.patience(),
+            offset,
+            connection: None,
+            retries: self.host.retry_budget(),
         };
-        // An empty rest needs no call, and has no range that could be asked for.
+        // With no bytes remaining, there is no range to request.
         if offset < blob.size {
             stream.reopen()?;
         }
@@ -57,7 +57,7 @@ impl Repository {
     }
 }
 
-impl BlobStore for Remote {
+impl BlobStore for RemoteStore {
     fn open_blob(&self, blob: &Descriptor, offset: u64) -> oci::Result<Box<dyn Read + Send>> {
         Ok(Box::new(self.repository.blob(blob, offset)?))
     }
@@ -66,110 +66,117 @@ impl BlobStore for Remote {
         if manifest.digest == self.root.0.digest {
             return Ok(Box::new(io::Cursor::new(self.root.1.clone())));
         }
-        let found = self.repository.manifest(manifest.digest.as_str())?;
+        let fetched = self.repository.manifest(manifest.digest.as_str())?;
         let missing = || oci::Error::Unreadable(format!("{}: not in {:?}", manifest.digest, self.repository));
-        Ok(Box::new(io::Cursor::new(found.ok_or_else(missing)?.1)))
+        Ok(Box::new(io::Cursor::new(fetched.ok_or_else(missing)?.1)))
     }
 }
 
-/// A blob on its way here.
-struct Stream {
+/// A blob download that reconnects after errors.
+struct BlobDownload {
     repository: Repository,
     url: Url,
     size: u64,
-    at: u64,
-    open: Option<(BodyReader, Lent)>,
-    patience: Patience,
+    offset: u64,
+    connection: Option<(BodyReader, PooledClient)>,
+    retries: RetryBudget,
 }
 
-impl Stream {
-    /// Asks for what is still missing, as long as that makes sense.
+impl BlobDownload {
+    /// Requests the remaining bytes, retrying transient errors.
     fn reopen(&mut self) -> Result<()> {
         loop {
             match self.fetch() {
-                Ok(open) => {
-                    self.open = Some(open);
+                Ok(connection) => {
+                    self.connection = Some(connection);
                     return Ok(());
                 }
-                Err(error) => self.patience.wait(error)?,
+                Err(error) => self.retries.back_off(error)?,
             }
         }
     }
 
-    fn fetch(&self) -> Result<(BodyReader, Lent)> {
-        let deadline = self.repository.host.access.deadline;
-        let mut call = Call::new("GET", self.url.clone());
-        if self.at > 0 {
-            call = call.header("range", format!("bytes={}-{}", self.at, self.size.saturating_sub(1)));
+    fn fetch(&self) -> Result<(BodyReader, PooledClient)> {
+        let deadline = self.repository.host.config.deadline;
+        let mut call = ApiCall::new("GET", self.url.clone());
+        if self.offset > 0 {
+            call = call.header("range", format!("bytes={}-{}", self.offset, self.size.saturating_sub(1)));
         }
-        for _ in 0..REDIRECTS {
-            let (client, answer) = self
-                .repository
-                .open(&call, deadline, &mut |client, request| client.send(request, deadline))?;
-            let wrong = asking(&call.what());
-            let nonsense = |why: String| Error::Nonsense { what: call.what(), why };
-            let whole = match answer.status() {
-                // Where the blob really is: a store that knows us by the URL alone.
+        for _ in 0..MAX_REDIRECTS {
+            let (client, response) =
+                self.repository.send_authorized(&call, deadline, &mut |client, request| {
+                    client.send(request, deadline)
+                })?;
+            let request_error = with_context(&call.describe());
+            let invalid = |reason: String| Error::InvalidResponse { context: call.describe(), reason };
+            let is_full_body = match response.status() {
+                // A redirect to blob storage, which authorizes the request by its URL alone.
                 301 | 302 | 303 | 307 | 308 => {
-                    let location = answer.header("location").unwrap_or_default();
-                    call.url = self.repository.host.follow(&call.url, location)?;
+                    let location = response.header("location").unwrap_or_default();
+                    call.url = self.repository.host.resolve_location(&call.url, location)?;
                     continue;
                 }
                 200 => true,
                 206 => false,
-                _ => return Err(wrong(Answer::read(answer).map_or_else(|error| error, Answer::refusal))),
+                _ => {
+                    return Err(request_error(
+                        BufferedResponse::read(response)
+                            .map_or_else(|error| error, BufferedResponse::into_error),
+                    ));
+                }
             };
-            let begins = answer.header("content-range").and_then(begins);
-            if !whole && begins.is_some_and(|begins| begins != self.at) {
-                return Err(nonsense("it sends another part than requested".to_owned()));
+            let start = response.header("content-range").and_then(content_range_start);
+            if !is_full_body && start.is_some_and(|start| start != self.offset) {
+                return Err(invalid("it sends another part than requested".to_owned()));
             }
-            let wanted = if whole { self.size } else { self.size - self.at };
-            if let Some(length) = answer.content_length().filter(|length| *length != wanted) {
-                return Err(nonsense(format!("it sends {length} bytes instead of {wanted}")));
+            let expected = if is_full_body { self.size } else { self.size - self.offset };
+            if let Some(length) = response.content_length().filter(|length| *length != expected) {
+                return Err(invalid(format!("it sends {length} bytes instead of {expected}")));
             }
-            let mut reader = answer.reader();
-            if whole {
-                // It knows no ranges: what was here before comes once more.
-                let passed = io::copy(&mut reader.by_ref().take(self.at), &mut io::sink());
-                passed.map_err(|error| broken(&call.what(), error))?;
+            let mut reader = response.reader();
+            if is_full_body {
+                // The server ignored the range, so skip the bytes that were already read.
+                let skipped = io::copy(&mut reader.by_ref().take(self.offset), &mut io::sink());
+                skipped.map_err(|error| body_error(&call.describe(), error))?;
             }
             return Ok((reader, client));
         }
-        Err(Error::Nonsense { what: call.what(), why: "it redirects too often".to_owned() })
+        Err(Error::InvalidResponse { context: call.describe(), reason: "it redirects too often".to_owned() })
     }
 }
 
-impl Read for Stream {
+impl Read for BlobDownload {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let room = usize::try_from(self.size.saturating_sub(self.at))
-            .map_or(buffer.len(), |left| left.min(buffer.len()));
-        if room == 0 {
+        let limit = usize::try_from(self.size.saturating_sub(self.offset))
+            .map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
+        if limit == 0 {
             return Ok(0);
         }
         loop {
-            let error = match self.open.as_mut().map(|(reader, _)| reader.read(&mut buffer[..room])) {
-                Some(Ok(read @ 1..)) => {
-                    self.at += read as u64;
-                    self.patience.renew();
-                    return Ok(read);
+            let error = match self.connection.as_mut().map(|(reader, _)| reader.read(&mut buffer[..limit])) {
+                Some(Ok(count @ 1..)) => {
+                    self.offset += count as u64;
+                    self.retries.reset();
+                    return Ok(count);
                 }
-                Some(Err(error)) => broken(self.url.as_str(), error),
-                Some(Ok(0)) | None => broken(self.url.as_str(), io::ErrorKind::ConnectionReset.into()),
+                Some(Err(error)) => body_error(self.url.as_str(), error),
+                Some(Ok(0)) | None => body_error(self.url.as_str(), io::ErrorKind::ConnectionReset.into()),
             };
-            self.open = None;
-            self.patience.wait(error).and_then(|()| self.reopen()).map_err(oci::Error::from)?;
+            self.connection = None;
+            self.retries.back_off(error).and_then(|()| self.reopen()).map_err(oci::Error::from)?;
         }
     }
 }
 
-/// A body that broke off, as the error of its call.
-fn broken(what: &str, error: io::Error) -> Error {
+/// Converts an error from reading a response body into an error of its request.
+fn body_error(context: &str, error: io::Error) -> Error {
     let source = error.downcast::<http_client::Error>();
-    let text = |error: io::Error| http_client::Error::Connection { code: "reset", text: error.to_string() };
-    asking(what)(source.unwrap_or_else(text))
+    let as_reset =
+        |error: io::Error| http_client::Error::Connection { code: "reset", text: error.to_string() };
+    with_context(context)(source.unwrap_or_else(as_reset))
 }
 
-/// The first byte of `Content-Range: bytes 5-9/10`.
-fn begins(range: &str) -> Option<u64> {
+/// Parses the first offset from `Content-Range: bytes 5-9/10`.
+fn content_range_start(range: &str) -> Option<u64> {
     range.trim().strip_prefix("bytes")?.trim().split_once('-')?.0.parse().ok()
 }

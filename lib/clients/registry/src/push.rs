@@ -1,5 +1,5 @@
-//! Blobs on their way to a registry
-//! ([distribution specification, "Pushing blobs"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#pushing-blobs)).
+//! Blob uploads ([distribution specification, "Pushing
+//! blobs"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#pushing-blobs)).
 
 use std::io::Read;
 use std::sync::atomic::AtomicU64;
@@ -8,205 +8,222 @@ use std::time::Instant;
 use oci::Descriptor;
 use url::Url;
 
-use crate::answer::Answer;
-use crate::checked::Checked;
-use crate::error::asking;
-use crate::repository::Call;
+use crate::error::with_context;
+use crate::hashed_blob::HashedBlob;
+use crate::repository::ApiCall;
+use crate::response::BufferedResponse;
 use crate::{Error, Repository, Result};
 
-/// Blobs up to this size go in one call, from memory.
-const SMALL: u64 = 1 << 20;
-/// What is sent at once if a proxy finds the whole too large.
-const PART: u64 = 64 << 20;
-/// A finished upload may be moved to where it belongs, byte for byte, before the registry answers.
-const MOVING: u32 = 10;
+/// Blobs up to this size are sent from memory in a single request.
+const MAX_MONOLITHIC_BYTES: u64 = 1 << 20;
+/// The largest chunk size after a proxy has rejected the whole blob as too large.
+const MAX_CHUNK_BYTES: u64 = 64 << 20;
+/// Multiplies the stall timeout for the final PUT, because the registry may copy the whole blob into place
+/// before it responds.
+const COMMIT_TIMEOUT_FACTOR: u32 = 10;
 
-/// What became of a blob.
+/// The outcome of pushing one blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Given {
-    /// It was there.
+pub enum BlobOutcome {
+    /// The target already had the blob.
     Skipped,
-    /// The registry took it from another repository.
+    /// The registry mounted the blob from another repository.
     Mounted,
-    /// It was sent.
+    /// The blob was transferred.
     Uploaded,
 }
 
-/// Where a blob's bytes come from: what comes after so many.
-pub type Content<'a> = &'a dyn Fn(u64) -> oci::Result<Box<dyn Read + 'a>>;
+/// A function that opens a blob's content at a byte offset.
+pub type BlobOpener<'a> = &'a dyn Fn(u64) -> oci::Result<Box<dyn Read + 'a>>;
 
-/// An upload the registry has begun.
+/// An upload session on the registry.
 struct Upload {
     url: Url,
-    /// How many bytes are there.
-    at: u64,
-    /// How many bytes may be sent at once.
-    part: u64,
+    /// The number of bytes that the registry has received.
+    offset: u64,
+    /// The maximum number of bytes per request.
+    chunk_bytes: u64,
 }
 
 impl Repository {
-    /// Whether a blob is there.
+    /// Whether the repository has a blob.
     ///
     /// # Errors
-    /// Fails if the registry does not answer, or has one of another size.
+    /// Fails if the registry does not respond, or reports a different size.
     pub fn has_blob(&self, blob: &Descriptor) -> Result<bool> {
-        let call = Call::new("HEAD", self.url(&format!("blobs/{}", blob.digest))?);
-        let answer = self.ask(&call)?;
-        match answer.status {
-            // Some say 0, as there is no body.
-            200 => match answer.length.filter(|length| ![0, blob.size].contains(length)) {
+        let call = ApiCall::new("HEAD", self.url(&format!("blobs/{}", blob.digest))?);
+        let response = self.execute(&call)?;
+        match response.status {
+            // Some registries report a length of 0, because a HEAD response has no body.
+            200 => match response.content_length.filter(|length| ![0, blob.size].contains(length)) {
                 Some(length) => {
-                    let why = format!("it has {length} bytes instead of {}", blob.size);
-                    Err(Error::Nonsense { what: call.what(), why })
+                    let reason = format!("it has {length} bytes instead of {}", blob.size);
+                    Err(Error::InvalidResponse { context: call.describe(), reason })
                 }
                 None => Ok(true),
             },
-            // 404, as a rule; some let nobody look, but everybody push.
+            // Usually 404, but some registries deny reads and still allow pushes.
             _ => Ok(false),
         }
     }
 
-    /// Brings a blob to the registry, if it is not there. What has arrived when
-    /// a connection breaks stays there, if the registry lets it. `moved` counts
-    /// the bytes that are sent.
+    /// Pushes a blob unless the repository has it. After a broken connection the upload resumes, if the
+    /// registry supports that. `transferred` counts the bytes sent.
     ///
     /// # Errors
-    /// Fails if the registry does not take it, or it is not what its digest says.
-    pub fn give<'a>(
+    /// Fails if the registry rejects the blob, or the content does not match its digest.
+    pub fn push_blob<'a>(
         &self,
         blob: &'a Descriptor,
-        content: Content<'a>,
-        moved: &'a AtomicU64,
-    ) -> Result<Given> {
+        content: BlobOpener<'a>,
+        transferred: &'a AtomicU64,
+    ) -> Result<BlobOutcome> {
         if self.has_blob(blob)? {
-            return Ok(Given::Skipped);
+            return Ok(BlobOutcome::Skipped);
         }
-        for neighbour in &self.neighbours {
-            let query = format!("blobs/uploads/?mount={}&from={neighbour}", blob.digest);
-            let call = Call::new("POST", self.url(&query)?);
-            let answer = self.ask(&call)?;
-            if answer.status == 201 {
-                return Ok(Given::Mounted);
+        for mount_source in &self.mount_sources {
+            let query = format!("blobs/uploads/?mount={}&from={mount_source}", blob.digest);
+            let call = ApiCall::new("POST", self.url(&query)?);
+            let response = self.execute(&call)?;
+            if response.status == 201 {
+                return Ok(BlobOutcome::Mounted);
             }
-            // It began an upload in its place, which nobody needs yet.
-            if let (202, Some(location)) = (answer.status, &answer.location) {
-                let _ = self.ask_once(&Call::new("DELETE", self.host.follow(&call.url, location)?));
+            // The registry started an upload instead of mounting; cancel it, since it is not needed yet.
+            if let (202, Some(location)) = (response.status, &response.location) {
+                let _ = self
+                    .execute_once(&ApiCall::new("DELETE", self.host.resolve_location(&call.url, location)?));
             }
         }
-        let mut source = Checked::new(blob, content, moved);
-        let mut patience = self.host.patience();
-        let mut upload = self.begin()?;
-        let mut farthest = 0;
+        let mut source = HashedBlob::new(blob, content, transferred);
+        let mut retries = self.host.retry_budget();
+        let mut upload = self.start_upload()?;
+        let mut max_offset = 0;
         loop {
-            let error = match self.carry_on(&mut upload, &mut source) {
-                Ok(()) => return Ok(Given::Uploaded),
+            let error = match self.complete_upload(&mut upload, &mut source) {
+                Ok(()) => return Ok(BlobOutcome::Uploaded),
                 Err(error) => error,
             };
             match error.status() {
-                // A proxy's bound: smaller parts may pass.
-                Some(413) if upload.part > SMALL => upload.part = (upload.part / 2).min(PART),
-                // What it says of this upload, it may not say of the next one.
-                Some(400 | 404 | 416) => patience.again(error)?,
-                _ => patience.wait(error)?,
+                // A proxy limits the body size; smaller chunks may pass.
+                Some(413) if upload.chunk_bytes > MAX_MONOLITHIC_BYTES => {
+                    upload.chunk_bytes = (upload.chunk_bytes / 2).min(MAX_CHUNK_BYTES);
+                }
+                // These errors may concern only this upload session, so a new one can succeed.
+                Some(400 | 404 | 416) => retries.force_back_off(error)?,
+                _ => retries.back_off(error)?,
             }
-            // The answer may be all that was lost.
-            if source.is_read() && self.has_blob(blob)? {
-                return Ok(Given::Uploaded);
+            // The upload may have completed, with only the response lost.
+            if source.is_fully_read() && self.has_blob(blob)? {
+                return Ok(BlobOutcome::Uploaded);
             }
-            upload = self.take_up(upload, source.read())?;
-            if upload.at > farthest {
-                farthest = upload.at;
-                patience.renew();
+            upload = self.resume_upload(upload, source.bytes_read())?;
+            if upload.offset > max_offset {
+                max_offset = upload.offset;
+                retries.reset();
             }
         }
     }
 
-    /// The same for a blob that is in memory.
+    /// Like [`Repository::push_blob`], for a blob in memory.
     ///
     /// # Errors
-    /// As [`Repository::give`].
-    pub fn put(&self, blob: &Descriptor, bytes: &[u8]) -> Result<Given> {
-        let content = |at: u64| {
-            let begin = usize::try_from(at).unwrap_or(usize::MAX).min(bytes.len());
-            Ok(Box::new(&bytes[begin..]) as Box<dyn Read>)
+    /// See [`Repository::push_blob`].
+    pub fn push_bytes(&self, blob: &Descriptor, bytes: &[u8]) -> Result<BlobOutcome> {
+        let content = |offset: u64| {
+            let start = usize::try_from(offset).unwrap_or(usize::MAX).min(bytes.len());
+            Ok(Box::new(&bytes[start..]) as Box<dyn Read>)
         };
-        self.give(blob, &content, &AtomicU64::new(0))
+        self.push_blob(blob, &content, &AtomicU64::new(0))
     }
 
-    fn begin(&self) -> Result<Upload> {
-        let call = Call::new("POST", self.url("blobs/uploads/")?);
-        let answer = self.ask(&call)?.good().map_err(asking(&call.what()))?;
-        let url = self.host.follow(&call.url, answer.location.as_deref().unwrap_or_default())?;
-        Ok(Upload { url, at: 0, part: u64::MAX })
+    fn start_upload(&self) -> Result<Upload> {
+        let call = ApiCall::new("POST", self.url("blobs/uploads/")?);
+        let response = self.execute(&call)?.error_for_status().map_err(with_context(&call.describe()))?;
+        let url = self.host.resolve_location(&call.url, response.location.as_deref().unwrap_or_default())?;
+        Ok(Upload { url, offset: 0, chunk_bytes: u64::MAX })
     }
 
-    /// Asks how much of an upload has arrived; begins another if the registry
-    /// has given it up, or says to have more than the `sent` bytes.
-    fn take_up(&self, upload: Upload, sent: u64) -> Result<Upload> {
-        let call = Call::new("GET", upload.url.clone());
-        let answer = self.ask(&call)?;
-        // Asked like this, Quay names one byte more than it has (fetch_existing_upload in its
-        // endpoints/v2/blob.py), and refuses to go on after a gap.
-        let at = answer.received.unwrap_or_default().saturating_sub(answer.names_unit.into());
-        match answer {
-            Answer { status: 200..300, location, .. } if at <= sent => {
-                let url =
-                    location.map_or(Ok(upload.url), |location| self.host.follow(&call.url, &location))?;
-                Ok(Upload { url, at, ..upload })
+    /// Queries how much of an upload has arrived. Starts a new upload if the registry has discarded this one
+    /// or claims more than the `sent` bytes.
+    fn resume_upload(&self, upload: Upload, sent: u64) -> Result<Upload> {
+        let call = ApiCall::new("GET", upload.url.clone());
+        let response = self.execute(&call)?;
+        // In response to this request, Quay reports one byte more than it has (`fetch_existing_upload` in its
+        // `endpoints/v2/blob.py`), and it rejects a chunk after a gap.
+        let offset =
+            response.received_bytes.unwrap_or_default().saturating_sub(response.has_range_unit.into());
+        match response {
+            BufferedResponse { status: 200..300, location, .. } if offset <= sent => {
+                let url = location
+                    .map_or(Ok(upload.url), |location| self.host.resolve_location(&call.url, &location))?;
+                Ok(Upload { url, offset, ..upload })
             }
-            _ => Ok(Upload { part: upload.part, ..self.begin()? }),
+            _ => Ok(Upload { chunk_bytes: upload.chunk_bytes, ..self.start_upload()? }),
         }
     }
 
-    /// Sends what is missing, and says that it was all.
-    fn carry_on(&self, upload: &mut Upload, source: &mut Checked) -> Result<()> {
+    /// Sends the remaining bytes and commits the upload.
+    fn complete_upload(&self, upload: &mut Upload, source: &mut HashedBlob) -> Result<()> {
         let blob = source.blob;
-        let mut last = Vec::new();
-        if blob.size <= SMALL && upload.at == 0 {
-            // One byte more shows that it is too long.
-            source.from(0)?.take(blob.size + 1).read_to_end(&mut last).map_err(oci::Error::from)?;
+        let mut final_body = Vec::new();
+        if blob.size <= MAX_MONOLITHIC_BYTES && upload.offset == 0 {
+            // Reading one extra byte detects content that is too long.
+            source
+                .read_from(0)?
+                .take(blob.size + 1)
+                .read_to_end(&mut final_body)
+                .map_err(oci::Error::from)?;
         } else {
-            while upload.at < blob.size {
-                self.send_part(upload, source)?;
+            while upload.offset < blob.size {
+                self.send_chunk(upload, source)?;
             }
         }
-        source.check()?;
+        source.verify()?;
         let mut url = upload.url.clone();
         url.query_pairs_mut().append_pair("digest", blob.digest.as_str());
-        let mut call = Call::new("PUT", url).header("content-type", "application/octet-stream");
-        call.body = last;
-        let access = &self.host.access;
-        let deadline = access.deadline.min(Instant::now() + access.stall * MOVING);
-        let (_client, answer) = self.open(&call, deadline, &mut |client, request| {
-            client.send(&request.clone().stall_timeout(access.stall * MOVING), deadline)
+        let mut call = ApiCall::new("PUT", url).header("content-type", "application/octet-stream");
+        call.body = final_body;
+        let config = &self.host.config;
+        let deadline = config.deadline.min(Instant::now() + config.stall_timeout * COMMIT_TIMEOUT_FACTOR);
+        let (_client, response) = self.send_authorized(&call, deadline, &mut |client, request| {
+            client
+                .send(&request.clone().stall_timeout(config.stall_timeout * COMMIT_TIMEOUT_FACTOR), deadline)
         })?;
-        let answer = Answer::read(answer).and_then(Answer::good).map_err(asking(&call.what()))?;
-        let said = answer.digest.filter(|said| said.algorithm() == blob.digest.algorithm());
-        match said.filter(|said| *said != blob.digest) {
-            Some(found) => Err(Error::Mismatch { what: call.what(), expected: blob.digest.clone(), found }),
+        let response = BufferedResponse::read(response)
+            .and_then(BufferedResponse::error_for_status)
+            .map_err(with_context(&call.describe()))?;
+        let reported = response.digest.filter(|reported| reported.algorithm() == blob.digest.algorithm());
+        match reported.filter(|reported| *reported != blob.digest) {
+            Some(found) => {
+                Err(Error::DigestMismatch { context: call.describe(), expected: blob.digest.clone(), found })
+            }
             None => Ok(()),
         }
     }
 
-    fn send_part(&self, upload: &mut Upload, source: &mut Checked) -> Result<()> {
-        let end = source.blob.size.min(upload.at.saturating_add(upload.part));
-        let length = end - upload.at;
-        let call = Call::new("PATCH", upload.url.clone())
+    fn send_chunk(&self, upload: &mut Upload, source: &mut HashedBlob) -> Result<()> {
+        let end = source.blob.size.min(upload.offset.saturating_add(upload.chunk_bytes));
+        let length = end - upload.offset;
+        let call = ApiCall::new("PATCH", upload.url.clone())
             .header("content-type", "application/octet-stream")
-            .header("content-range", format!("{}-{}", upload.at, end - 1));
-        let deadline = self.host.access.deadline;
-        let (_client, answer) = self.open(&call, deadline, &mut |client, request| {
-            let mut body = source.from(upload.at).map_err(|error| http_client::Error::Body(error.into()))?;
+            .header("content-range", format!("{}-{}", upload.offset, end - 1));
+        let deadline = self.host.config.deadline;
+        let (_client, response) = self.send_authorized(&call, deadline, &mut |client, request| {
+            let mut body =
+                source.read_from(upload.offset).map_err(|error| http_client::Error::Body(error.into()))?;
             client.send_streaming(request, &mut body, length, deadline)
         })?;
-        let answer = Answer::read(answer).and_then(Answer::good).map_err(asking(&call.what()))?;
-        upload.url = self.host.follow(&call.url, answer.location.as_deref().unwrap_or_default())?;
-        let received = answer.received.unwrap_or(end);
-        if received <= upload.at || received > end {
-            let why = format!("it has {received} bytes after {end} were sent");
-            return Err(Error::Nonsense { what: call.what(), why });
+        let response = BufferedResponse::read(response)
+            .and_then(BufferedResponse::error_for_status)
+            .map_err(with_context(&call.describe()))?;
+        upload.url =
+            self.host.resolve_location(&call.url, response.location.as_deref().unwrap_or_default())?;
+        let received = response.received_bytes.unwrap_or(end);
+        if received <= upload.offset || received > end {
+            let reason = format!("it has {received} bytes after {end} were sent");
+            return Err(Error::InvalidResponse { context: call.describe(), reason });
         }
-        upload.at = received;
+        upload.offset = received;
         Ok(())
     }
 }

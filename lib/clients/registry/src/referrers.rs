@@ -1,46 +1,49 @@
-//! What refers to an image: signatures, lists of packages
-//! ([distribution specification, "Listing Referrers"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#listing-referrers)).
+//! The referrers of an image, such as signatures and package lists ([distribution specification, "Listing
+//! Referrers"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#listing-referrers)).
 
 use oci::{Descriptor, Digest, Index, Manifest, media_type, to_json};
 
-use crate::repository::Call;
+use crate::repository::ApiCall;
 use crate::{Error, Repository, Result};
 
-/// How often the index of referrers is written if somebody else writes it at the same time.
-const WRITES: usize = 5;
+/// The maximum number of attempts to update the referrers index while other clients write it too.
+const MAX_INDEX_UPDATES: usize = 5;
 
 impl Repository {
-    /// The manifests that refer to an image.
+    /// Lists the manifests that refer to an image.
     ///
     /// # Errors
-    /// Fails if the registry does not answer.
+    /// Fails if the registry does not respond.
     pub fn referrers(&self, image: &Digest) -> Result<Vec<Descriptor>> {
-        let mut found = Vec::new();
-        let first = Call::new("GET", self.url(&format!("referrers/{image}"))?);
-        match self.pages(first, |page: Index| found.extend(page.manifests)) {
-            Ok(true) => Ok(found),
-            // Some that do not know the call take it for a wrong one.
-            Err(error) if !found.is_empty() || !matches!(error.status(), Some(400 | 405 | 406)) => Err(error),
-            // A registry without this API has an index under a tag, kept by those who push.
-            _ => Ok(self.kept(image)?.manifests),
+        let mut referrers = Vec::new();
+        let first_page = ApiCall::new("GET", self.url(&format!("referrers/{image}"))?);
+        match self.for_each_page(first_page, |page: Index| referrers.extend(page.manifests)) {
+            Ok(true) => Ok(referrers),
+            // Some registries without the referrers API reject the request as invalid.
+            Err(error) if !referrers.is_empty() || !matches!(error.status(), Some(400 | 405 | 406)) => {
+                Err(error)
+            }
+            // Without this API, the pushing clients maintain an index under a fallback tag.
+            _ => Ok(self.fallback_index(image)?.manifests),
         }
     }
 
-    /// Puts a manifest there, whose blobs are there already, under a tag or its
-    /// digest. If it refers to an image, that will be known: in the place of
-    /// `instead_of`, if this one holds all that one did.
+    /// Pushes a manifest, whose blobs must already exist, under a tag or its digest.
+    ///
+    /// A manifest with a subject is registered as a referrer of that image. In the fallback index it replaces
+    /// the referrer `supersedes`, whose content it must include.
     ///
     /// # Errors
-    /// Fails if the registry does not take it, or for another.
+    /// Fails if the registry rejects the manifest or reports a different digest.
     pub fn push_manifest(
         &self,
         manifest: &Descriptor,
         bytes: &[u8],
         version: &str,
-        instead_of: Option<&Digest>,
+        supersedes: Option<&Digest>,
     ) -> Result<()> {
-        let answer = self.put_manifest(manifest, bytes, version)?;
-        if answer.has_subject || !manifest.is_manifest() {
+        let response = self.put_manifest(manifest, bytes, version)?;
+        if response.has_subject || !manifest.is_manifest() {
             return Ok(());
         }
         let Manifest { subject: Some(subject), artifact_type, config, annotations, .. } =
@@ -50,36 +53,50 @@ impl Repository {
         };
         let artifact_type = Some(artifact_type.unwrap_or(config.media_type));
         let entry = Descriptor { artifact_type, annotations, ..manifest.clone() };
-        self.keep(&subject.digest, &entry, instead_of)
+        self.add_to_fallback_index(&subject.digest, &entry, supersedes)
     }
 
-    fn kept(&self, image: &Digest) -> Result<Index> {
-        match self.manifest(&tag(image))? {
+    fn fallback_index(&self, image: &Digest) -> Result<Index> {
+        match self.manifest(&fallback_tag(image))? {
             Some((_, bytes)) => Ok(Index::parse(&bytes)?),
             None => Ok(Index::new(Vec::new())),
         }
     }
 
-    fn keep(&self, image: &Digest, entry: &Descriptor, instead_of: Option<&Digest>) -> Result<()> {
-        for _ in 0..WRITES {
-            let mut index = self.kept(image)?;
-            let gone = instead_of.filter(|gone| **gone != entry.digest);
-            let is_there = index.manifests.iter().any(|known| known.digest == entry.digest);
-            if is_there && !index.manifests.iter().any(|known| Some(&known.digest) == gone) {
+    fn add_to_fallback_index(
+        &self,
+        image: &Digest,
+        entry: &Descriptor,
+        supersedes: Option<&Digest>,
+    ) -> Result<()> {
+        for _ in 0..MAX_INDEX_UPDATES {
+            let mut index = self.fallback_index(image)?;
+            let obsolete = supersedes.filter(|obsolete| **obsolete != entry.digest);
+            let is_listed = index.manifests.iter().any(|listed| listed.digest == entry.digest);
+            if is_listed && !index.manifests.iter().any(|listed| Some(&listed.digest) == obsolete) {
                 return Ok(());
             }
-            index.manifests.retain(|known| known.digest != entry.digest && Some(&known.digest) != gone);
+            index
+                .manifests
+                .retain(|listed| listed.digest != entry.digest && Some(&listed.digest) != obsolete);
             index.manifests.push(entry.clone());
             let bytes = to_json(&index)?;
-            self.put_manifest(&Descriptor::from_content(media_type::INDEX, &bytes), &bytes, &tag(image))?;
-            // The next round looks whether it stayed there.
+            self.put_manifest(
+                &Descriptor::from_content(media_type::INDEX, &bytes),
+                &bytes,
+                &fallback_tag(image),
+            )?;
+            // The next iteration verifies that no concurrent writer overwrote the entry.
         }
-        let why = "other writers keep changing it".to_owned();
-        Err(Error::Nonsense { what: format!("the index of referrers {}", tag(image)), why })
+        let reason = "other writers keep changing it".to_owned();
+        Err(Error::InvalidResponse {
+            context: format!("the index of referrers {}", fallback_tag(image)),
+            reason,
+        })
     }
 }
 
-/// Where the index is kept: `sha256-…`.
-fn tag(image: &Digest) -> String {
+/// Returns the tag of an image's fallback referrers index: `sha256-…`.
+fn fallback_tag(image: &Digest) -> String {
     format!("{}-{}", image.algorithm().name(), image.hex())
 }

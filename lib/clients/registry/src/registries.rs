@@ -1,91 +1,90 @@
-//! All registries of one run.
+//! The entry point to all registries that one run uses.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::login::Access;
+use crate::login::RegistryConfig;
 use http_client::Trust;
 use oci::{Image, ImageLocation, ImageSource, Platform, Reference};
 
-use crate::clients::Clients;
+use crate::client_pool::ClientPool;
 use crate::host::Host;
-use crate::{Aim, Error, Repository, Result};
+use crate::{Error, Permission, Repository, Result};
 
-/// Speaks with registries, each greeted once.
+/// Client for any number of registries. It runs the API version check once for each.
 #[derive(Clone, Debug)]
 pub struct Registries {
-    access: Arc<Access>,
-    clients: Arc<Clients>,
+    config: Arc<RegistryConfig>,
+    clients: Arc<ClientPool>,
     hosts: Arc<Mutex<HashMap<String, Arc<Host>>>>,
 }
 
 impl Registries {
-    /// Nobody is asked yet.
+    /// Creates the client without contacting any registry.
     ///
     /// # Errors
-    /// Fails if the certificates cannot be used.
-    pub fn new(access: Access) -> Result<Self> {
-        let trust = access.authorities.clone().map_or(Trust::System, Trust::Ca);
-        let clients = Arc::new(Clients::new(
+    /// Fails if the CA certificates are invalid.
+    pub fn new(config: RegistryConfig) -> Result<Self> {
+        let trust = config.ca_pem.clone().map_or(Trust::System, Trust::Ca);
+        let clients = Arc::new(ClientPool::new(
             http_client::Options { trust, ..http_client::Options::default() },
-            access.rate,
+            config.rate_limit,
         ));
-        // Certificates that are none are known now, not after the first blob.
-        drop(clients.idle().map_err(crate::error::asking("using the certificates"))?);
-        Ok(Self { access: Arc::new(access), clients, hosts: Arc::default() })
+        // Report invalid certificates up front rather than in the middle of a transfer.
+        drop(clients.acquire_unthrottled().map_err(crate::error::with_context("using the certificates"))?);
+        Ok(Self { config: Arc::new(config), clients, hosts: Arc::default() })
     }
 
-    /// The repository of a reference.
+    /// Opens the repository that a reference names.
     ///
     /// # Errors
-    /// Fails if the registry does not answer as one does.
-    pub fn repository(&self, reference: &Reference, aim: Aim) -> Result<Repository> {
+    /// Fails if the registry fails the API version check.
+    pub fn repository(&self, reference: &Reference, permission: Permission) -> Result<Repository> {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         let host = if let Some(host) = hosts.get(&reference.registry) {
             Arc::clone(host)
         } else {
-            let host = Arc::new(Host::greet(&reference.registry, &self.access, &self.clients)?);
+            let host = Arc::new(Host::connect(&reference.registry, &self.config, &self.clients)?);
             hosts.insert(reference.registry.clone(), Arc::clone(&host));
             host
         };
-        Ok(Repository::new(host, &reference.repository, aim))
+        Ok(Repository::new(host, &reference.repository, permission))
     }
 
-    /// Finds an image with all its platforms, wherever it is.
+    /// Opens an image with all its platforms, from a registry or a local path.
     ///
     /// # Errors
-    /// Fails if it is not there, or cannot be read.
-    pub fn source(&self, place: &ImageLocation) -> Result<ImageSource> {
-        let Some(reference) = reference(place) else { return Ok(place.open_source()?) };
-        let repository = self.repository(&reference, Aim::Pull)?;
+    /// Fails if the image does not exist or cannot be read.
+    pub fn source(&self, location: &ImageLocation) -> Result<ImageSource> {
+        let Some(reference) = parse_reference(location) else { return Ok(location.open_source()?) };
+        let repository = self.repository(&reference, Permission::Pull)?;
         let missing = || Error::Image(oci::Error::Unreadable(format!("{reference}: no such image")));
         repository.source(reference.digest_or_tag())?.ok_or_else(missing)
     }
 
-    /// Finds an image for one platform: the one asked for, the only one there
-    /// is, or this machine's.
+    /// Opens an image for one platform: the requested one, the only one available, or the host's.
     ///
     /// # Errors
-    /// As [`Registries::source`]; fails if there is none for the platform.
-    pub fn image(&self, place: &ImageLocation, platform: Option<&Platform>) -> Result<Image> {
-        match reference(place) {
-            Some(_) => Ok(Image::open(&self.source(place)?, platform)?),
-            None => Ok(place.open_image(platform)?),
+    /// Fails like [`Registries::source`], or if there is no image for the platform.
+    pub fn image(&self, location: &ImageLocation, platform: Option<&Platform>) -> Result<Image> {
+        match parse_reference(location) {
+            Some(_) => Ok(Image::open(&self.source(location)?, platform)?),
+            None => Ok(location.open_image(platform)?),
         }
     }
 }
 
-/// The reference a place stands for, if it is in a registry: `docker://…`, or
-/// a name that begins with a registry (`registry.lan/app:1`) where there is no such file.
-pub fn reference(place: &ImageLocation) -> Option<Reference> {
-    match place {
+/// Returns the registry reference for a location: either `docker://…`, or a path that starts with a registry
+/// name (`registry.lan/app:1`) and does not exist as a file.
+pub fn parse_reference(location: &ImageLocation) -> Option<Reference> {
+    match location {
         ImageLocation::Registry(reference) => Some(reference.clone()),
-        ImageLocation::Path(path) if place.resolve_transport().is_err() => {
+        ImageLocation::Path(path) if location.resolve_transport().is_err() => {
             let text = path.to_str()?;
             let (registry, _) = text.split_once('/')?;
-            let named =
+            let has_registry =
                 registry == "localhost" || (registry.contains(['.', ':']) && !registry.starts_with('.'));
-            text.parse().ok().filter(|_| named)
+            text.parse().ok().filter(|_| has_registry)
         }
         _ => None,
     }
@@ -96,16 +95,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_with_a_registry_is_one_where_there_is_no_such_file() {
-        let found = |text: &str| reference(&text.parse().unwrap()).map(|found| found.to_string());
-        assert_eq!(found("registry.lan/app:1").as_deref(), Some("registry.lan/app:1"));
-        assert_eq!(found("127.0.0.1:5000/team/app").as_deref(), Some("127.0.0.1:5000/team/app:latest"));
-        assert_eq!(found("docker://debian").as_deref(), Some("docker.io/library/debian:latest"));
-        // A file that is missing is not looked for at Docker's.
+    fn a_missing_path_that_starts_with_a_registry_is_a_reference() {
+        let parsed = |text: &str| parse_reference(&text.parse().unwrap()).map(|parsed| parsed.to_string());
+        assert_eq!(parsed("registry.lan/app:1").as_deref(), Some("registry.lan/app:1"));
+        assert_eq!(parsed("127.0.0.1:5000/team/app").as_deref(), Some("127.0.0.1:5000/team/app:latest"));
+        assert_eq!(parsed("docker://debian").as_deref(), Some("docker.io/library/debian:latest"));
+        // A missing file must not be looked up on Docker Hub.
         for file in ["debian", "build/app", "./a.b/app", "../app", "/a.b/app", "oci:a.b/app", "app.tar"] {
-            assert_eq!(found(file), None, "{file}");
+            assert_eq!(parsed(file), None, "{file}");
         }
-        // This one is there, and what follows names an image in it.
-        assert_eq!(found("Cargo.toml:5000/app"), None);
+        // `Cargo.toml` exists, so the rest names an image inside that file.
+        assert_eq!(parsed("Cargo.toml:5000/app"), None);
     }
 }

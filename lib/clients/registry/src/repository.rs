@@ -1,4 +1,4 @@
-//! One repository: calls with a ticket, manifests.
+//! Authenticated requests and manifest operations for one repository.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,30 +11,30 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use url::Url;
 
-use crate::answer::Answer;
 use crate::challenge::Challenge;
-use crate::clients::Lent;
-use crate::error::asking;
+use crate::client_pool::PooledClient;
+use crate::error::with_context;
 use crate::host::Host;
-use crate::token::Ticket;
+use crate::response::BufferedResponse;
+use crate::token::Authorization;
 use crate::{Error, Result};
 
-/// The manifests we read.
-const MANIFESTS: [&str; 4] =
+/// The manifest media types for the `Accept` header.
+const ACCEPTED_MANIFEST_TYPES: [&str; 4] =
     [media_type::INDEX, media_type::MANIFEST, media_type::DOCKER_INDEX, media_type::DOCKER_MANIFEST];
-/// How often a registry may refuse the ticket its own server has just made.
-const REFUSED_TICKETS: u32 = 2;
-/// How often an address may lead to another.
-pub(crate) const REDIRECTS: usize = 5;
-/// More pages than any list has.
-const PAGES: usize = 10_000;
+/// The maximum number of times that a request is retried with new credentials after a 401.
+const MAX_AUTH_RETRIES: u32 = 2;
+/// The limit on a chain of redirects.
+pub(crate) const MAX_REDIRECTS: usize = 5;
+/// The page limit of a listing, above the length of any real one.
+const MAX_PAGES: usize = 10_000;
 
-/// What is wanted of a repository: token servers give a token for that alone.
+/// The access needed to a repository, which determines the scope of its token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Aim {
-    /// To read.
+pub enum Permission {
+    /// Read access.
     Pull,
-    /// To write as well.
+    /// Read and write access.
     Push,
 }
 
@@ -42,12 +42,12 @@ pub enum Aim {
 #[derive(Clone)]
 pub struct Repository {
     pub(crate) host: Arc<Host>,
-    /// Its path in the registry: `team/app`.
+    /// The repository's path in the registry, such as `team/app`.
     pub(crate) name: String,
-    aim: Aim,
-    /// Other repositories of the same registry, where blobs may be taken from.
-    pub(crate) neighbours: Vec<String>,
-    ticket: Arc<Mutex<Option<Ticket>>>,
+    permission: Permission,
+    /// Other repositories of the same registry from which blobs can be mounted.
+    pub(crate) mount_sources: Vec<String>,
+    authorization: Arc<Mutex<Option<Authorization>>>,
 }
 
 impl fmt::Debug for Repository {
@@ -56,20 +56,20 @@ impl fmt::Debug for Repository {
     }
 }
 
-/// One call of the API.
+/// One request to the registry API.
 #[derive(Clone, Debug)]
-pub(crate) struct Call<'a> {
+pub(crate) struct ApiCall<'a> {
     pub(crate) method: &'a str,
     pub(crate) url: Url,
     pub(crate) headers: Vec<(&'a str, String)>,
     pub(crate) body: Vec<u8>,
-    /// How long the answer may be, bytes.
-    pub(crate) most: u64,
+    /// The size limit of the response body.
+    pub(crate) max_response_bytes: u64,
 }
 
-impl<'a> Call<'a> {
+impl<'a> ApiCall<'a> {
     pub(crate) fn new(method: &'a str, url: Url) -> Self {
-        Self { method, url, headers: Vec::new(), body: Vec::new(), most: MAX_DOCUMENT_BYTES }
+        Self { method, url, headers: Vec::new(), body: Vec::new(), max_response_bytes: MAX_DOCUMENT_BYTES }
     }
 
     pub(crate) fn header(mut self, name: &'a str, value: impl Into<String>) -> Self {
@@ -77,235 +77,272 @@ impl<'a> Call<'a> {
         self
     }
 
-    /// What is being done, for messages: without the query, which may hold a secret of the registry's.
-    pub(crate) fn what(&self) -> String {
+    /// Describes the request for messages. Omits the query, which may contain a secret of the registry.
+    pub(crate) fn describe(&self) -> String {
         let url = &self.url;
         format!("{} {}://{}{}", self.method, url.scheme(), url.authority(), url.path())
     }
 }
 
 impl Repository {
-    pub(crate) fn new(host: Arc<Host>, name: &str, aim: Aim) -> Self {
-        Self { host, name: name.to_owned(), aim, neighbours: Vec::new(), ticket: Arc::default() }
+    pub(crate) fn new(host: Arc<Host>, name: &str, permission: Permission) -> Self {
+        Self {
+            host,
+            name: name.to_owned(),
+            permission,
+            mount_sources: Vec::new(),
+            authorization: Arc::default(),
+        }
     }
 
-    /// The same, with other repositories of this registry from which blobs may
-    /// be taken over without being sent.
+    /// Adds other repositories of this registry from which blobs can be mounted instead of uploaded.
     #[must_use]
-    pub fn beside(mut self, neighbours: impl IntoIterator<Item = String>) -> Self {
-        let ours = self.name.clone();
-        self.neighbours.extend(neighbours.into_iter().filter(|name| *name != ours));
-        self.neighbours.dedup();
-        self.ticket = Arc::default();
+    pub fn with_mount_sources(mut self, mount_sources: impl IntoIterator<Item = String>) -> Self {
+        let own_name = self.name.clone();
+        self.mount_sources.extend(mount_sources.into_iter().filter(|name| *name != own_name));
+        self.mount_sources.dedup();
+        self.authorization = Arc::default();
         self
     }
 
-    /// A URL of the API, below the repository.
+    /// Returns the API URL for a path below the repository.
     pub(crate) fn url(&self, path: &str) -> Result<Url> {
-        let below = format!("{}/{path}", self.name);
-        self.host.base.join(&below).map_err(|error| Error::Nonsense { what: below, why: error.to_string() })
+        let relative = format!("{}/{path}", self.name);
+        self.host
+            .base
+            .join(&relative)
+            .map_err(|error| Error::InvalidResponse { context: relative, reason: error.to_string() })
     }
 
-    /// What shows who we are; `None` where nobody asks, or nobody knows us.
-    fn ticket(&self, challenge: Option<&Challenge>) -> Result<Option<Ticket>> {
-        let mut kept = self.ticket.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(ticket) = kept.as_ref().filter(|ticket| !ticket.is_old()) {
-            return Ok(Some(ticket.clone()));
+    /// Returns the cached authorization or obtains a new one; `None` if there is no challenge, or no
+    /// credentials for it.
+    fn authorize(&self, challenge: Option<&Challenge>) -> Result<Option<Authorization>> {
+        let mut cached = self.authorization.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(auth) = cached.as_ref().filter(|auth| !auth.is_expired()) {
+            return Ok(Some(auth.clone()));
         }
-        // Who greets everybody may still ask at a repository's door.
+        // A registry that allows an anonymous version check may still challenge a repository request later.
         let Some(challenge) = challenge else { return Ok(None) };
-        let Host { name, access, .. } = &*self.host;
-        let login = access
+        let Host { name, config, .. } = &*self.host;
+        let login = config
             .logins
-            .of(name, &self.name, access.stall)
+            .lookup(name, &self.name, config.stall_timeout)
             .map_err(|source| Error::Login { registry: name.clone(), source })?;
-        *kept = match (challenge, &login) {
-            (_, Some(Login::Token(token))) => Some(Ticket::bearer(token)),
+        *cached = match (challenge, &login) {
+            (_, Some(Login::Token(token))) => Some(Authorization::bearer(token)),
             (Challenge::Basic, Some(Login::Password { user, password })) => {
-                Some(Ticket::basic(user, password))
+                Some(Authorization::basic(user, password))
             }
             (Challenge::Basic, _) => None,
             (Challenge::Bearer { realm, service, scope }, login) => {
                 let scopes = self.scopes(scope.as_deref());
-                Some(Ticket::ask(&self.host, realm, service.as_deref(), &scopes, login.as_ref())?)
+                Some(Authorization::request_token(
+                    &self.host,
+                    realm,
+                    service.as_deref(),
+                    &scopes,
+                    login.as_ref(),
+                )?)
             }
         };
-        Ok(kept.clone())
+        Ok(cached.clone())
     }
 
-    /// What a token has to allow: what we want, and what the registry said it wants to see.
-    fn scopes(&self, asked: Option<&str>) -> Vec<String> {
-        let actions = if self.aim == Aim::Push { "pull,push" } else { "pull" };
+    /// Returns the scopes for a token: those that this client needs and those that the challenge names.
+    fn scopes(&self, challenge_scope: Option<&str>) -> Vec<String> {
+        let actions = if self.permission == Permission::Push { "pull,push" } else { "pull" };
         let mut scopes = vec![format!("repository:{}:{actions}", self.name)];
-        scopes.extend(self.neighbours.iter().map(|name| format!("repository:{name}:pull")));
-        for scope in asked.into_iter().flat_map(str::split_whitespace) {
-            if !scopes.iter().any(|known| known == scope) {
+        scopes.extend(self.mount_sources.iter().map(|name| format!("repository:{name}:pull")));
+        for scope in challenge_scope.into_iter().flat_map(str::split_whitespace) {
+            if !scopes.iter().any(|existing| existing == scope) {
                 scopes.push(scope.to_owned());
             }
         }
         scopes
     }
 
-    /// Sends a call with our ticket; one that is refused is renewed, a bounded number of times.
-    pub(crate) fn open(
+    /// Sends a request with authorization, which is renewed after a 401 up to [`MAX_AUTH_RETRIES`] times.
+    pub(crate) fn send_authorized(
         &self,
-        call: &Call,
+        call: &ApiCall,
         deadline: Instant,
         send: &mut dyn FnMut(&Client, &Request) -> http_client::Result<Response>,
-    ) -> Result<(Lent, Response)> {
-        let wrong = asking(&call.what());
+    ) -> Result<(PooledClient, Response)> {
+        let request_error = with_context(&call.describe());
         let mut challenge = self.host.challenge.clone();
-        let mut refused = 0;
+        let mut attempts = 0;
         loop {
             let mut request = Request::new(call.method, call.url.as_str()).body(call.body.clone());
             for (name, value) in &call.headers {
                 request = request.header(name, value);
             }
-            let is_own = self.host.is_own(&call.url);
-            if let Some(ticket) = if is_own { self.ticket(challenge.as_ref())? } else { None } {
-                request = request.header("authorization", &ticket.header);
+            let is_same_origin = self.host.is_same_origin(&call.url);
+            if let Some(auth) = if is_same_origin { self.authorize(challenge.as_ref())? } else { None } {
+                request = request.header("authorization", &auth.header);
             }
-            let client = self.host.clients.lend().map_err(&wrong)?;
-            let answer = send(&client, &request.stall_timeout(self.host.access.stall)).map_err(&wrong)?;
-            refused += 1;
-            let again =
-                answer.status() == 401 && is_own && refused <= REFUSED_TICKETS && Instant::now() < deadline;
-            let Some(asked) = Challenge::among(answer.headers("www-authenticate")).filter(|_| again) else {
-                return Ok((client, answer));
+            let client = self.host.clients.acquire().map_err(&request_error)?;
+            let response = send(&client, &request.stall_timeout(self.host.config.stall_timeout))
+                .map_err(&request_error)?;
+            attempts += 1;
+            let should_retry = response.status() == 401
+                && is_same_origin
+                && attempts <= MAX_AUTH_RETRIES
+                && Instant::now() < deadline;
+            let Some(new_challenge) =
+                Challenge::select(response.headers("www-authenticate")).filter(|_| should_retry)
+            else {
+                return Ok((client, response));
             };
-            challenge = Some(asked);
-            *self.ticket.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            challenge = Some(new_challenge);
+            *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
-    /// Makes a short call; what may go better is tried again.
-    pub(crate) fn ask(&self, call: &Call) -> Result<Answer> {
-        self.host.patience().with(|| self.ask_once(call))
+    /// Sends a short request, retrying transient errors.
+    pub(crate) fn execute(&self, call: &ApiCall) -> Result<BufferedResponse> {
+        self.host.retry_budget().retry(|| self.execute_once(call))
     }
 
-    /// Makes a short call. An answer that another try could make better is an error.
-    pub(crate) fn ask_once(&self, call: &Call) -> Result<Answer> {
+    /// Sends a short request once. A retryable status is returned as an error.
+    pub(crate) fn execute_once(&self, call: &ApiCall) -> Result<BufferedResponse> {
         let mut call = call.clone();
-        for _ in 0..REDIRECTS {
-            let deadline = self.host.soon();
-            let (_client, answer) =
-                self.open(&call, deadline, &mut |client, request| client.send(request, deadline))?;
-            let wrong = asking(&call.what());
-            let answer = Answer::read_long(answer, call.most).map_err(&wrong)?;
-            // Who only looks is led on: registry.k8s.io has no manifests itself.
+        for _ in 0..MAX_REDIRECTS {
+            let deadline = self.host.request_deadline();
+            let (_client, response) =
+                self.send_authorized(&call, deadline, &mut |client, request| client.send(request, deadline))?;
+            let request_error = with_context(&call.describe());
+            let response = BufferedResponse::read_with_limit(response, call.max_response_bytes)
+                .map_err(&request_error)?;
+            // Follow redirects for reads: registry.k8s.io does not store manifests itself.
             if let (301..=303 | 307 | 308, Some(location), "GET" | "HEAD") =
-                (answer.status, &answer.location, call.method)
+                (response.status, &response.location, call.method)
             {
-                call.url = self.host.follow(&call.url, location)?;
+                call.url = self.host.resolve_location(&call.url, location)?;
                 continue;
             }
-            return match answer.status {
-                408 | 425 | 429 | 500.. => Err(wrong(answer.refusal())),
-                _ => Ok(answer),
+            return match response.status {
+                408 | 425 | 429 | 500.. => Err(request_error(response.into_error())),
+                _ => Ok(response),
             };
         }
-        Err(Error::Nonsense { what: call.what(), why: "it redirects too often".to_owned() })
+        Err(Error::InvalidResponse { context: call.describe(), reason: "it redirects too often".to_owned() })
     }
 
-    /// Makes a short call whose answer has to be good; `None` for what is not there.
-    pub(crate) fn look(&self, call: &Call) -> Result<Option<Answer>> {
-        let answer = self.ask(call)?;
-        if answer.status == 404 {
+    /// Sends a short request that must succeed; `None` on 404.
+    pub(crate) fn execute_optional(&self, call: &ApiCall) -> Result<Option<BufferedResponse>> {
+        let response = self.execute(call)?;
+        if response.status == 404 {
             return Ok(None);
         }
-        answer.good().map(Some).map_err(asking(&call.what()))
+        response.error_for_status().map(Some).map_err(with_context(&call.describe()))
     }
 
-    /// A manifest or index by its tag or digest, verified; `None` if there is none.
+    /// Fetches and verifies a manifest or index by tag or digest; `None` if it does not exist.
     ///
     /// # Errors
-    /// Fails if the registry does not answer, or with another manifest than it says.
+    /// Fails if the registry does not respond, or the content does not match the expected digest.
     pub fn manifest(&self, version: &str) -> Result<Option<(Descriptor, Vec<u8>)>> {
-        let call = Call::new("GET", self.url(&format!("manifests/{version}"))?)
-            .header("accept", MANIFESTS.join(", "));
-        let Some(answer) = self.look(&call)? else { return Ok(None) };
-        let wanted = version.parse::<Digest>().ok();
-        let mut hasher = Hasher::new(wanted.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
-        hasher.update(&answer.body);
+        let call = ApiCall::new("GET", self.url(&format!("manifests/{version}"))?)
+            .header("accept", ACCEPTED_MANIFEST_TYPES.join(", "));
+        let Some(response) = self.execute_optional(&call)? else { return Ok(None) };
+        let requested = version.parse::<Digest>().ok();
+        let mut hasher = Hasher::new(requested.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
+        hasher.update(&response.body);
         let found = hasher.finalize();
-        // The digest of the header is of the registry's choice: one of another algorithm tells nothing.
-        let said = answer.digest.filter(|said| said.algorithm() == found.algorithm());
-        if let Some(expected) = wanted.or(said).filter(|expected| *expected != found) {
-            return Err(Error::Mismatch { what: call.what(), expected, found });
+        // The registry chooses the algorithm of the header's digest; one of another algorithm cannot be
+        // compared.
+        let reported = response.digest.filter(|reported| reported.algorithm() == found.algorithm());
+        if let Some(expected) = requested.or(reported).filter(|expected| *expected != found) {
+            return Err(Error::DigestMismatch { context: call.describe(), expected, found });
         }
-        let kind = Kind::of(&answer.body).media_type.or(answer.media_type).unwrap_or_default();
-        Ok(Some((Descriptor::new(&kind, found, answer.body.len() as u64), answer.body)))
+        let content_type =
+            DeclaredType::parse(&response.body).media_type.or(response.media_type).unwrap_or_default();
+        Ok(Some((Descriptor::new(&content_type, found, response.body.len() as u64), response.body)))
     }
 
-    /// The digest a tag stands for, or a digest that is there; `None` if there is none.
+    /// Resolves a tag or digest to the digest of its manifest; `None` if it does not exist.
     ///
     /// # Errors
-    /// Fails if the registry does not answer.
+    /// Fails if the registry does not respond.
     pub fn digest(&self, version: &str) -> Result<Option<Digest>> {
-        let call = Call::new("HEAD", self.url(&format!("manifests/{version}"))?)
-            .header("accept", MANIFESTS.join(", "));
-        match self.look(&call)? {
+        let call = ApiCall::new("HEAD", self.url(&format!("manifests/{version}"))?)
+            .header("accept", ACCEPTED_MANIFEST_TYPES.join(", "));
+        match self.execute_optional(&call)? {
             None => Ok(None),
-            Some(Answer { digest: Some(digest), .. }) => Ok(Some(digest)),
-            // The header is optional.
+            Some(BufferedResponse { digest: Some(digest), .. }) => Ok(Some(digest)),
+            // The `Docker-Content-Digest` header is optional.
             Some(_) => Ok(self.manifest(version)?.map(|(manifest, _)| manifest.digest)),
         }
     }
 
-    /// Puts a manifest there, whose blobs are there already, under a tag or its digest.
+    /// Uploads a manifest, whose blobs must already exist, under a tag or its digest.
     ///
     /// # Errors
-    /// Fails if the registry does not take it, or for another.
-    pub(crate) fn put_manifest(&self, manifest: &Descriptor, bytes: &[u8], version: &str) -> Result<Answer> {
+    /// Fails if the registry rejects the manifest or reports a different digest.
+    pub(crate) fn put_manifest(
+        &self,
+        manifest: &Descriptor,
+        bytes: &[u8],
+        version: &str,
+    ) -> Result<BufferedResponse> {
         let url = self.url(&format!("manifests/{version}"))?;
-        let mut call = Call::new("PUT", url).header("content-type", manifest.media_type.clone());
+        let mut call = ApiCall::new("PUT", url).header("content-type", manifest.media_type.clone());
         bytes.clone_into(&mut call.body);
-        let answer = self.ask(&call)?.good().map_err(asking(&call.what()))?;
-        let said = answer.digest.clone().filter(|said| said.algorithm() == manifest.digest.algorithm());
-        match said.filter(|said| *said != manifest.digest) {
-            Some(found) => {
-                Err(Error::Mismatch { what: call.what(), expected: manifest.digest.clone(), found })
-            }
-            None => Ok(answer),
+        let response = self.execute(&call)?.error_for_status().map_err(with_context(&call.describe()))?;
+        let reported =
+            response.digest.clone().filter(|reported| reported.algorithm() == manifest.digest.algorithm());
+        match reported.filter(|reported| *reported != manifest.digest) {
+            Some(found) => Err(Error::DigestMismatch {
+                context: call.describe(),
+                expected: manifest.digest.clone(),
+                found,
+            }),
+            None => Ok(response),
         }
     }
 
-    /// Reads page after page, as `Link` leads (RFC 8288). No if there is not even one.
-    pub(crate) fn pages<T: DeserializeOwned>(&self, first: Call, mut take: impl FnMut(T)) -> Result<bool> {
+    /// Passes each page of a listing to `on_page`, following `Link` headers (RFC 8288). Returns false if the
+    /// first page does not exist.
+    pub(crate) fn for_each_page<T: DeserializeOwned>(
+        &self,
+        first: ApiCall,
+        mut on_page: impl FnMut(T),
+    ) -> Result<bool> {
         let mut call = first;
-        for page in 0..PAGES {
-            let nonsense = |why: &str| Error::Nonsense { what: call.what(), why: why.to_owned() };
-            let Some(answer) = self.look(&call)? else {
-                return if page == 0 { Ok(false) } else { Err(nonsense("its next page does not exist")) };
+        for page in 0..MAX_PAGES {
+            let invalid =
+                |reason: &str| Error::InvalidResponse { context: call.describe(), reason: reason.to_owned() };
+            let Some(response) = self.execute_optional(&call)? else {
+                return if page == 0 { Ok(false) } else { Err(invalid("its next page does not exist")) };
             };
-            take(serde_json::from_slice(&answer.body).map_err(|error| nonsense(&error.to_string()))?);
-            let Some(next) = answer.link.as_deref().and_then(next) else { return Ok(true) };
-            let url = self.host.follow(&call.url, next)?;
-            if url == call.url || !self.host.is_own(&url) {
-                return Err(nonsense("its next page has an invalid address"));
+            on_page(serde_json::from_slice(&response.body).map_err(|error| invalid(&error.to_string()))?);
+            let Some(next_url) = response.link.as_deref().and_then(next_page_url) else { return Ok(true) };
+            let url = self.host.resolve_location(&call.url, next_url)?;
+            if url == call.url || !self.host.is_same_origin(&url) {
+                return Err(invalid("its next page has an invalid address"));
             }
             call.url = url;
         }
-        Err(Error::Nonsense { what: format!("{self:?}"), why: "its pages never end".to_owned() })
+        Err(Error::InvalidResponse { context: format!("{self:?}"), reason: "its pages never end".to_owned() })
     }
 }
 
-/// The media type a document gives itself.
+/// The `mediaType` field of a manifest or index.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Kind {
+struct DeclaredType {
     #[serde(default)]
     media_type: Option<String>,
 }
 
-impl Kind {
-    fn of(document: &[u8]) -> Self {
+impl DeclaredType {
+    fn parse(document: &[u8]) -> Self {
         serde_json::from_slice(document).unwrap_or_default()
     }
 }
 
-/// Where a `Link` header says the next page is: `</v2/…>; rel="next"`.
-fn next(link: &str) -> Option<&str> {
+/// Extracts the URL of the next page from a `Link` header: `</v2/…>; rel="next"`.
+fn next_page_url(link: &str) -> Option<&str> {
     let (target, parameters) = link.trim().strip_prefix('<')?.split_once('>')?;
     parameters.replace('"', "").contains("rel=next").then_some(target)
 }
@@ -315,13 +352,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_page_is_found() {
+    fn parses_the_next_page_link() {
         assert_eq!(
-            next(r#"</v2/a/referrers/b?last=c&n=2>; rel="next""#),
+            next_page_url(r#"</v2/a/referrers/b?last=c&n=2>; rel="next""#),
             Some("/v2/a/referrers/b?last=c&n=2")
         );
-        assert_eq!(next("<x>;rel=next"), Some("x"));
-        assert_eq!(next(r#"<x>; rel="prev""#), None);
-        assert_eq!(next("x"), None);
+        assert_eq!(next_page_url("<x>;rel=next"), Some("x"));
+        assert_eq!(next_page_url(r#"<x>; rel="prev""#), None);
+        assert_eq!(next_page_url("x"), None);
     }
 }

@@ -1,42 +1,42 @@
-//! The tags of a repository
-//! ([distribution specification, "Listing Tags"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#listing-tags)).
+//! Lists the tags of a repository ([distribution specification, "Listing
+//! Tags"](https://github.com/opencontainers/distribution-spec/blob/main/spec.md#listing-tags)).
 
 use serde::Deserialize;
 
-use crate::repository::Call;
+use crate::repository::ApiCall;
 use crate::{Repository, Result};
 
-/// How many a page should have: no registry gives more.
-const PAGE: &str = "1000";
-/// How long a page may be, bytes: some registries give all tags at once, whatever they are asked for.
-const PAGE_BYTES: u64 = 64 << 20;
+/// The requested number of tags per page; no registry allows more.
+const PAGE_SIZE: &str = "1000";
+/// The size limit of a page. Some registries ignore the page size and return all tags at once.
+const MAX_PAGE_BYTES: u64 = 64 << 20;
 
 #[derive(Deserialize)]
-struct Page {
-    /// Null where there are none.
+struct TagPage {
+    /// The tags; null if there are none.
     #[serde(default)]
     tags: Option<Vec<String>>,
 }
 
 impl Repository {
-    /// All tags, sorted, each once; `None` if there is no such repository.
+    /// Returns all tags, sorted and without duplicates; `None` if the repository does not exist.
     ///
     /// # Errors
-    /// Fails if the registry does not answer.
+    /// Fails if the registry does not respond.
     pub fn tags(&self) -> Result<Option<Vec<String>>> {
-        let mut found = Vec::new();
-        let mut first = Call::new("GET", self.url("tags/list")?);
-        first.most = PAGE_BYTES;
-        let mut asked = first.clone();
-        asked.url.query_pairs_mut().append_pair("n", PAGE);
-        let mut take = |page: Page| found.extend(page.tags.into_iter().flatten());
-        let is_there = match self.pages(asked, &mut take) {
-            // Some refuse a page that is longer than theirs.
-            Err(error) if error.status() == Some(400) => self.pages(first, take)?,
-            answer => answer?,
+        let mut tags = Vec::new();
+        let mut default_call = ApiCall::new("GET", self.url("tags/list")?);
+        default_call.max_response_bytes = MAX_PAGE_BYTES;
+        let mut sized_call = default_call.clone();
+        sized_call.url.query_pairs_mut().append_pair("n", PAGE_SIZE);
+        let mut collect = |page: TagPage| tags.extend(page.tags.into_iter().flatten());
+        let exists = match self.for_each_page(sized_call, &mut collect) {
+            // Some registries reject a page size above their own limit.
+            Err(error) if error.status() == Some(400) => self.for_each_page(default_call, collect)?,
+            result => result?,
         };
-        found.sort_unstable();
-        found.dedup();
-        Ok(is_there.then_some(found))
+        tags.sort_unstable();
+        tags.dedup();
+        Ok(exists.then_some(tags))
     }
 }

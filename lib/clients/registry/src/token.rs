@@ -1,5 +1,5 @@
-//! Tokens of a registry's token server
-//! ([distribution, "Token Authentication"](https://distribution.github.io/distribution/spec/auth/token/)).
+//! Basic authentication and bearer tokens from a registry's token server ([distribution, "Token
+//! Authentication"](https://distribution.github.io/distribution/spec/auth/token/)).
 
 use std::time::{Duration, Instant};
 
@@ -9,32 +9,32 @@ use http_client::Request;
 use serde::Deserialize;
 use url::{Url, form_urlencoded};
 
-use crate::answer::Answer;
-use crate::error::asking;
+use crate::error::with_context;
 use crate::host::Host;
+use crate::response::BufferedResponse;
 use crate::{Error, Result};
 
-/// How long a token lasts if its server does not say.
-const LIFE: Duration = Duration::from_mins(1);
-/// A token is not used any more so long before its end: a call takes its time.
-const MARGIN: Duration = Duration::from_secs(10);
+/// The lifetime of a token whose server does not specify one.
+const DEFAULT_LIFETIME: Duration = Duration::from_mins(1);
+/// A token is renewed this long before it expires, so that it stays valid during a request.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(10);
 
-/// What opens the door, and until when.
+/// An `Authorization` header and its expiry time.
 #[derive(Clone)]
-pub(crate) struct Ticket {
-    /// The value of `Authorization`.
+pub(crate) struct Authorization {
+    /// The value of the `Authorization` header.
     pub(crate) header: String,
-    until: Option<Instant>,
+    expires_at: Option<Instant>,
 }
 
-impl std::fmt::Debug for Ticket {
+impl std::fmt::Debug for Authorization {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Ticket")
+        f.write_str("Authorization")
     }
 }
 
 #[derive(Deserialize)]
-struct Given {
+struct TokenResponse {
     #[serde(default)]
     token: String,
     #[serde(default)]
@@ -43,35 +43,36 @@ struct Given {
     expires_in: Option<u64>,
 }
 
-impl Ticket {
-    pub(crate) fn is_old(&self) -> bool {
-        self.until.is_some_and(|until| until <= Instant::now())
+impl Authorization {
+    pub(crate) fn is_expired(&self) -> bool {
+        self.expires_at.is_some_and(|expires_at| expires_at <= Instant::now())
     }
 
-    /// Name and password, with each call.
+    /// Creates a basic authorization from a user name and password.
     pub(crate) fn basic(user: &str, password: &str) -> Self {
-        let both = BASE64.encode(format!("{user}:{password}").as_bytes());
-        Self { header: format!("Basic {both}"), until: None }
+        let encoded = BASE64.encode(format!("{user}:{password}").as_bytes());
+        Self { header: format!("Basic {encoded}"), expires_at: None }
     }
 
-    /// A token that is there already.
+    /// Creates a bearer authorization from an existing token.
     pub(crate) fn bearer(token: &str) -> Self {
-        Self { header: format!("Bearer {token}"), until: None }
+        Self { header: format!("Bearer {token}"), expires_at: None }
     }
 
-    /// Asks the token server for a token that allows the scopes.
-    pub(crate) fn ask(
+    /// Requests a token for `scopes` from the token server.
+    pub(crate) fn request_token(
         host: &Host,
         realm: &str,
         service: Option<&str>,
         scopes: &[String],
         login: Option<&Login>,
     ) -> Result<Self> {
-        let what = format!("{realm} for a token of {}", host.name);
-        let nonsense = |why: &str| Error::Nonsense { what: what.clone(), why: why.to_owned() };
-        let mut url = Url::parse(realm).map_err(|_| nonsense("the registry gives no URL"))?;
-        if login.is_some() && !host.is_as_safe(&url) {
-            return Err(nonsense("the password would be sent without TLS"));
+        let context = format!("{realm} for a token of {}", host.name);
+        let invalid =
+            |reason: &str| Error::InvalidResponse { context: context.clone(), reason: reason.to_owned() };
+        let mut url = Url::parse(realm).map_err(|_| invalid("the registry gives no URL"))?;
+        if login.is_some() && !host.is_secure_enough(&url) {
+            return Err(invalid("the password would be sent without TLS"));
         }
         let service = service.map(|name| ("service", name));
         let request = if let Some(Login::Identity(token)) = login {
@@ -80,31 +81,38 @@ impl Ticket {
                 [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "bareplane")];
             let form = form.into_iter().chain(service).chain([("scope", &*joined)]);
             let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
-            let kind = "application/x-www-form-urlencoded";
-            Request::new("POST", url.as_str()).header("content-type", kind).body(form)
+            let content_type = "application/x-www-form-urlencoded";
+            Request::new("POST", url.as_str()).header("content-type", content_type).body(form)
         } else {
             let scopes = scopes.iter().map(|scope| ("scope", &**scope));
             url.query_pairs_mut().extend_pairs(service.into_iter().chain(scopes));
             match login {
                 Some(Login::Password { user, password }) => {
-                    let ticket = Self::basic(user, password);
-                    Request::get(url.as_str()).header("authorization", &ticket.header)
+                    let auth = Self::basic(user, password);
+                    Request::get(url.as_str()).header("authorization", &auth.header)
                 }
                 _ => Request::get(url.as_str()),
             }
         };
-        let given: Given = host.patience().with(|| {
-            let client = host.clients.lend().map_err(asking(&what))?;
-            let answer = client.send(&request, host.soon()).map_err(asking(&what))?;
-            let body = Answer::read(answer).and_then(Answer::good).map_err(asking(&what))?.body;
-            serde_json::from_slice(&body).map_err(|_| nonsense("its answer is not a token"))
+        let issued: TokenResponse = host.retry_budget().retry(|| {
+            let client = host.clients.acquire().map_err(with_context(&context))?;
+            let response = client.send(&request, host.request_deadline()).map_err(with_context(&context))?;
+            let body = BufferedResponse::read(response)
+                .and_then(BufferedResponse::error_for_status)
+                .map_err(with_context(&context))?
+                .body;
+            serde_json::from_slice(&body).map_err(|_| invalid("its answer is not a token"))
         })?;
-        let token = if given.token.is_empty() { given.access_token } else { given.token };
+        let token = if issued.token.is_empty() { issued.access_token } else { issued.token };
         if token.is_empty() {
-            return Err(nonsense("no token in its answer"));
+            return Err(invalid("no token in its answer"));
         }
-        // Whatever it says of a long life, the registry has the last word.
-        let life = given.expires_in.map_or(LIFE, |seconds| Duration::from_secs(seconds.min(86_400)));
-        Ok(Self { until: Some(Instant::now() + life.saturating_sub(MARGIN)), ..Self::bearer(&token) })
+        // The lifetime is capped at a day; the registry may reject a token earlier anyway.
+        let lifetime =
+            issued.expires_in.map_or(DEFAULT_LIFETIME, |seconds| Duration::from_secs(seconds.min(86_400)));
+        Ok(Self {
+            expires_at: Some(Instant::now() + lifetime.saturating_sub(EXPIRY_MARGIN)),
+            ..Self::bearer(&token)
+        })
     }
 }

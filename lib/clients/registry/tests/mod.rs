@@ -1,4 +1,4 @@
 //! Tests of the public API, compiled into the same program as the unit tests.
 
 mod faults;
-mod stand;
+mod mock_registry;

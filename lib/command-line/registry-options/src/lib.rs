@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::{Duration as Span, Instant};
 
 use fault::{Fault, SecretRef};
-use registry::login::{Access, Login, Logins};
+use registry::login::{Login, Logins, RegistryConfig};
 
 use cli::{Context, Duration, Error, Result, secret};
 
@@ -70,7 +70,7 @@ impl Registries {
     ///
     /// # Errors
     /// Fails if a file or a variable cannot be read, or is not what it should be.
-    pub fn access(&self) -> Result<Access> {
+    pub fn access(&self) -> Result<RegistryConfig> {
         let mut logins = Logins::default();
         for Named { user, registry, password } in &self.login {
             logins.add(registry, Login::Password { user: user.clone(), password: secret(password)? });
@@ -79,14 +79,14 @@ impl Registries {
         let read =
             |path: &PathBuf| files::read(path, FILE_BYTES).doing("reading the certificates of --ca-file");
         let timeout = (*self.timeout).min(Span::from_hours(24 * 365));
-        Ok(Access {
+        Ok(RegistryConfig {
             logins,
-            authorities: self.ca_file.as_ref().map(read).transpose()?,
-            plain: self.plain_http.clone(),
+            ca_pem: self.ca_file.as_ref().map(read).transpose()?,
+            plain_http_hosts: self.plain_http.clone(),
             deadline: Instant::now() + timeout,
-            stall: (*self.stall_timeout).min(timeout),
-            tries: self.tries,
-            rate: None,
+            stall_timeout: (*self.stall_timeout).min(timeout),
+            max_attempts: self.tries,
+            rate_limit: None,
         })
     }
 
@@ -96,11 +96,11 @@ impl Registries {
         // As GitLab hands it to its jobs: the text itself.
         let text = set("DOCKER_AUTH_CONFIG").filter(|_| self.auth_file.is_none());
         if let Some(text) = text {
-            logins.read(text.as_encoded_bytes()).doing("reading $DOCKER_AUTH_CONFIG")?;
+            logins.add_config(text.as_encoded_bytes()).doing("reading $DOCKER_AUTH_CONFIG")?;
         }
         let mut read = |path: &Path| {
             let doing = format!("reading {}", path.display());
-            logins.read(&files::read(path, FILE_BYTES).doing(&doing)?).doing(&doing)
+            logins.add_config(&files::read(path, FILE_BYTES).doing(&doing)?).doing(&doing)
         };
         if let Some(path) = self.auth_file.clone().or_else(|| set("REGISTRY_AUTH_FILE").map(PathBuf::from)) {
             return read(&path);

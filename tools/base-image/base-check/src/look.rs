@@ -45,7 +45,7 @@ struct Claim {
 impl Look<'_> {
     /// Compares an image with its base, for each platform it has.
     pub(crate) fn check(&mut self, place: &ImageLocation) -> Result<Checked> {
-        let name = registry::reference(place).map(|reference| reference.to_string());
+        let name = registry::parse_reference(place).map(|reference| reference.to_string());
         let source = self.registries.source(place)?.drop_missing_platforms()?.0;
         let mut records = Vec::new();
         for image in images(&source, self.platform)? {
@@ -97,7 +97,7 @@ impl Look<'_> {
             }
             Err(error) => return Err(error.into()),
         };
-        let used = match (registry::reference(&place), &claim.digest) {
+        let used = match (registry::parse_reference(&place), &claim.digest) {
             (Some(reference), Some(digest)) => {
                 self.used(&own, &reference.with_digest(digest.clone()), &platform)?
             }
@@ -129,7 +129,7 @@ impl Look<'_> {
         };
         let digest = said(DIGEST).and_then(|text| text.parse().ok());
         if let Some(place) = self.base {
-            let reference = registry::reference(place);
+            let reference = registry::parse_reference(place);
             let is_same = said(NAME).and_then(|name| name.parse::<Reference>().ok()) == reference;
             let name = reference.map_or_else(|| place.to_string(), |reference| reference.to_string());
             // What the image says of another base does not count.
@@ -175,10 +175,10 @@ impl Look<'_> {
         if let Some(known) = self.known.get(&key) {
             return Ok(known.clone());
         }
-        let found = match registry::reference(place) {
+        let found = match registry::parse_reference(place) {
             Some(reference) => self
                 .registries
-                .repository(&reference, registry::Aim::Pull)?
+                .repository(&reference, registry::Permission::Pull)?
                 .source(reference.digest_or_tag())?,
             None => Some(place.open_source()?.drop_missing_platforms()?.0),
         };

@@ -92,8 +92,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         match look.check(place) {
             Ok(image) => checked.push(image),
             Err(error) => {
-                checked.push(unread(place, error.word()));
-                failed.push(registry_options::refused(format!("reading {place}"), error.word(), error));
+                checked.push(unread(place, error.code()));
+                failed.push(registry_options::refused(format!("reading {place}"), error.code(), error));
             }
         }
     }

@@ -86,12 +86,12 @@ impl Wish {
 
     fn image(&self, place: &ImageLocation) -> Result<Wanted> {
         let doing = format!("reading {place}");
-        let image = if registry::reference(place).is_none() {
+        let image = if registry::parse_reference(place).is_none() {
             place.open_image(None).doing(&doing)?
         } else {
             let registries = Registries::new(self.registries.access()?).doing("reading arguments")?;
             let found = registries.image(place, None);
-            found.map_err(|error| registry_options::refused(&doing, error.word(), error))?
+            found.map_err(|error| registry_options::refused(&doing, error.code(), error))?
         };
         let labels = image.config.iter().flat_map(|config| &config.config.labels);
         let annotations = image.manifest.iter().flat_map(|manifest| &manifest.annotations);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use cli::{Context, Error, Result};
 use oci::{Digest, Reference};
-use registry::{Aim, Registries};
+use registry::{Permission, Registries};
 
 /// Asks registries, each image once.
 pub(crate) struct Pins {
@@ -26,9 +26,9 @@ impl Pins {
         let doing = format!("asking for {image}");
         let found = self
             .registries
-            .repository(image, Aim::Pull)
+            .repository(image, Permission::Pull)
             .and_then(|repository| repository.digest(image.digest_or_tag()))
-            .map_err(|error| registry_options::refused(&doing, error.word(), error))?;
+            .map_err(|error| registry_options::refused(&doing, error.code(), error))?;
         let digest = found.ok_or_else(|| Error::invalid(&doing, "there is no such image"))?;
         self.known.insert(image.clone(), digest.clone());
         Ok(digest)

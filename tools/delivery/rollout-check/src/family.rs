@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use fault::{Fault, FaultKind};
 use oci::{Digest, Index, Manifest, Reference};
-use registry::login::Access;
+use registry::login::RegistryConfig;
 use registry::{Error, Registries};
 
 /// What belongs to the digest that was pushed. The registry is asked only if that is not enough.
 pub(crate) struct Family {
     image: Reference,
     pushed: Digest,
-    access: Access,
+    access: RegistryConfig,
     registries: Option<Registries>,
     platforms: Option<Vec<Platform>>,
 }
@@ -24,7 +24,7 @@ struct Platform {
 }
 
 impl Family {
-    pub(crate) fn new(image: &Reference, pushed: &Digest, access: Access) -> Self {
+    pub(crate) fn new(image: &Reference, pushed: &Digest, access: RegistryConfig) -> Self {
         let (image, pushed) = (image.clone(), pushed.clone());
         Self { image, pushed, access, registries: None, platforms: None }
     }
@@ -95,7 +95,7 @@ impl Family {
 }
 
 fn refused(image: &Reference, error: Error) -> cli::Error {
-    registry_options::refused(format!("asking for {image}"), error.word(), error)
+    registry_options::refused(format!("asking for {image}"), error.code(), error)
 }
 
 /// What a container runtime calls an image: `registry.lan/app@sha256:…`, `sha256:…`, `docker-pullable://…`.

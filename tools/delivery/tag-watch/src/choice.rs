@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use cli::Error;
 use delivery_records::TagChoice;
 use oci::{Config, Index, Manifest, Platform, Reference};
-use registry::{Aim, Registries, Repository};
+use registry::{Permission, Registries, Repository};
 
 use crate::known::{Kept, Look};
 use crate::rules::{Candidate, Rules, Strategy, Weight, passed_over};
@@ -47,7 +47,7 @@ impl Trouble {
     pub(crate) fn word(&self) -> &'static str {
         match self {
             Self::No { word, .. } => word,
-            Self::Unknown(error) => error.word(),
+            Self::Unknown(error) => error.code(),
             Self::Silent => "remote",
         }
     }
@@ -57,7 +57,7 @@ impl Trouble {
         let doing = format!("asking for {image}");
         match self {
             Self::No { why, hint, .. } => Error::invalid(doing, why).hint(hint),
-            Self::Unknown(error) => registry_options::refused(doing, error.word(), error),
+            Self::Unknown(error) => registry_options::refused(doing, error.code(), error),
             Self::Silent => Error::unavailable(doing, "its registry failed before and was not asked again"),
         }
     }
@@ -88,7 +88,7 @@ impl Job<'_> {
     }
 
     fn find(&mut self) -> Result<(), Trouble> {
-        let repository = self.wishes.registries.repository(self.image, Aim::Pull)?;
+        let repository = self.wishes.registries.repository(self.image, Permission::Pull)?;
         match self.wishes.rules.strategy {
             Strategy::Digest => self.watch(&repository),
             _ => self.choose(&repository),

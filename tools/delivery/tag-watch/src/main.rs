@@ -63,7 +63,7 @@ use delivery_records::TagChoice;
 use fault::FaultKind;
 use oci::{Digest, Platform, Reference};
 use regex::Regex;
-use registry::login::Access;
+use registry::login::RegistryConfig;
 use version::Constraint;
 
 use crate::choice::{Job, Trouble, Wishes};
@@ -180,7 +180,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.judge()?;
     let rules = args.rules();
-    let access = Access { rate: args.rate, ..args.registries.access()? };
+    let access = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(access).doing("reading arguments")?;
     let wishes = Wishes {
         registries: &registries,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use cli::{Error, Out, Progress};
 use image_records::Push;
 use oci::{ArchiveWriter, ImageLocation, ImageSource, Layout};
-use registry::{Aim, Registries, Report, Target};
+use registry::{CopyReport, CopyTarget, Permission, Registries};
 
 use crate::Args;
 
@@ -43,12 +43,12 @@ impl Job<'_> {
             skipped: report.skipped,
             transferred_bytes: moved.load(Ordering::Relaxed),
             duration_ms: u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX),
-            error: done.as_ref().err().map(|error| error.word().to_owned()),
+            error: done.as_ref().err().map(|error| error.code().to_owned()),
         })?;
         out.flush()?;
         Ok(match done {
             Ok(_) => Ok(true),
-            Err(error @ registry::Error::Mismatch { .. }) => {
+            Err(error @ registry::Error::DigestMismatch { .. }) => {
                 cli::warn(told("copying to", self.destination, error).to_string());
                 Ok(false)
             }
@@ -56,18 +56,18 @@ impl Job<'_> {
         })
     }
 
-    fn copy(&self, moved: &Arc<AtomicU64>) -> registry::Result<Report> {
+    fn copy(&self, moved: &Arc<AtomicU64>) -> registry::Result<CopyReport> {
         let root = &self.source.root.digest;
         let copy =
             |target, name: Option<&str>| registry::copy(self.source, target, name, self.args.jobs, moved);
-        let Some(reference) = registry::reference(self.destination) else {
+        let Some(reference) = registry::parse_reference(self.destination) else {
             return match self.destination {
                 ImageLocation::Layout { directory, name } => {
-                    copy(Target::Layout(&Layout::create(directory)?), name.as_deref())
+                    copy(CopyTarget::Layout(&Layout::create(directory)?), name.as_deref())
                 }
                 ImageLocation::Archive { file, name } => {
                     let archive = ArchiveWriter::create(file)?;
-                    let report = copy(Target::Other(&archive), name.as_deref())?;
+                    let report = copy(CopyTarget::Other(&archive), name.as_deref())?;
                     archive.finish()?;
                     Ok(report)
                 }
@@ -77,20 +77,24 @@ impl Job<'_> {
                 }
             };
         };
-        let mismatch =
-            |expected, found| registry::Error::Mismatch { what: reference.to_string(), expected, found };
+        let mismatch = |expected, found| registry::Error::DigestMismatch {
+            context: reference.to_string(),
+            expected,
+            found,
+        };
         if let Some(expected) = reference.digest.as_ref().filter(|expected| *expected != root) {
             return Err(mismatch(expected.clone(), root.clone()));
         }
-        let near = registry::reference(&self.args.source).filter(|near| near.registry == reference.registry);
+        let near =
+            registry::parse_reference(&self.args.source).filter(|near| near.registry == reference.registry);
         let near = near.map(|near| near.repository).into_iter().chain(self.args.mount_from.iter().cloned());
-        let repository = self.registries.repository(&reference, Aim::Push)?.beside(near);
+        let repository = self.registries.repository(&reference, Permission::Push)?.with_mount_sources(near);
         if let (true, Some(tag)) = (self.args.if_absent, &reference.tag)
             && let Some(taken) = repository.digest(tag)?.filter(|taken| taken != root)
         {
             return Err(mismatch(root.clone(), taken));
         }
-        copy(Target::Registry(&repository), reference.tag.as_deref())
+        copy(CopyTarget::Registry(&repository), reference.tag.as_deref())
     }
 }
 
@@ -112,10 +116,10 @@ fn watched<T: Send>(moved: &AtomicU64, work: impl FnOnce() -> T) -> T {
 
 /// A destination without the `docker://` nobody types.
 fn named(place: &ImageLocation) -> String {
-    registry::reference(place).map_or_else(|| place.to_string(), |reference| reference.to_string())
+    registry::parse_reference(place).map_or_else(|| place.to_string(), |reference| reference.to_string())
 }
 
 /// What went wrong with an image.
 pub(crate) fn told(doing: &str, place: &ImageLocation, error: registry::Error) -> Error {
-    registry_options::refused(format!("{doing} {}", named(place)), error.word(), error)
+    registry_options::refused(format!("{doing} {}", named(place)), error.code(), error)
 }

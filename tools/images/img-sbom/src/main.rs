@@ -125,13 +125,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// Finds the image; who we are in registries is only looked up for one that is there.
 fn open(args: &Args, doing: &str) -> cli::Result<Image> {
     let platform = args.platform.as_ref();
-    if registry::reference(&args.image).is_none() {
+    if registry::parse_reference(&args.image).is_none() {
         return args.image.open_image(platform).doing(doing);
     }
     let registries = Registries::new(args.registries.access()?).doing("reading arguments")?;
     registries
         .image(&args.image, platform)
-        .map_err(|error| registry_options::refused(doing, error.word(), error))
+        .map_err(|error| registry_options::refused(doing, error.code(), error))
 }
 
 /// What eyes look for.

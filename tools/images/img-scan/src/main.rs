@@ -188,11 +188,11 @@ fn packages(args: &Args) -> cli::Result<Bom> {
 fn image(args: &Args, place: &ImageLocation) -> cli::Result<oci::Image> {
     let doing = format!("opening {place}");
     let platform = args.platform.as_ref();
-    if registry::reference(place).is_none() {
+    if registry::parse_reference(place).is_none() {
         return place.open_image(platform).doing(doing);
     }
     let registries = registry::Registries::new(args.registries.access()?).doing("reading arguments")?;
-    registries.image(place, platform).map_err(|error| registry_options::refused(doing, error.word(), error))
+    registries.image(place, platform).map_err(|error| registry_options::refused(doing, error.code(), error))
 }
 
 /// The layers of the base image, by their contents.

@@ -55,7 +55,7 @@ use cli::{Answer, Context, Error, Out};
 use fault::SecretRef;
 use image_records::Signature;
 use oci::{Digest, Reference};
-use registry::{Aim, Registries, Repository};
+use registry::{Permission, Registries, Repository};
 
 use crate::key::{Private, Public};
 use crate::signatures::{Signatures, Standing};
@@ -123,13 +123,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
             };
             let key = Private::parse(&text, &password).invalid(reading)?;
-            let signatures = Signatures::new(what.repository(Aim::Push)?, &what.image, digest);
+            let signatures = Signatures::new(what.repository(Permission::Push)?, &what.image, digest);
             let standing = signatures.add(&key).map_err(|error| what.told("signing", error))?;
             (key.public().id(), standing)
         }
         Verb::Verify { .. } => {
             let key = Public::parse(&text).invalid(reading)?;
-            let signatures = Signatures::new(what.repository(Aim::Pull)?, &what.image, digest);
+            let signatures = Signatures::new(what.repository(Permission::Pull)?, &what.image, digest);
             let standing = signatures.judge(&key).map_err(|error| what.told("verifying", error))?;
             (key.id(), standing)
         }
@@ -160,12 +160,12 @@ impl What {
         })
     }
 
-    fn repository(&self, aim: Aim) -> cli::Result<Repository> {
+    fn repository(&self, aim: Permission) -> cli::Result<Repository> {
         let registries = Registries::new(self.registries.access()?).doing("reading arguments")?;
         registries.repository(&self.image, aim).map_err(|error| self.told("asking for", error))
     }
 
     fn told(&self, doing: &str, error: registry::Error) -> Error {
-        registry_options::refused(format!("{doing} {}", self.image), error.word(), error)
+        registry_options::refused(format!("{doing} {}", self.image), error.code(), error)
     }
 }

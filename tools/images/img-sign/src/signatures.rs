@@ -122,7 +122,7 @@ impl<'a> Signatures<'a> {
         let signature = key.sign(&claim).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
         let mut layer = Descriptor::from_content(PAYLOAD, &claim);
         layer.annotations.insert(SIGNATURE.to_owned(), BASE64.encode(&signature));
-        self.repository.put(&layer, &claim)?;
+        self.repository.push_bytes(&layer, &claim)?;
         for _ in 0..WRITES {
             let before = self.read(&tag(self.digest))?;
             let mut layers = Vec::new();
@@ -156,9 +156,9 @@ impl<'a> Signatures<'a> {
         let bundle =
             bundle::sign(key, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
         let layer = Descriptor::from_content(BUNDLE, &bundle);
-        self.repository.put(&layer, &bundle)?;
+        self.repository.push_bytes(&layer, &bundle)?;
         let config = Descriptor::from_content(media_type::EMPTY, b"{}");
-        self.repository.put(&config, b"{}")?;
+        self.repository.push_bytes(&config, b"{}")?;
         let content = ("dev.sigstore.bundle.content".to_owned(), "dsse-envelope".to_owned());
         let manifest = to_json(&Manifest {
             schema_version: 2,
@@ -181,7 +181,7 @@ impl<'a> Signatures<'a> {
             "rootfs": {"type": "layers", "diff_ids": digests},
         }))?;
         let described = Descriptor::from_content(media_type::CONFIG, &config);
-        self.repository.put(&described, &config)?;
+        self.repository.push_bytes(&described, &config)?;
         let manifest = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),

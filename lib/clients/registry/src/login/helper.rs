@@ -1,5 +1,4 @@
-//! Docker's credential helpers: a program reads a registry's name and prints
-//! who we are there
+//! Runs Docker credential helpers, which read a registry name and print its credentials
 //! ([docker/docker-credential-helpers](https://github.com/docker/docker-credential-helpers#development)).
 
 use std::process::Command;
@@ -11,37 +10,37 @@ use serde::Deserialize;
 
 use super::Login;
 
-/// Why it cannot be told who we are.
+/// A failure to look up registry credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The file with the logins is none.
+    /// The Docker configuration file is invalid.
     #[error("{0}")]
     Config(String),
     /// A helper cannot be run.
     #[error(transparent)]
     Run(#[from] process::Error),
-    /// A helper was not done in time.
+    /// A helper timed out.
     #[error("{program}: not finished after {} s", after.as_secs())]
-    Slow {
-        /// The program.
+    TimedOut {
+        /// The name of the helper program.
         program: String,
-        /// How long it had.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// A helper failed, or what it printed makes no sense.
-    #[error("{program}: {why}")]
+    /// A helper failed or printed invalid output.
+    #[error("{program}: {reason}")]
     Failed {
-        /// The program.
+        /// The name of the helper program.
         program: String,
-        /// What it said, or what is wrong with it.
-        why: String,
+        /// The helper's error message, or the reason why its name or output is invalid.
+        reason: String,
     },
 }
 
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
-            Self::Slow { .. } => FaultKind::Unavailable,
+            Self::TimedOut { .. } => FaultKind::Unavailable,
             Self::Run(error) => error.kind(),
             Self::Config(_) | Self::Failed { .. } => FaultKind::Invalid,
         }
@@ -50,36 +49,36 @@ impl Fault for Error {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer {
+struct HelperOutput {
     username: String,
     secret: String,
 }
 
-/// What the helper says to have no such login; it says so on its standard output.
-const UNKNOWN: &str = "credentials not found";
+/// The message that a helper prints on standard output if it has no credentials for a server.
+const NOT_FOUND_MESSAGE: &str = "credentials not found";
 
-/// Asks a helper who we are to a server; `None` if it does not know.
+/// Requests the credentials for `server` from a helper; `None` if it has none.
 pub(crate) fn get(name: &str, server: &str, timeout: Duration) -> Result<Option<Login>, Error> {
     let program = format!("docker-credential-{name}");
-    let failed = |why: &str| Error::Failed { program: program.clone(), why: why.to_owned() };
-    // A name with a slash would be a program anywhere.
+    let failed = |reason: &str| Error::Failed { program: program.clone(), reason: reason.to_owned() };
+    // A name with a slash could select a program at any path.
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
         return Err(failed("not a valid helper name"));
     }
     let limits =
         RunOptions { input: server.into(), max_output_bytes: 64 << 10, ..RunOptions::with_timeout(timeout) };
-    let done = process::run(Command::new(&program).arg("get"), &limits)?;
-    match done.exit {
+    let output = process::run(Command::new(&program).arg("get"), &limits)?;
+    match output.exit {
         ProcessExit::Code(0) => {}
-        ProcessExit::TimedOut => return Err(Error::Slow { program, after: timeout }),
+        ProcessExit::TimedOut => return Err(Error::TimedOut { program, after: timeout }),
         _ => {
-            let said = String::from_utf8_lossy(&done.stdout);
-            let said = said.lines().next().unwrap_or_default().trim();
-            return if said.contains(UNKNOWN) { Ok(None) } else { Err(failed(said)) };
+            let message = String::from_utf8_lossy(&output.stdout);
+            let message = message.lines().next().unwrap_or_default().trim();
+            return if message.contains(NOT_FOUND_MESSAGE) { Ok(None) } else { Err(failed(message)) };
         }
     }
-    let Answer { username, secret } =
-        serde_json::from_slice(&done.stdout).map_err(|_| failed("its output is not a login"))?;
+    let HelperOutput { username, secret } =
+        serde_json::from_slice(&output.stdout).map_err(|_| failed("its output is not a login"))?;
     Ok(Some(match username.as_str() {
         "<token>" => Login::Identity(secret),
         _ => Login::Password { user: username, password: secret },

@@ -1,4 +1,4 @@
-//! Docker's `config.json`.
+//! Reads registry credentials from Docker's `config.json`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,19 +9,19 @@ use serde::Deserialize;
 
 use super::{Error, helper};
 
-/// How one registry knows us.
+/// The credentials for one registry.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Login {
-    /// By name and password.
+    /// A user name and password.
     Password {
-        /// The name.
+        /// The user name.
         user: String,
-        /// The password, or what is used in its place.
+        /// The password, or a token that is used as one.
         password: String,
     },
-    /// By a token that the registry's token server takes for new ones (`identitytoken`).
+    /// A refresh token that the token server exchanges for access tokens (`identitytoken`).
     Identity(String),
-    /// By a token that the registry itself takes (`registrytoken`).
+    /// A bearer token that the registry accepts directly (`registrytoken`).
     Token(String),
 }
 
@@ -31,11 +31,11 @@ impl fmt::Debug for Login {
     }
 }
 
-/// How each registry knows us.
+/// The credentials for all registries, from explicit logins and Docker configuration files.
 #[derive(Clone, Debug, Default)]
 pub struct Logins {
-    given: Vec<(String, Login)>,
-    /// Where one has nothing to say, the next is asked.
+    explicit: Vec<(String, Login)>,
+    /// The configuration files, searched in order until one has credentials.
     configs: Vec<Config>,
 }
 
@@ -53,9 +53,9 @@ struct Config {
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct Auth {
-    /// Name and password with a colon between them, base64.
+    /// `user:password`, encoded as base64.
     #[serde(rename = "auth")]
-    both: String,
+    encoded: String,
     username: String,
     password: String,
     identitytoken: String,
@@ -69,51 +69,56 @@ impl fmt::Debug for Auth {
 }
 
 impl Logins {
-    /// Those of a `config.json`.
+    /// Parses the credentials of one `config.json`.
     ///
     /// # Errors
-    /// As [`Logins::read`].
+    /// See [`Logins::add_config`].
     pub fn parse(config: &[u8]) -> Result<Self, Error> {
         let mut logins = Self::default();
-        logins.read(config)?;
+        logins.add_config(config)?;
         Ok(logins)
     }
 
-    /// Adds what a `config.json` knows that those before do not. What else is in it is passed over.
+    /// Adds a `config.json` with lower precedence than the earlier ones. Unrelated keys are ignored.
     ///
     /// # Errors
-    /// [`Error::Config`] if it is none. The message does not quote it.
-    pub fn read(&mut self, config: &[u8]) -> Result<(), Error> {
-        let wrong =
+    /// Returns [`Error::Config`] if the file is invalid. The message does not quote its content.
+    pub fn add_config(&mut self, config: &[u8]) -> Result<(), Error> {
+        let invalid =
             |line, column| Error::Config(format!("line {line} column {column}: not a Docker config.json"));
-        // serde takes a list for a struct without fields.
+        // serde would accept a JSON array as a struct whose fields all have defaults.
         if !config.trim_ascii_start().starts_with(b"{") {
-            return Err(wrong(1, 1));
+            return Err(invalid(1, 1));
         }
-        let config = serde_json::from_slice(config).map_err(|error| wrong(error.line(), error.column()))?;
+        let config = serde_json::from_slice(config).map_err(|error| invalid(error.line(), error.column()))?;
         self.configs.push(config);
         Ok(())
     }
 
-    /// Adds a login that wins over those of the file.
+    /// Adds a login that takes precedence over the configuration files.
     pub fn add(&mut self, registry: &str, login: Login) {
-        self.given.push((host(registry).to_owned(), login));
+        self.explicit.push((normalize_registry(registry).to_owned(), login));
     }
 
-    /// How a registry knows us for one of its repositories; `None` if it does not.
+    /// Looks up the credentials for a repository of a registry; `None` if there are none.
     ///
-    /// A helper named for the registry wins over what is written down, that over
-    /// the store of all others. An entry for `registry/path` is for what is below it.
+    /// A helper in `credHelpers` takes precedence over an entry in `auths`, and that over `credsStore`. An
+    /// entry for `registry/path` applies to the repositories below that path.
     ///
     /// # Errors
-    /// Fails if a helper cannot be run, is not done in time, or says nonsense.
-    pub fn of(&self, registry: &str, repository: &str, timeout: Duration) -> Result<Option<Login>, Error> {
-        let registry = host(registry);
-        if let Some((_, login)) = self.given.iter().find(|(name, _)| name == registry) {
+    /// Fails if a helper cannot be run, times out, or prints invalid output.
+    pub fn lookup(
+        &self,
+        registry: &str,
+        repository: &str,
+        timeout: Duration,
+    ) -> Result<Option<Login>, Error> {
+        let registry = normalize_registry(registry);
+        if let Some((_, login)) = self.explicit.iter().find(|(name, _)| name == registry) {
             return Ok(Some(login.clone()));
         }
         for config in &self.configs {
-            if let Some(login) = config.of(registry, repository, timeout)? {
+            if let Some(login) = config.lookup(registry, repository, timeout)? {
                 return Ok(Some(login));
             }
         }
@@ -122,17 +127,17 @@ impl Logins {
 }
 
 impl Config {
-    fn of(&self, registry: &str, repository: &str, timeout: Duration) -> Result<Option<Login>, Error> {
-        let named = self.cred_helpers.iter().find(|(name, _)| host(name) == registry);
-        if let Some((name, program)) = named {
+    fn lookup(&self, registry: &str, repository: &str, timeout: Duration) -> Result<Option<Login>, Error> {
+        let registry_helper = self.cred_helpers.iter().find(|(name, _)| normalize_registry(name) == registry);
+        if let Some((name, program)) = registry_helper {
             return helper::get(program, name, timeout);
         }
-        if let Some(login) = self.written(registry, repository)? {
+        if let Some(login) = self.lookup_in_auths(registry, repository)? {
             return Ok(Some(login));
         }
         match self.creds_store.as_str() {
             "" => Ok(None),
-            // Docker's own registry is kept under the address of its first version.
+            // Docker Hub's credentials are stored under its v1 API address.
             program if registry == "docker.io" => {
                 helper::get(program, "https://index.docker.io/v1/", timeout)
             }
@@ -140,11 +145,11 @@ impl Config {
         }
     }
 
-    fn written(&self, registry: &str, repository: &str) -> Result<Option<Login>, Error> {
+    fn lookup_in_auths(&self, registry: &str, repository: &str) -> Result<Option<Login>, Error> {
         let mut name = format!("{registry}/{repository}");
         loop {
-            let found = self.auths.iter().filter(|(key, _)| host(key) == name);
-            for (key, auth) in found {
+            let entries = self.auths.iter().filter(|(key, _)| normalize_registry(key) == name);
+            for (key, auth) in entries {
                 let login = auth.login(key)?;
                 if login.is_some() {
                     return Ok(login);
@@ -159,29 +164,30 @@ impl Config {
 }
 
 impl Auth {
-    /// What it says; `None` if nothing, as where a helper keeps it. `key` names it in messages.
+    /// Returns the entry's credentials; `None` if it is empty, as when a helper stores them. `key` names the
+    /// entry in messages.
     fn login(&self, key: &str) -> Result<Option<Login>, Error> {
         let password = |user: &str, password: &str| {
             Some(Login::Password { user: user.to_owned(), password: password.to_owned() })
         };
-        let both = || {
-            let both = String::from_utf8(BASE64.decode(self.both.trim().as_bytes()).ok()?).ok()?;
-            // Docker pads with zeros now and then.
-            let (user, secret) = both.trim_end_matches('\0').split_once(':')?;
+        let decode = || {
+            let pair = String::from_utf8(BASE64.decode(self.encoded.trim().as_bytes()).ok()?).ok()?;
+            // Docker sometimes pads the value with zero bytes.
+            let (user, secret) = pair.trim_end_matches('\0').split_once(':')?;
             password(user, secret)
         };
         Ok(match self {
             Self { identitytoken: token, .. } if !token.is_empty() => Some(Login::Identity(token.clone())),
             Self { registrytoken: token, .. } if !token.is_empty() => Some(Login::Token(token.clone())),
             Self { username, .. } if !username.is_empty() => password(username, &self.password),
-            Self { both, .. } if both.is_empty() => None,
-            _ => Some(both().ok_or_else(|| Error::Config(format!("the auth of {key} is invalid")))?),
+            Self { encoded, .. } if encoded.is_empty() => None,
+            _ => Some(decode().ok_or_else(|| Error::Config(format!("the auth of {key} is invalid")))?),
         })
     }
 }
 
-/// A key of the file as a registry's name, with a path if it has one.
-fn host(key: &str) -> &str {
+/// Normalizes a key of the file to a registry name, keeping any repository path.
+fn normalize_registry(key: &str) -> &str {
     let name = key.strip_prefix("https://").or_else(|| key.strip_prefix("http://")).unwrap_or(key);
     let name = name.trim_end_matches('/');
     let name = name.strip_suffix("/v1").or_else(|| name.strip_suffix("/v2")).unwrap_or(name);
@@ -195,17 +201,17 @@ fn host(key: &str) -> &str {
 mod tests {
     use super::*;
 
-    const SOON: Duration = Duration::from_secs(5);
+    const TIMEOUT: Duration = Duration::from_secs(5);
 
     fn user(logins: &Logins, registry: &str, repository: &str) -> Option<String> {
-        match logins.of(registry, repository, SOON).unwrap()? {
+        match logins.lookup(registry, repository, TIMEOUT).unwrap()? {
             Login::Password { user, password } => Some(format!("{user}:{password}")),
             Login::Identity(token) | Login::Token(token) => Some(token),
         }
     }
 
     #[test]
-    fn a_registry_is_found_however_its_name_is_written() {
+    fn finds_a_registry_under_any_spelling() {
         // The auths are those of `a:1`, `b:2`, `c:3` and `d:x:y`.
         let logins = Logins::parse(
             br#"{"auths":{
@@ -228,20 +234,20 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_wins_over_the_file() {
+    fn explicit_logins_override_the_file() {
         let mut logins = Logins::parse(br#"{"auths":{"a.lan":{"auth":"YTox"}}}"#).unwrap();
         logins.add("a.lan", Login::Password { user: "me".into(), password: "p".into() });
         assert_eq!(user(&logins, "a.lan", "x").as_deref(), Some("me:p"));
     }
 
     #[test]
-    fn a_broken_file_is_refused_and_no_secret_is_shown() {
+    fn rejects_an_invalid_file_without_showing_secrets() {
         for broken in ["", "[]", r#"{"auths":{"a":{"auth":5}}}"#, r#"{"auths":{"a":{"auth":"secret"#] {
             let error = Logins::parse(broken.as_bytes()).unwrap_err();
             assert!(!error.to_string().contains("secret"), "{error}");
         }
         let logins = Logins::parse(br#"{"auths":{"a.lan":{"auth":"!secret!"}}}"#).unwrap();
-        let error = logins.of("a.lan", "x", SOON).unwrap_err();
+        let error = logins.lookup("a.lan", "x", TIMEOUT).unwrap_err();
         assert_eq!(error.to_string(), "the auth of a.lan is invalid");
         assert!(!format!("{logins:?}").contains("secret"));
     }

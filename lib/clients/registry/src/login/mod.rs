@@ -1,8 +1,8 @@
-//! Who we are to registries, as Docker keeps it.
+//! Registry credentials in Docker's format, and connection settings.
 //!
-//! [`Logins`] reads Docker's `config.json` (Podman's `auth.json` is the same):
-//! names and passwords, and the programs that know more of them. [`Access`] is
-//! all a person says about how registries are reached.
+//! [`Logins`] reads Docker's `config.json` (Podman's `auth.json` has the same format), with its user names,
+//! passwords and credential helpers. [`RegistryConfig`] holds all the user's settings for reaching
+//! registries.
 //!
 //! ```
 //! use std::time::Duration;
@@ -21,22 +21,21 @@ use std::time::{Duration, Instant};
 pub use helper::Error;
 pub use logins::{Login, Logins};
 
-/// How registries are reached.
+/// The settings for connecting to registries.
 #[derive(Clone, Debug)]
-pub struct Access {
-    /// Who we are.
+pub struct RegistryConfig {
+    /// The credentials.
     pub logins: Logins,
-    /// The certificate authorities that are believed, PEM; `None` for the machine's.
-    pub authorities: Option<Vec<u8>>,
-    /// Registries that speak without TLS, such as `10.0.0.5:5000`. Those of
-    /// this machine need not be named.
-    pub plain: Vec<String>,
-    /// When all has to be over.
+    /// The trusted certificate authorities as PEM; `None` uses the system's.
+    pub ca_pem: Option<Vec<u8>>,
+    /// Registries that use plain HTTP, such as `10.0.0.5:5000`. Those on localhost need not be listed.
+    pub plain_http_hosts: Vec<String>,
+    /// The deadline for all operations.
     pub deadline: Instant,
-    /// How long an answer may take, and a transfer stand still.
-    pub stall: Duration,
-    /// How often something is tried that gets no further.
-    pub tries: u32,
-    /// All registries together get no more requests a second; `None` for no such limit.
-    pub rate: Option<u32>,
+    /// The maximum time to wait for a response or for progress in a transfer.
+    pub stall_timeout: Duration,
+    /// The maximum number of attempts without progress.
+    pub max_attempts: u32,
+    /// The maximum requests per second across all registries; `None` means no limit.
+    pub rate_limit: Option<u32>,
 }
