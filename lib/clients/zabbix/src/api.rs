@@ -1,4 +1,4 @@
-//! The API, as 6.0 and later speak it.
+//! A client for the JSON-RPC API of Zabbix 6.0 and later.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,17 +12,16 @@ use serde_json::{Value, json};
 
 use crate::{Error, Result};
 
-/// No answer is longer.
-const ANSWER_BYTES: u64 = 256 << 20;
-/// The first pause between tries, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+const MAX_RESPONSE_BYTES: u64 = 256 << 20;
+/// The initial and the maximum delay between retries.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
-/// Who we are.
+/// The credentials for the API.
 #[derive(Clone)]
 pub enum Login {
-    /// By a token that somebody made for us.
+    /// An API token.
     Token(String),
-    /// By name and password.
+    /// A user name and a password.
     Password(String, String),
 }
 
@@ -32,32 +31,32 @@ impl fmt::Debug for Login {
     }
 }
 
-/// How long it may take.
+/// The timeouts and retry limit of API calls.
 #[derive(Clone, Debug)]
-pub struct Patience {
-    /// One answer.
-    pub attempt: Duration,
-    /// How often a question is tried.
-    pub tries: u32,
-    /// When all has to be over.
+pub struct RetryPolicy {
+    /// The timeout of one request.
+    pub request_timeout: Duration,
+    /// The maximum number of attempts per query.
+    pub max_attempts: u32,
+    /// The deadline for all calls.
     pub deadline: Instant,
-    /// Tells that the end was asked for.
+    /// Signals that a stop was requested.
     pub stop: Arc<StopSignal>,
 }
 
-/// The API of one server. A session it had to begin ends with it.
+/// An API client for one server. If it logged in with a password, it logs out when it is dropped.
 #[derive(Debug)]
 pub struct Api {
     client: Client,
     url: String,
-    patience: Patience,
+    retry_policy: RetryPolicy,
     version: (u32, u32),
     token: Token,
 }
 
 enum Token {
     None,
-    Given(String),
+    Api(String),
     Session(String),
 }
 
@@ -68,13 +67,13 @@ impl fmt::Debug for Token {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct RpcResponse {
     result: Option<Value>,
-    error: Option<Refusal>,
+    error: Option<RpcError>,
 }
 
 #[derive(Deserialize)]
-struct Refusal {
+struct RpcError {
     #[serde(default)]
     message: String,
     #[serde(default)]
@@ -82,85 +81,90 @@ struct Refusal {
 }
 
 impl Api {
-    /// Asks the front end at `url` for its version, and logs in.
+    /// Queries the version of the front end at `url`, and logs in.
     ///
     /// # Errors
-    /// Fails if nobody answers, it is older than 6.0, or does not let us in.
-    pub fn open(client: Client, url: &str, login: Login, patience: Patience) -> Result<Self> {
+    /// Fails if the server does not respond, is older than 6.0, or rejects the login.
+    pub fn open(client: Client, url: &str, login: Login, retry_policy: RetryPolicy) -> Result<Self> {
         let url = format!("{url}/api_jsonrpc.php");
-        let mut api = Self { client, url, patience, version: (0, 0), token: Token::None };
-        let told = api.ask("apiinfo.version", &json!({}))?;
-        let mut numbers = told.as_str().unwrap_or_default().split('.').map_while(|part| part.parse().ok());
+        let mut api = Self { client, url, retry_policy, version: (0, 0), token: Token::None };
+        let version = api.query("apiinfo.version", &json!({}))?;
+        let mut numbers = version.as_str().unwrap_or_default().split('.').map_while(|part| part.parse().ok());
         api.version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
         if api.version < (6, 0) {
-            return Err(Error::Refused(format!("Zabbix {told}: only 6.0 and later are supported")));
+            return Err(Error::Rejected(format!("Zabbix {version}: only 6.0 and later are supported")));
         }
         api.token = match login {
-            Login::Token(token) => Token::Given(token),
+            Login::Token(token) => Token::Api(token),
             Login::Password(user, password) => {
-                let session = api.ask("user.login", &json!({"username": user, "password": password}))?;
-                let session = session.as_str().ok_or_else(|| Error::Garbled("no session".to_owned()))?;
+                let session = api.query("user.login", &json!({"username": user, "password": password}))?;
+                let session =
+                    session.as_str().ok_or_else(|| Error::MalformedResponse("no session".to_owned()))?;
                 Token::Session(session.to_owned())
             }
         };
         Ok(api)
     }
 
-    /// Whether hosts and templates have groups of their own (6.2 and later).
-    pub fn splits_groups(&self) -> bool {
+    /// Whether template groups are separate from host groups (6.2 and later).
+    pub fn has_template_groups(&self) -> bool {
         self.version >= (6, 2)
     }
 
-    /// Asks for something; tried again where that may help.
+    /// Calls a method that is safe to repeat, and retries it after transient errors.
     ///
     /// # Errors
-    /// Fails if nobody answers, or the answer is no.
-    pub fn ask(&self, method: &str, params: &Value) -> Result<Value> {
-        let mut tried = 0;
+    /// Fails if the server does not respond or returns an error.
+    pub fn query(&self, method: &str, params: &Value) -> Result<Value> {
+        let mut attempts = 0;
         loop {
-            let until = Instant::now() + self.patience.attempt;
-            let error = match self.call(method, params, until) {
+            let deadline = Instant::now() + self.retry_policy.request_timeout;
+            let error = match self.call(method, params, deadline) {
                 Err(error) if error.kind() == FaultKind::Unavailable => error,
-                answer => return answer,
+                result => return result,
             };
-            tried += 1;
-            let pause = process::backoff_delay(PAUSES.0, PAUSES.1, tried);
-            let late = pause >= self.patience.deadline.saturating_duration_since(Instant::now());
-            if tried >= self.patience.tries || late || self.patience.stop.sleep(pause) {
+            attempts += 1;
+            let delay = process::backoff_delay(BACKOFF_RANGE.0, BACKOFF_RANGE.1, attempts);
+            let passes_deadline =
+                delay >= self.retry_policy.deadline.saturating_duration_since(Instant::now());
+            if attempts >= self.retry_policy.max_attempts
+                || passes_deadline
+                || self.retry_policy.stop.sleep(delay)
+            {
                 return Err(error);
             }
         }
     }
 
-    /// Has something done: it is tried once, and may take all the time there is. Who links a host to
-    /// large templates waits long.
+    /// Calls a method that changes the server. It is never retried and may run until the deadline, because
+    /// linking a host to large templates is slow.
     ///
     /// # Errors
-    /// As [`Api::ask`].
-    pub fn change(&self, method: &str, params: &Value) -> Result<Value> {
-        self.call(method, params, self.patience.deadline)
+    /// As [`Api::query`].
+    pub fn mutate(&self, method: &str, params: &Value) -> Result<Value> {
+        self.call(method, params, self.retry_policy.deadline)
     }
 
-    fn call(&self, method: &str, params: &Value, until: Instant) -> Result<Value> {
-        let mut question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
+    fn call(&self, method: &str, params: &Value, deadline: Instant) -> Result<Value> {
+        let mut body = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         let mut request = Request::new("POST", &self.url).header("content-type", "application/json-rpc");
-        if let Token::Given(token) | Token::Session(token) = &self.token {
-            // 6.0 knows no header, 7.2 no member.
+        if let Token::Api(token) | Token::Session(token) = &self.token {
+            // 6.0 does not accept the `Authorization` header, and 7.2 does not accept the `auth` member.
             if self.version >= (6, 4) {
                 request = request.header("authorization", &format!("Bearer {token}"));
             } else {
-                question["auth"] = token.clone().into();
+                body["auth"] = token.clone().into();
             }
         }
-        let until = until.min(self.patience.deadline);
-        let answer = self.client.send(&request.body(question.to_string()), until)?.error_for_status()?;
-        let answer: Answer = answer.json(ANSWER_BYTES)?;
-        match (answer.result, answer.error) {
-            (_, Some(Refusal { message, data })) => {
-                Err(Error::Refused(if data.is_empty() { message } else { data }))
+        let deadline = deadline.min(self.retry_policy.deadline);
+        let response = self.client.send(&request.body(body.to_string()), deadline)?.error_for_status()?;
+        let response: RpcResponse = response.json(MAX_RESPONSE_BYTES)?;
+        match (response.result, response.error) {
+            (_, Some(RpcError { message, data })) => {
+                Err(Error::Rejected(if data.is_empty() { message } else { data }))
             }
             (Some(result), None) => Ok(result),
-            (None, None) => Err(Error::Garbled("neither a result nor an error".to_owned())),
+            (None, None) => Err(Error::MalformedResponse("neither a result nor an error".to_owned())),
         }
     }
 }
@@ -168,8 +172,8 @@ impl Api {
 impl Drop for Api {
     fn drop(&mut self) {
         if matches!(self.token, Token::Session(_)) {
-            // It would end by itself some day.
-            let _ = self.call("user.logout", &json!([]), Instant::now() + self.patience.attempt);
+            // A failed logout is harmless: the session expires eventually.
+            let _ = self.call("user.logout", &json!([]), Instant::now() + self.retry_policy.request_timeout);
         }
     }
 }

@@ -1,33 +1,33 @@
-//! What went wrong, and whether another try could help.
+//! Errors of the Zabbix client, classified by whether a retry could help.
 
 use std::io;
 
 use fault::{Fault, FaultKind};
 
-/// What this crate's functions return.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why there is no answer, or no good one.
+/// A failed exchange with a Zabbix server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nobody there, or the conversation broke off.
-    #[error("{}", said(.0))]
+    /// The server is unreachable, or the connection broke.
+    #[error("{}", describe_io_error(.0))]
     Network(#[from] io::Error),
-    /// Certificates, keys, or who is there.
+    /// A certificate or key is unusable, or the TLS handshake failed.
     #[error("{0}")]
     Tls(String),
-    /// This is no Zabbix server.
+    /// The response does not follow the Zabbix protocol.
     #[error("unexpected answer: {0}")]
-    Garbled(String),
-    /// The server takes nothing of the kind; in its words.
+    MalformedResponse(String),
+    /// The server rejected the whole request. Holds its message.
     #[error("{0}")]
-    Refused(String),
-    /// The API could not be asked.
+    Rejected(String),
+    /// The HTTP request to the API failed.
     #[error(transparent)]
     Http(#[from] http_client::Error),
 }
 
-fn said(error: &io::Error) -> String {
+fn describe_io_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         io::ErrorKind::UnexpectedEof => "the server closed the connection without an answer".to_owned(),
@@ -41,17 +41,20 @@ impl Fault for Error {
         match self {
             Self::Network(_) => FaultKind::Unavailable,
             Self::Http(error) => error.kind(),
-            Self::Tls(_) | Self::Garbled(_) | Self::Refused(_) => FaultKind::Invalid,
+            Self::Tls(_) | Self::MalformedResponse(_) | Self::Rejected(_) => FaultKind::Invalid,
         }
     }
 
     fn hint(&self) -> Option<String> {
         match self {
-            // How a server ends a conversation it wants encrypted, or with somebody it does not know.
+            // A server closes the connection silently if it requires TLS or does not allow the client's
+            // address.
             Self::Network(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Some("the server may require TLS, or not allow this address: see its log".to_owned())
             }
-            Self::Tls(why) if !why.starts_with("certificate") => Some("see the server's log".to_owned()),
+            Self::Tls(message) if !message.starts_with("certificate") => {
+                Some("see the server's log".to_owned())
+            }
             Self::Http(error) => error.hint(),
             _ => None,
         }

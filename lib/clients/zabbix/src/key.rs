@@ -1,10 +1,10 @@
-//! Item keys, letter by letter as Zabbix writes them: that is how it compares them.
+//! Builds item keys with exactly the quoting that Zabbix uses, because Zabbix compares keys as strings.
 
 use std::str::FromStr;
 
-/// A parameter of an item key, in quotes where Zabbix itself would put them and only there; none if
-/// no key can have it: quotes cannot end in a backslash.
-pub fn parameter(text: &str) -> Option<String> {
+/// Formats a key parameter, quoted only where Zabbix would quote it. Returns `None` if it needs quotes and
+/// ends in a backslash, which a key cannot represent.
+pub fn quote_parameter(text: &str) -> Option<String> {
     if text.starts_with(['"', ' ', '[']) || text.contains([',', ']']) {
         quoted(text)
     } else {
@@ -16,67 +16,67 @@ fn quoted(text: &str) -> Option<String> {
     (!text.ends_with('\\')).then(|| format!("\"{}\"", text.replace('"', "\\\"")))
 }
 
-/// A text with names in braces, which stand for what a record has under them.
+/// A text template whose `{name}` placeholders stand for fields of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pattern(Vec<Piece>);
+pub struct Template(Vec<Segment>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
+enum Segment {
     Text(String),
     Field(String),
 }
 
-impl FromStr for Pattern {
+impl FromStr for Template {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (mut pieces, mut rest) = (Vec::new(), text);
+        let (mut segments, mut rest) = (Vec::new(), text);
         while let Some((before, after)) = rest.split_once('{') {
             let (name, after) = after.split_once('}').ok_or_else(|| format!("`{text}` lacks a `}}`"))?;
-            // Zabbix's own macros stay.
-            let piece = if name.starts_with(['$', '#']) {
-                Piece::Text(format!("{{{name}}}"))
+            // Zabbix macros, `{$…}` and `{#…}`, are kept as literal text.
+            let segment = if name.starts_with(['$', '#']) {
+                Segment::Text(format!("{{{name}}}"))
             } else {
-                Piece::Field(name.to_owned())
+                Segment::Field(name.to_owned())
             };
-            pieces.extend([Piece::Text(before.to_owned()), piece]);
+            segments.extend([Segment::Text(before.to_owned()), segment]);
             rest = after;
         }
-        pieces.push(Piece::Text(rest.to_owned()));
-        pieces.retain(|piece| *piece != Piece::Text(String::new()));
-        Ok(Self(pieces))
+        segments.push(Segment::Text(rest.to_owned()));
+        segments.retain(|segment| *segment != Segment::Text(String::new()));
+        Ok(Self(segments))
     }
 }
 
-impl Pattern {
-    /// The names in braces.
+impl Template {
+    /// Returns the names of the placeholders.
     pub fn fields(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|piece| match piece {
-            Piece::Field(name) => Some(name.as_str()),
-            Piece::Text(_) => None,
+        self.0.iter().filter_map(|segment| match segment {
+            Segment::Field(name) => Some(name.as_str()),
+            Segment::Text(_) => None,
         })
     }
 
-    /// The text, with what `field` says in the place of names.
-    pub fn fill(&self, field: impl Fn(&str) -> String) -> String {
-        let pieces = self.0.iter().map(|piece| match piece {
-            Piece::Text(text) => text.clone(),
-            Piece::Field(name) => field(name),
+    /// Replaces each placeholder with the value that `field` returns for its name.
+    pub fn render(&self, field: impl Fn(&str) -> String) -> String {
+        let segments = self.0.iter().map(|segment| match segment {
+            Segment::Text(text) => text.clone(),
+            Segment::Field(name) => field(name),
         });
-        pieces.collect()
+        segments.collect()
     }
 }
 
-/// How keys are made of records: `bareplane[{metric},{id}]`. A parameter in quotes always has them,
-/// as it does in Zabbix.
+/// A template for item keys, such as `bareplane[{metric},{id}]`. As in Zabbix, a parameter that is quoted in
+/// the template is always quoted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key {
-    name: Pattern,
-    /// Each with whether it always is in quotes.
-    parameters: Vec<(Pattern, bool)>,
+pub struct KeyTemplate {
+    name: Template,
+    /// Each parameter's template, and whether it is always quoted.
+    parameters: Vec<(Template, bool)>,
 }
 
-impl FromStr for Key {
+impl FromStr for KeyTemplate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -84,29 +84,29 @@ impl FromStr for Key {
             return Ok(Self { name: text.parse()?, parameters: Vec::new() });
         };
         let inner = rest.strip_suffix(']').ok_or_else(|| format!("`{text}` lacks a `]` at its end"))?;
-        let parameters = inner.split(',').map(|one| {
-            let in_quotes = one.strip_prefix('"').and_then(|one| one.strip_suffix('"'));
-            Ok((in_quotes.unwrap_or(one).parse()?, in_quotes.is_some()))
+        let parameters = inner.split(',').map(|parameter| {
+            let in_quotes = parameter.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+            Ok((in_quotes.unwrap_or(parameter).parse()?, in_quotes.is_some()))
         });
         let parameters = parameters.collect::<Result<_, String>>()?;
         Ok(Self { name: name.parse()?, parameters })
     }
 }
 
-impl Key {
-    /// The key of a record, whose fields `field` knows.
+impl KeyTemplate {
+    /// Builds a record's key. `field` returns the value of the record's field with a given name.
     ///
     /// # Errors
-    /// Says what cannot stand in a key.
-    pub fn fill(&self, field: impl Fn(&str) -> String) -> Result<String, String> {
-        let mut key = self.name.fill(&field);
+    /// Fails if the key name or a parameter cannot be represented.
+    pub fn render(&self, field: impl Fn(&str) -> String) -> Result<String, String> {
+        let mut key = self.name.render(&field);
         if key.is_empty() || !key.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c)) {
             return Err(format!("`{key}` is not a valid key name: use letters, digits, `_`, `-` and `.`"));
         }
-        for (number, (pattern, in_quotes)) in self.parameters.iter().enumerate() {
-            let text = pattern.fill(&field);
-            key.push(if number == 0 { '[' } else { ',' });
-            key += &(if *in_quotes { quoted(&text) } else { parameter(&text) }).ok_or_else(|| {
+        for (index, (template, in_quotes)) in self.parameters.iter().enumerate() {
+            let text = template.render(&field);
+            key.push(if index == 0 { '[' } else { ',' });
+            key += &(if *in_quotes { quoted(&text) } else { quote_parameter(&text) }).ok_or_else(|| {
                 format!("`{text}` cannot be part of a key: it needs quotes and ends in a backslash")
             })?;
         }
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_zabbix_would_quote_is_quoted() {
+    fn quotes_parameters_only_where_zabbix_does() {
         for (text, key) in [
             ("/redfish/v1/Chassis/1#/Fans/0", "/redfish/v1/Chassis/1#/Fans/0"),
             ("Lüfter 1", "Lüfter 1"),
@@ -136,26 +136,26 @@ mod tests {
             ("[a", "\"[a\""),
             ("C:\\", "C:\\"),
         ] {
-            assert_eq!(parameter(text).as_deref(), Some(key));
+            assert_eq!(quote_parameter(text).as_deref(), Some(key));
         }
-        assert_eq!(parameter("a,\\"), None);
+        assert_eq!(quote_parameter("a,\\"), None);
     }
 
     #[test]
-    fn macros_of_zabbix_itself_are_text() {
-        let text: Pattern = "{$BMC}/{rack}".parse().unwrap();
+    fn keeps_zabbix_macros_as_text() {
+        let text: Template = "{$BMC}/{rack}".parse().unwrap();
         assert_eq!(text.fields().collect::<Vec<_>>(), ["rack"]);
-        assert_eq!(text.fill(|_| "r7".to_owned()), "{$BMC}/r7");
+        assert_eq!(text.render(|_| "r7".to_owned()), "{$BMC}/r7");
     }
 
     #[test]
-    fn a_key_is_filled_piece_by_piece_and_quoted_as_a_whole() {
-        let key: Key = "a.{x}[p-{y},{z}]".parse().unwrap();
+    fn quotes_a_parameter_after_substitution() {
+        let key: KeyTemplate = "a.{x}[p-{y},{z}]".parse().unwrap();
         let field = |name: &str| if name == "y" { "1,2".to_owned() } else { name.to_owned() };
-        assert_eq!(key.fill(field).unwrap(), "a.x[\"p-1,2\",z]");
-        assert!(key.fill(|_| "ä".to_owned()).is_err(), "the name itself takes no such letter");
-        let key: Key = "a[\"{x}\",b]".parse().unwrap();
-        assert_eq!(key.fill(field).unwrap(), "a[\"x\",b]", "items made by hand may have more quotes");
-        assert!("a[{b]".parse::<Key>().is_err() && "a[b".parse::<Key>().is_err());
+        assert_eq!(key.render(field).unwrap(), "a.x[\"p-1,2\",z]");
+        assert!(key.render(|_| "ä".to_owned()).is_err(), "a key name must be ASCII");
+        let key: KeyTemplate = "a[\"{x}\",b]".parse().unwrap();
+        assert_eq!(key.render(field).unwrap(), "a[\"x\",b]", "quotes in the template are kept");
+        assert!("a[{b]".parse::<KeyTemplate>().is_err() && "a[b".parse::<KeyTemplate>().is_err());
     }
 }

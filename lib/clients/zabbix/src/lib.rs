@@ -1,34 +1,34 @@
-//! Zabbix: its item keys, its senders' protocol, and its API as 6.0 and 7.0 speak it.
+//! A Zabbix client: item keys, the sender (trapper) protocol, and the JSON-RPC API of 6.0 and 7.0.
 //!
-//! A [`Sender`] gives [`Value`]s to the first server or proxy that answers, and counts what was
-//! taken. [`Part`] says which item a metric belongs to: whoever discovers items and whoever sends
-//! their values has to say the same.
+//! A [`Sender`] sends [`Value`]s to the first server or proxy that responds, and returns how many were
+//! processed. [`Api`] calls the front end. [`KeyTemplate`] and [`MetricItem`] map a metric to its item, so
+//! that discovery and sending agree on the keys.
 //!
 //! ```
-//! let key: zabbix::Key = "fan[{metric},{id}]".parse().unwrap();
+//! let key: zabbix::KeyTemplate = "fan[{metric},{id}]".parse().unwrap();
 //! let text = |name: &str| if name == "id" { "Fan 1, left".to_owned() } else { "rpm".to_owned() };
-//! assert_eq!(key.fill(text).unwrap(), r#"fan[rpm,"Fan 1, left"]"#);
+//! assert_eq!(key.render(text).unwrap(), r#"fan[rpm,"Fan 1, left"]"#);
 //! ```
 
 mod api;
+mod bisect;
 mod error;
 mod frame;
 mod key;
-mod part;
-mod search;
+mod metric_item;
 mod sender;
 mod tls;
 mod value;
 
-pub use api::{Api, Login, Patience};
+pub use api::{Api, Login, RetryPolicy};
+pub use bisect::find_rejected;
 pub use error::{Error, Result};
-pub use frame::{Counts, read, write};
-pub use key::{Key, Pattern, parameter};
-pub use part::Part;
-pub use search::refused;
+pub use frame::{Counts, encode_frame, read_frame};
+pub use key::{KeyTemplate, Template, quote_parameter};
+pub use metric_item::MetricItem;
 pub use sender::Sender;
 pub use tls::Tls;
-pub use value::{Value, request};
+pub use value::{Value, encode_request};
 
-/// The key of the item that takes discoveries.
-pub const DISCOVERY: &str = "bareplane.discovery";
+/// The key of the item that receives low-level discovery data.
+pub const DISCOVERY_KEY: &str = "bareplane.discovery";

@@ -1,4 +1,4 @@
-//! Whoever takes values: a server, or one of several proxies.
+//! Sends item values to a Zabbix server or proxy, with failover between several.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -10,19 +10,19 @@ use process::{InterruptibleSocket, StopSignal};
 
 use crate::{Counts, Error, Result, Tls, frame, tls};
 
-/// Gives values to the first server that takes them, and stays with it.
+/// Sends values to the first server that accepts the request, and tries that server first from then on.
 #[derive(Debug)]
 pub struct Sender {
     servers: Vec<(String, u16)>,
     connector: Option<SslConnector>,
-    psk: bool,
+    uses_psk: bool,
     compress: bool,
-    patience: Duration,
+    timeout: Duration,
     stop: Arc<StopSignal>,
 }
 
 impl Sender {
-    /// One that knows these servers, each a host and a port, and waits so long for an answer.
+    /// Creates a sender for these hosts and ports, which waits up to `timeout` for a response.
     ///
     /// # Errors
     /// Fails if a certificate or a key cannot be used.
@@ -30,25 +30,29 @@ impl Sender {
         servers: Vec<(String, u16)>,
         tls: Option<&Tls>,
         compress: bool,
-        patience: Duration,
+        timeout: Duration,
         stop: &Arc<StopSignal>,
     ) -> Result<Self> {
-        let psk = matches!(tls, Some(Tls::Psk { .. }));
+        let uses_psk = matches!(tls, Some(Tls::Psk { .. }));
         let connector = tls.map(Tls::connector).transpose()?;
-        Ok(Self { servers, connector, psk, compress, patience, stop: Arc::clone(stop) })
+        Ok(Self { servers, connector, uses_psk, compress, timeout, stop: Arc::clone(stop) })
     }
 
-    /// Gives them so many values, as [`request`](crate::request) writes them.
+    /// Sends `value_count` values, encoded by [`encode_request`](crate::encode_request).
     ///
     /// # Errors
-    /// That of each server, if none took them.
-    pub fn send(&mut self, json: &[u8], values: usize) -> std::result::Result<Counts, Vec<(String, Error)>> {
+    /// Returns each server's address and error if none accepted the request.
+    pub fn send(
+        &mut self,
+        json: &[u8],
+        value_count: usize,
+    ) -> std::result::Result<Counts, Vec<(String, Error)>> {
         let mut failures = Vec::new();
-        for number in 0..self.servers.len() {
-            let (host, port) = &self.servers[number];
-            match self.ask(host, *port, json).and_then(|answer| Counts::of(&answer, values)) {
+        for index in 0..self.servers.len() {
+            let (host, port) = &self.servers[index];
+            match self.send_to(host, *port, json).and_then(|response| Counts::parse(&response, value_count)) {
                 Ok(counts) => {
-                    self.servers.swap(0, number);
+                    self.servers.swap(0, index);
                     return Ok(counts);
                 }
                 Err(error) => failures.push((format!("{host}:{port}"), error)),
@@ -57,29 +61,29 @@ impl Sender {
                 break;
             }
         }
-        // The one that may be well next time is told last, and decides.
+        // Put retryable errors last, because the last error decides whether the caller retries.
         failures.sort_by_key(|(_, error)| error.kind() == FaultKind::Unavailable);
         Err(failures)
     }
 
-    fn ask(&self, host: &str, port: u16, json: &[u8]) -> Result<Vec<u8>> {
-        let frame = frame::write(json, self.compress)?;
-        let mut stream =
-            InterruptibleSocket::connect_tcp(host, port, &self.stop)?.with_timeout(self.patience);
+    fn send_to(&self, host: &str, port: u16, json: &[u8]) -> Result<Vec<u8>> {
+        let frame = frame::encode_frame(json, self.compress)?;
+        let mut stream = InterruptibleSocket::connect_tcp(host, port, &self.stop)?.with_timeout(self.timeout);
         match &self.connector {
-            Some(connector) => exchange(&mut tls::begin(connector, self.psk, host, stream)?, &frame),
+            Some(connector) => exchange(&mut tls::handshake(connector, self.uses_psk, host, stream)?, &frame),
             None => exchange(&mut stream, &frame),
         }
     }
 }
 
 fn exchange(stream: &mut (impl Read + Write), frame: &[u8]) -> Result<Vec<u8>> {
-    // A server that says no does so before it has read all.
+    // A server may reject the request before reading all of it, so read its response even if the write
+    // failed.
     let written = stream.write_all(frame).and_then(|()| stream.flush());
-    match (frame::read(stream), written) {
+    match (frame::read_frame(stream), written) {
         (Err(Error::Network(_)), Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(error.into())
         }
-        (answer, _) => answer,
+        (response, _) => response,
     }
 }

@@ -1,6 +1,7 @@
-//! TLS as Zabbix's servers want it: by certificates, or by a key both know.
+//! TLS for the sender protocol, with certificates or a pre-shared key (PSK).
 //!
-//! By OpenSSL, which the workspace has for Kafka: rustls knows no such keys.
+//! Uses OpenSSL, which the workspace already needs for Kafka, because rustls does not support pre-shared
+//! keys.
 
 use std::fmt;
 use std::io::{Read, Write};
@@ -13,22 +14,22 @@ use openssl::x509::{X509, X509VerifyResult};
 
 use crate::{Error, Result};
 
-/// How a conversation is kept from others.
+/// The TLS settings of a sender.
 #[derive(Clone)]
 pub enum Tls {
-    /// By a key that both know.
+    /// Authenticates with a pre-shared key.
     Psk {
-        /// Its name.
+        /// The PSK identity.
         identity: String,
-        /// The key itself.
+        /// The key's bytes.
         key: Vec<u8>,
     },
-    /// By certificates, all as PEM.
+    /// Authenticates with certificates, all in PEM format.
     Certificates {
-        /// The authorities that are believed; none for those of the machine.
-        authorities: Option<Vec<u8>>,
-        /// Our certificate and its key.
-        ours: Option<Vec<u8>>,
+        /// The CA certificates to trust; `None` uses the system's trust store.
+        ca_certificates: Option<Vec<u8>>,
+        /// The client's certificate chain and private key.
+        client_identity: Option<Vec<u8>>,
     },
 }
 
@@ -38,16 +39,16 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// What OpenSSL offers with a key both know, forward secrecy first.
+/// The PSK cipher suites to offer, those with forward secrecy first.
 const PSK_CIPHERS: &str = "kECDHEPSK+AES:kPSK+AES";
 
 impl Tls {
-    /// What begins conversations of this kind.
+    /// Builds the OpenSSL connector for these settings.
     ///
     /// # Errors
     /// Fails if a certificate or the key cannot be used.
     pub(crate) fn connector(&self) -> Result<SslConnector> {
-        self.build().map(SslConnectorBuilder::build).map_err(|error| Error::Tls(said(&error)))
+        self.build().map(SslConnectorBuilder::build).map_err(|error| Error::Tls(error_reason(&error)))
     }
 
     fn build(&self) -> std::result::Result<SslConnectorBuilder, ErrorStack> {
@@ -58,29 +59,31 @@ impl Tls {
                 builder.set_verify(SslVerifyMode::NONE);
                 builder.set_max_proto_version(Some(SslVersion::TLS1_2))?;
                 builder.set_cipher_list(PSK_CIPHERS)?;
-                builder.set_psk_client_callback(move |_, _, name, room| {
-                    // The name ends in a zero.
-                    if identity.len() >= name.len() || key.len() > room.len() {
+                builder.set_psk_client_callback(move |_, _, identity_buffer, key_buffer| {
+                    // The identity needs one more byte for its terminating NUL.
+                    if identity.len() >= identity_buffer.len() || key.len() > key_buffer.len() {
                         return Ok(0);
                     }
-                    name[..identity.len()].copy_from_slice(identity.as_bytes());
-                    name[identity.len()] = 0;
-                    room[..key.len()].copy_from_slice(&key);
+                    identity_buffer[..identity.len()].copy_from_slice(identity.as_bytes());
+                    identity_buffer[identity.len()] = 0;
+                    key_buffer[..key.len()].copy_from_slice(&key);
                     Ok(key.len())
                 });
             }
-            Self::Certificates { authorities, ours } => {
-                if let Some(pem) = authorities {
+            Self::Certificates { ca_certificates, client_identity } => {
+                if let Some(pem) = ca_certificates {
                     let mut store = X509StoreBuilder::new()?;
-                    X509::stack_from_pem(pem)?.into_iter().try_for_each(|one| store.add_cert(one))?;
+                    X509::stack_from_pem(pem)?
+                        .into_iter()
+                        .try_for_each(|certificate| store.add_cert(certificate))?;
                     builder.set_cert_store(store.build());
                 }
-                if let Some(pem) = ours {
+                if let Some(pem) = client_identity {
                     let mut chain = X509::stack_from_pem(pem)?.into_iter();
-                    if let Some(first) = chain.next() {
-                        builder.set_certificate(&first)?;
+                    if let Some(leaf) = chain.next() {
+                        builder.set_certificate(&leaf)?;
                     }
-                    chain.try_for_each(|one| builder.add_extra_chain_cert(one))?;
+                    chain.try_for_each(|certificate| builder.add_extra_chain_cert(certificate))?;
                     let key = PKey::private_key_from_pem(pem)?;
                     builder.set_private_key(&key)?;
                 }
@@ -90,17 +93,17 @@ impl Tls {
     }
 }
 
-/// Shakes hands; `host` is who the certificate has to be of.
-pub(crate) fn begin<S: Read + Write + fmt::Debug>(
+/// Performs the TLS handshake. Without a PSK, the server's certificate must match `host`.
+pub(crate) fn handshake<S: Read + Write + fmt::Debug>(
     connector: &SslConnector,
-    psk: bool,
+    uses_psk: bool,
     host: &str,
     stream: S,
 ) -> Result<openssl::ssl::SslStream<S>> {
-    let configured = connector.configure().map_err(|error| Error::Tls(said(&error)))?;
-    let configured = configured.verify_hostname(!psk).use_server_name_indication(!psk);
+    let configured = connector.configure().map_err(|error| Error::Tls(error_reason(&error)))?;
+    let configured = configured.verify_hostname(!uses_psk).use_server_name_indication(!uses_psk);
     configured.connect(host, stream).map_err(|error| match error {
-        HandshakeError::SetupFailure(error) => Error::Tls(said(&error)),
+        HandshakeError::SetupFailure(error) => Error::Tls(error_reason(&error)),
         HandshakeError::WouldBlock(_) => std::io::Error::from(std::io::ErrorKind::TimedOut).into(),
         HandshakeError::Failure(stream) => {
             let verified = stream.ssl().verify_result();
@@ -108,8 +111,8 @@ pub(crate) fn begin<S: Read + Write + fmt::Debug>(
                 return Error::Tls(format!("certificate: {}", verified.error_string()));
             }
             let error = stream.into_error();
-            match error.ssl_error().map(said) {
-                Some(why) => Error::Tls(why),
+            match error.ssl_error().map(error_reason) {
+                Some(message) => Error::Tls(message),
                 None => {
                     error.into_io_error().map_or_else(|error| Error::Tls(error.to_string()), Error::Network)
                 }
@@ -118,8 +121,8 @@ pub(crate) fn begin<S: Read + Write + fmt::Debug>(
     })
 }
 
-/// The reason alone: the rest is places in OpenSSL's source.
-fn said(error: &ErrorStack) -> String {
+/// Returns only the reason of an OpenSSL error. The rest is locations in OpenSSL's source.
+fn error_reason(error: &ErrorStack) -> String {
     error.errors().last().and_then(openssl::error::Error::reason).unwrap_or("TLS failed").to_owned()
 }
 
@@ -128,15 +131,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_never_shown() {
+    fn debug_output_hides_the_key() {
         let tls = Tls::Psk { identity: "me".to_owned(), key: b"hunter2".to_vec() };
         assert!(!format!("{tls:?}").contains("hunter2"));
         assert!(tls.connector().is_ok());
     }
 
     #[test]
-    fn what_is_no_certificate_is_refused_before_anybody_is_asked() {
-        let tls = Tls::Certificates { authorities: None, ours: Some(b"nonsense".to_vec()) };
+    fn rejects_an_invalid_certificate_before_connecting() {
+        let tls = Tls::Certificates { ca_certificates: None, client_identity: Some(b"nonsense".to_vec()) };
         assert!(matches!(tls.connector(), Err(Error::Tls(_))));
     }
 }

@@ -1,26 +1,26 @@
-//! Values on their way.
+//! Item values, and the `sender data` request that carries them.
 
 use serde::{Deserialize, Serialize};
 
 /// One value of one item.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Value {
-    /// The host, as Zabbix names it.
+    /// The host's name in Zabbix.
     pub host: String,
     /// The item's key.
     pub key: String,
-    /// The value; why there is none, if `state` says so.
+    /// The value, or an error message if `state` is 1.
     pub value: String,
-    /// When it was measured, seconds since 1970.
+    /// The time of the measurement, in seconds since 1970.
     pub clock: i64,
-    /// Nanoseconds after that. Zabbix sorts by it what has one clock.
+    /// The nanoseconds within that second. Zabbix uses them to order values with the same `clock`.
     pub ns: u32,
     /// 1 if there is no value: the item becomes "not supported", with the text as the reason.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub state: u8,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks so")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(state: &u8) -> bool {
     *state == 0
 }
@@ -31,8 +31,8 @@ struct Request<'a, T> {
     data: &'a [T],
 }
 
-/// What a server is asked to take.
-pub fn request<T: Serialize>(data: &[T]) -> Vec<u8> {
-    // Text and numbers are always JSON.
+/// Encodes values as the JSON of a `sender data` request.
+pub fn encode_request<T: Serialize>(data: &[T]) -> Vec<u8> {
+    // Serializing strings and numbers cannot fail.
     serde_json::to_vec(&Request { request: "sender data", data }).unwrap_or_default()
 }

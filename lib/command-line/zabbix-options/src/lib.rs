@@ -6,7 +6,7 @@ use std::time::Instant;
 use cli::{Context, Error, Result};
 use http_options::Access;
 use process::StopSignal;
-use zabbix::{Api, Login, Patience};
+use zabbix::{Api, Login, RetryPolicy};
 
 /// The API of the front end at `url`, as whoever `access` says we are, until the deadline or a signal.
 ///
@@ -25,7 +25,11 @@ pub fn api(url: &str, access: &Access, deadline: Instant, stop: &Arc<StopSignal>
     // How it is told differs between versions: the API does it itself.
     let options = http_client::Options { token: None, ..access.options()? };
     let client = http_client::Client::new(&options).doing(&doing)?.with_stop(stop);
-    let patience =
-        Patience { attempt: *access.request_timeout, tries: access.tries, deadline, stop: Arc::clone(stop) };
+    let patience = RetryPolicy {
+        request_timeout: *access.request_timeout,
+        max_attempts: access.tries,
+        deadline,
+        stop: Arc::clone(stop),
+    };
     Api::open(client, url, login, patience).doing(doing)
 }

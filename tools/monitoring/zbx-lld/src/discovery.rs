@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use monitoring_records::{Metric, Scrape, Thresholds};
-use zabbix::Part;
+use zabbix::MetricItem;
 
 use crate::title;
 
@@ -37,8 +37,8 @@ impl Targets {
 
     pub(crate) fn metric(&mut self, metric: &Metric) {
         let target = self.0.entry(metric.target.clone()).or_default();
-        let part = Part(metric);
-        if part.is_away() {
+        let part = MetricItem(metric);
+        if part.is_inactive() {
             return;
         }
         if target.rows.insert((metric.name.clone(), part.id()), row(metric)).is_some() {
@@ -50,7 +50,7 @@ impl Targets {
     }
 
     pub(crate) fn scrape(&mut self, scrape: &Scrape) {
-        self.metric(&Part::of_scrape(scrape));
+        self.metric(&MetricItem::scrape_metric(scrape));
         let target = self.0.entry(scrape.target.clone()).or_default();
         target.scrapes += 1;
         if !scrape.complete {
@@ -92,7 +92,7 @@ fn written(rows: BTreeMap<(String, String), Row>) -> String {
 }
 
 fn row(metric: &Metric) -> Row {
-    let part = Part(metric);
+    let part = MetricItem(metric);
     let mut row: Row = metric.labels.iter().map(|(label, text)| (macro_of(label), text.clone())).collect();
     row.insert(macro_of("metric"), metric.name.clone());
     row.insert(macro_of("id"), part.id());

@@ -56,7 +56,7 @@ struct Args {
     #[arg(value_name = "FILE", default_value = "-")]
     input: Input,
     /// Key of the discovery rule in Zabbix
-    #[arg(long, value_name = "KEY", default_value = zabbix::DISCOVERY)]
+    #[arg(long, value_name = "KEY", default_value = zabbix::DISCOVERY_KEY)]
     key: String,
     /// Also print the records that were read, after the discoveries
     #[arg(long, visible_alias = "pass")]

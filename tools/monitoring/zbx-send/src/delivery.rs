@@ -57,18 +57,18 @@ impl Delivery {
     ) -> Result<Vec<Value>> {
         for _ in 0..ROUNDS {
             let counts = self.ask(values)?;
-            if counts.refused == 0 {
+            if counts.failed == 0 {
                 return Ok(Vec::new());
             }
-            if counts.refused == values.len() {
+            if counts.failed == values.len() {
                 return Ok(values.to_vec());
             }
-            if self.refused(values).len() != counts.refused {
+            if self.refused(values).len() != counts.failed {
                 before_search()?;
                 self.search(values)?;
             }
             let refused = self.refused(values);
-            if refused.len() == counts.refused {
+            if refused.len() == counts.failed {
                 return Ok(refused);
             }
             // An item came or went meanwhile. Nobody can tell any more whose values were dropped: all
@@ -89,8 +89,8 @@ impl Delivery {
             values.iter().rev().filter(|value| seen.insert((&value.host, &value.key))).collect();
         let mut ask =
             |some: &[&Value]| self.ask(&some.iter().map(|value| Probe::of(value)).collect::<Vec<_>>());
-        let refused = ask(&items)?.refused;
-        let places = zabbix::refused(&items, refused, |some| ask(some).map(|counts| counts.refused))?;
+        let refused = ask(&items)?.failed;
+        let places = zabbix::find_rejected(&items, refused, |some| ask(some).map(|counts| counts.failed))?;
         for item in &items {
             self.unknown.remove(&(item.host.clone(), item.key.clone()));
         }
@@ -100,7 +100,7 @@ impl Delivery {
     }
 
     fn ask<T: Serialize>(&mut self, data: &[T]) -> Result<Counts> {
-        let json = zabbix::request(data);
+        let json = zabbix::encode_request(data);
         let mut tried = 0;
         loop {
             let mut failures = match self.sender.send(&json, data.len()) {

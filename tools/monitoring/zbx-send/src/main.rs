@@ -65,7 +65,7 @@ use cli::{Context, Duration, Error, HostPort, Input, Out, secret};
 use fault::SecretRef;
 use http_options::Access;
 use process::StopSignal;
-use zabbix::{Key, Pattern, Sender, Tls};
+use zabbix::{KeyTemplate, Sender, Template, Tls};
 
 use crate::post::Post;
 
@@ -79,10 +79,10 @@ struct Args {
     server: Vec<Server>,
     /// Item key for a metric
     #[arg(long, value_name = "TEXT", default_value = "bareplane[{metric},{id}]")]
-    key: Key,
+    key: KeyTemplate,
     /// Zabbix host for a metric
     #[arg(long, value_name = "TEXT", default_value = "{target}")]
-    host: Pattern,
+    host: Template,
     /// Save values in DIR until Zabbix has accepted them
     #[arg(long, value_name = "DIR")]
     spool: Option<std::path::PathBuf>,
@@ -182,7 +182,10 @@ fn tls(args: &Args) -> cli::Result<Option<Tls>> {
         http_client::Trust::Ca(pem) => Some(pem),
         _ => None,
     };
-    Ok(Some(Tls::Certificates { authorities, ours: options.identity.map(http_client::Identity::into_pem) }))
+    Ok(Some(Tls::Certificates {
+        ca_certificates: authorities,
+        client_identity: options.identity.map(http_client::Identity::into_pem),
+    }))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use monitoring_records::{Metric, Scrape};
 use records::RowError;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use zabbix::{Key, Part, Pattern, Value};
+use zabbix::{KeyTemplate, MetricItem, Template, Value};
 
 /// What a line is.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,8 +49,8 @@ fn bad(field: &str, why: impl Into<String>) -> RowError {
 /// Makes values of lines.
 #[derive(Debug)]
 pub(crate) struct Reading {
-    key: Key,
-    host: Pattern,
+    key: KeyTemplate,
+    host: Template,
     /// How many values there were: what has one clock is told apart by it.
     count: u32,
 }
@@ -60,7 +60,7 @@ const SECOND: u32 = 1_000_000_000;
 const UNREADABLE: &str = "the machine has no value for it";
 
 impl Reading {
-    pub(crate) fn new(key: &Key, host: &Pattern) -> Self {
+    pub(crate) fn new(key: &KeyTemplate, host: &Template) -> Self {
         Self { key: key.clone(), host: host.clone(), count: 0 }
     }
 
@@ -70,9 +70,8 @@ impl Reading {
         let whole = |error: serde_json::Error| RowError::whole_row(error.to_string());
         match row.record.as_deref() {
             Some("metric") => self.metric(&serde_json::from_slice::<Metric>(line).map_err(whole)?),
-            Some("scrape") => {
-                self.metric(&Part::of_scrape(&serde_json::from_slice::<Scrape>(line).map_err(whole)?))
-            }
+            Some("scrape") => self
+                .metric(&MetricItem::scrape_metric(&serde_json::from_slice::<Scrape>(line).map_err(whole)?)),
             None | Some("zabbix-value") => self.value(row).map(Read::Value),
             Some("hardware-event") => Ok(Read::LogEntry),
             Some(_) => Ok(Read::Other),
@@ -80,11 +79,11 @@ impl Reading {
     }
 
     fn metric(&mut self, metric: &Metric) -> Result<Read, RowError> {
-        let part = Part(metric);
-        if part.is_away() {
+        let part = MetricItem(metric);
+        if part.is_inactive() {
             return Ok(Read::Away);
         }
-        let key = self.key.fill(|name| part.field(name)).map_err(|why| bad("labels", why))?;
+        let key = self.key.render(|name| part.field(name)).map_err(|why| bad("labels", why))?;
         let (clock, ns) = self.moment(Some(&metric.time), None, None)?;
         let (value, state) = match metric.value {
             // What is very large or small is shorter, and as exact, with an exponent.
@@ -92,7 +91,14 @@ impl Reading {
             Some(value) => (value.to_string(), 0),
             None => (UNREADABLE.to_owned(), 1),
         };
-        Ok(Read::Value(Value { host: self.host.fill(|name| part.field(name)), key, value, clock, ns, state }))
+        Ok(Read::Value(Value {
+            host: self.host.render(|name| part.field(name)),
+            key,
+            value,
+            clock,
+            ns,
+            state,
+        }))
     }
 
     fn value(&mut self, row: Row) -> Result<Value, RowError> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use host_records::HostEntry;
 use serde_json::{Value, json};
-use zabbix::Pattern;
+use zabbix::Template;
 
 use crate::Zabbix;
 use crate::host::{Host, INTERFACES, OWNER_TAG, Section};
@@ -42,7 +42,7 @@ pub(crate) fn wanted(record: &HostEntry, site: &Zabbix) -> Result<Host, String> 
         let entry = match (&one.secret, site.renew_secrets) {
             (Some(_), true) => json!({"secret": true, "renew": true}),
             (Some(_), false) => json!({"secret": true}),
-            (None, _) => json!({"value": one.text.fill(|name| field(record, name))}),
+            (None, _) => json!({"value": one.text.render(|name| field(record, name))}),
         };
         host.insert(Section::Macros, &one.name, &entry);
     }
@@ -58,14 +58,14 @@ pub(crate) fn wanted(record: &HostEntry, site: &Zabbix) -> Result<Host, String> 
 /// A name in braces that no record has anything under: a slip of the pen would be an empty text.
 pub(crate) fn unknown<'a>(site: &'a Zabbix, records: &[HostEntry]) -> Option<&'a str> {
     let pairs = site.tags.iter().chain(&site.macros).map(|one| &one.text);
-    let mut names = site.groups.iter().chain(pairs).flat_map(Pattern::fields);
+    let mut names = site.groups.iter().chain(pairs).flat_map(Template::fields);
     names.find(|name| records.iter().all(|record| field(record, name).is_empty()))
 }
 
 /// A text for each role if it names them, one otherwise.
-fn texts(text: &Pattern, record: &HostEntry) -> BTreeSet<String> {
+fn texts(text: &Template, record: &HostEntry) -> BTreeSet<String> {
     let of =
-        |role: &str| text.fill(|name| if name == "role" { role.to_owned() } else { field(record, name) });
+        |role: &str| text.render(|name| if name == "role" { role.to_owned() } else { field(record, name) });
     if record.roles.is_empty() { [of("")].into() } else { record.roles.iter().map(|role| of(role)).collect() }
 }
 

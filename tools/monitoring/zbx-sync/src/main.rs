@@ -77,7 +77,7 @@ use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{Access, Url};
 use plan_apply::{Verb, Wanted};
-use zabbix::Pattern;
+use zabbix::Template;
 
 use crate::document::Interface;
 use crate::host::{MANAGED_MACRO, UNLINKED_MACRO};
@@ -98,7 +98,7 @@ struct Zabbix {
     url: Url,
     /// Host group; can be repeated
     #[arg(long = "group", value_name = "TEXT", default_value = "Bareplane/{cluster}")]
-    groups: Vec<Pattern>,
+    groups: Vec<Template>,
     /// Existing template to link hosts to; can be repeated
     #[arg(long = "template", value_name = "NAME")]
     templates: Vec<String>,
@@ -125,7 +125,7 @@ struct Zabbix {
 #[derive(Clone, Debug)]
 struct Pair {
     name: String,
-    text: Pattern,
+    text: Template,
     secret: Option<SecretRef>,
 }
 

@@ -54,7 +54,7 @@ struct HostGroup {
 impl Server {
     fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
         let doing = format!("asking {}", self.url);
-        serde_json::from_value(self.api.ask(method, parameters).doing(&doing)?)
+        serde_json::from_value(self.api.query(method, parameters).doing(&doing)?)
             .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
     }
 
@@ -62,8 +62,8 @@ impl Server {
     pub(crate) fn change(&self, host: &str, method: &str, parameters: &Value) -> Result<Option<String>> {
         let is_denied =
             |why: &str| ["permission", "authori", "re-login"].iter().any(|word| why.contains(word));
-        match self.api.change(method, parameters) {
-            Err(zabbix::Error::Refused(why)) if !is_denied(&why) => Ok(Some(why)),
+        match self.api.mutate(method, parameters) {
+            Err(zabbix::Error::Rejected(why)) if !is_denied(&why) => Ok(Some(why)),
             changed => changed.map(|_| None).doing(format!("changing host {host}")),
         }
     }
@@ -106,7 +106,7 @@ impl Server {
             groups.into_iter().map(|group| (group.name, json!({"groupid": group.groupid}))).collect();
         for &name in names {
             if !known.contains_key(name) {
-                let created = self.api.change("hostgroup.create", &json!({"name": name}));
+                let created = self.api.mutate("hostgroup.create", &json!({"name": name}));
                 let created = created.doing(format!("changing group {name}"))?;
                 known.insert(name.to_owned(), json!({"groupid": created["groupids"][0]}));
             }
@@ -115,7 +115,7 @@ impl Server {
     }
 
     pub(crate) fn host(&self, name: &str) -> Result<Option<LiveHost>> {
-        let groups = if self.api.splits_groups() { "selectHostGroups" } else { "selectGroups" };
+        let groups = if self.api.has_template_groups() { "selectHostGroups" } else { "selectGroups" };
         let parameters = json!({
             "output": "extend", "filter": {"host": [name]}, groups: ["name"], "selectParentTemplates": ["host"],
             "selectTags": ["tag", "value"], "selectMacros": "extend", "selectInterfaces": "extend",
@@ -164,8 +164,8 @@ impl Server {
     /// administrators may read it; others get none.
     pub(crate) fn audited_changes(&self, host_id: &str) -> Result<Vec<u64>> {
         let filter = json!({"resourcetype": AUDIT_HOST, "resourceid": host_id});
-        let entries = match self.api.ask("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {
-            Err(zabbix::Error::Refused(_)) => return Ok(Vec::new()),
+        let entries = match self.api.query("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {
+            Err(zabbix::Error::Rejected(_)) => return Ok(Vec::new()),
             entries => entries.doing(format!("asking {}", self.url))?,
         };
         let entries = entries.as_array().into_iter().flatten();
